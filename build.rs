@@ -11,7 +11,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir("proto")? {
         let path = entry?.path();
-        if path.extension().is_some_and(|end| end == "proto") {
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "proto")
+        {
             files.push(path);
         }
     }
@@ -32,12 +35,12 @@ fn fields(descriptors: &FileDescriptorSet) -> String {
         for message in &file.message_type {
             message_fields(package, message, &mut lines);
         }
-        for words in &file.enum_type {
-            values(package, words, &mut lines);
+        for enumeration in &file.enum_type {
+            values(package, enumeration, &mut lines);
         }
         for service in &file.service {
             for method in &service.method {
-                let stream = |streams: bool| if streams { "stream " } else { "" };
+                let stream = |is_streaming: bool| if is_streaming { "stream " } else { "" };
                 lines.push(format!(
                     "{package}.{} {}({}{}) {}{}",
                     service.name(),
@@ -54,35 +57,35 @@ fn fields(descriptors: &FileDescriptorSet) -> String {
     lines.join("\n") + "\n"
 }
 
-fn message_fields(inside: &str, message: &DescriptorProto, lines: &mut Vec<String>) {
-    let name = format!("{inside}.{}", message.name());
+fn message_fields(scope: &str, message: &DescriptorProto, lines: &mut Vec<String>) {
+    let name = format!("{scope}.{}", message.name());
     for field in &message.field {
-        let many = match field.label() {
+        let label = match field.label() {
             Label::Repeated => "repeated ",
             _ => "",
         };
         let kind = field.r#type().as_str_name().trim_start_matches("TYPE_");
-        let of = [kind, field.type_name()].join(" ");
+        let field_type = [kind, field.type_name()].join(" ");
         lines.push(format!(
-            "{name} {} {many}{} {}",
+            "{name} {} {label}{} {}",
             field.number(),
-            of.trim_end(),
+            field_type.trim_end(),
             field.name()
         ));
     }
     for nested in &message.nested_type {
         message_fields(&name, nested, lines);
     }
-    for words in &message.enum_type {
-        values(&name, words, lines);
+    for enumeration in &message.enum_type {
+        values(&name, enumeration, lines);
     }
 }
 
-fn values(inside: &str, words: &EnumDescriptorProto, lines: &mut Vec<String>) {
-    for value in &words.value {
+fn values(scope: &str, enumeration: &EnumDescriptorProto, lines: &mut Vec<String>) {
+    for value in &enumeration.value {
         lines.push(format!(
-            "{inside}.{} {} {}",
-            words.name(),
+            "{scope}.{} {} {}",
+            enumeration.name(),
             value.number(),
             value.name()
         ));
@@ -94,12 +97,12 @@ fn values(inside: &str, words: &EnumDescriptorProto, lines: &mut Vec<String>) {
 /// and stacks are still randomized; build with `SYSTOLE_PIE=1` to randomize the binary too.
 fn link() {
     println!("cargo:rerun-if-env-changed=SYSTOLE_PIE");
-    let target = |what: &str| env::var(format!("CARGO_CFG_TARGET_{what}")).unwrap_or_default();
+    let target = |key: &str| env::var(format!("CARGO_CFG_TARGET_{key}")).unwrap_or_default();
     let is_static = target("FEATURE")
         .split(',')
         .any(|feature| feature == "crt-static");
-    let known = target("OS") == "linux" && target("ENV") == "gnu" && !is_static;
-    if known && env::var_os("SYSTOLE_PIE").is_none() {
+    let is_supported = target("OS") == "linux" && target("ENV") == "gnu" && !is_static;
+    if is_supported && env::var_os("SYSTOLE_PIE").is_none() {
         println!("cargo:rustc-link-arg-bins=-no-pie");
     }
 }

@@ -26,14 +26,14 @@ const MAX_POSTCARD_BYTES: usize = 512;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum LeaseRequest {
     Renewal(RenewalRequest),
-    Question(QuorumHeartbeat),
+    Heartbeat(QuorumHeartbeat),
 }
 
 /// A response to a lease request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum LeaseResponse {
     Grant(LeaderGrant),
-    Answer(VoterResponse),
+    VoterResponse(VoterResponse),
 }
 
 impl LeaseRequest {
@@ -41,14 +41,14 @@ impl LeaseRequest {
     pub(super) fn sender(&self) -> NodeId {
         match self {
             Self::Renewal(renewal) => renewal.node,
-            Self::Question(question) => question.node,
+            Self::Heartbeat(heartbeat) => heartbeat.node,
         }
     }
 
     pub(super) fn event(self) -> Event {
         match self {
             Self::Renewal(renewal) => Event::Renewal(renewal),
-            Self::Question(question) => Event::Question(question),
+            Self::Heartbeat(heartbeat) => Event::Question(heartbeat),
         }
     }
 }
@@ -57,95 +57,102 @@ impl LeaseResponse {
     pub(super) fn event(self, from: NodeId) -> Event {
         match self {
             Self::Grant(grant) => Event::Grant { from, grant },
-            Self::Answer(answer) => Event::Answer { from, answer },
+            Self::VoterResponse(response) => Event::Answer {
+                from,
+                answer: response,
+            },
         }
     }
 }
 
 /// A message that can be encoded in a frame.
-pub(super) trait Form: Sized {
+pub(super) trait LeaseFrame: Sized {
     /// Returns the frame's flag and payload.
-    fn write(&self) -> io::Result<(u16, Vec<u8>)>;
-    fn read_old(body: &[u8]) -> io::Result<Self>;
-    fn read_numbered(body: &[u8]) -> io::Result<Self>;
+    fn encode(&self) -> io::Result<(u16, Vec<u8>)>;
+    fn decode_postcard(body: &[u8]) -> io::Result<Self>;
+    fn decode_protobuf(body: &[u8]) -> io::Result<Self>;
 }
 
-impl Form for LeaseRequest {
-    fn write(&self) -> io::Result<(u16, Vec<u8>)> {
+impl LeaseFrame for LeaseRequest {
+    fn encode(&self) -> io::Result<(u16, Vec<u8>)> {
         match self {
             Self::Renewal(renewal) => {
                 let body = postcard::to_stdvec(renewal).map_err(io::Error::other)?;
                 Ok((0, body))
             }
-            Self::Question(question) => {
-                Ok((PROTOBUF_FLAG, encode_heartbeat(question).encode_to_vec()))
+            Self::Heartbeat(heartbeat) => {
+                Ok((PROTOBUF_FLAG, encode_heartbeat(heartbeat).encode_to_vec()))
             }
         }
     }
 
-    fn read_old(body: &[u8]) -> io::Result<Self> {
+    fn decode_postcard(body: &[u8]) -> io::Result<Self> {
         let renewal = postcard::from_bytes(body).map_err(io::Error::other)?;
         Ok(Self::Renewal(renewal))
     }
 
-    fn read_numbered(body: &[u8]) -> io::Result<Self> {
-        let question = lease::Question::decode(body).map_err(io::Error::other)?;
-        Ok(Self::Question(decode_heartbeat(question)))
+    fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
+        let heartbeat = lease::Question::decode(body).map_err(io::Error::other)?;
+        Ok(Self::Heartbeat(decode_heartbeat(heartbeat)))
     }
 }
 
-impl Form for LeaseResponse {
-    fn write(&self) -> io::Result<(u16, Vec<u8>)> {
+impl LeaseFrame for LeaseResponse {
+    fn encode(&self) -> io::Result<(u16, Vec<u8>)> {
         match self {
             Self::Grant(grant) => {
                 let body = postcard::to_stdvec(grant).map_err(io::Error::other)?;
                 Ok((0, body))
             }
-            Self::Answer(answer) => Ok((PROTOBUF_FLAG, encode_response(answer).encode_to_vec())),
+            Self::VoterResponse(response) => {
+                Ok((PROTOBUF_FLAG, encode_response(response).encode_to_vec()))
+            }
         }
     }
 
-    fn read_old(body: &[u8]) -> io::Result<Self> {
+    fn decode_postcard(body: &[u8]) -> io::Result<Self> {
         let grant = postcard::from_bytes(body).map_err(io::Error::other)?;
         Ok(Self::Grant(grant))
     }
 
-    fn read_numbered(body: &[u8]) -> io::Result<Self> {
-        let answer = lease::Answer::decode(body).map_err(io::Error::other)?;
-        Ok(Self::Answer(decode_response(answer)))
+    fn decode_protobuf(body: &[u8]) -> io::Result<Self> {
+        let response = lease::Answer::decode(body).map_err(io::Error::other)?;
+        Ok(Self::VoterResponse(decode_response(response)))
     }
 }
 
 /// Writes one frame.
 pub(super) async fn write_frame<W: AsyncWriteExt + Unpin>(
     to: &mut W,
-    word: &impl Form,
+    message: &impl LeaseFrame,
 ) -> io::Result<()> {
-    let (mark, body) = word.write()?;
+    let (flag, body) = message.encode()?;
     let length = u16::try_from(body.len())
         .ok()
         .filter(|n| n & PROTOBUF_FLAG == 0);
     let length = length.ok_or_else(|| frame_too_long_error(body.len()))?;
     let mut frame = Vec::with_capacity(body.len() + 2);
-    frame.extend_from_slice(&(length | mark).to_be_bytes());
+    frame.extend_from_slice(&(length | flag).to_be_bytes());
     frame.extend_from_slice(&body);
     to.write_all(&frame).await?;
     to.flush().await
 }
 
 /// Reads one frame.
-pub(super) async fn read_frame<T: Form>(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<T> {
+pub(super) async fn read_frame<T: LeaseFrame>(
+    from: &mut (impl AsyncReadExt + Unpin),
+) -> io::Result<T> {
     let head = from.read_u16().await?;
     let length = usize::from(head & !PROTOBUF_FLAG);
-    let is_numbered = head & PROTOBUF_FLAG != 0;
-    if !is_numbered && length > MAX_POSTCARD_BYTES {
+    let is_protobuf = head & PROTOBUF_FLAG != 0;
+    if !is_protobuf && length > MAX_POSTCARD_BYTES {
         return Err(frame_too_long_error(length));
     }
     let mut body = vec![0; length];
     from.read_exact(&mut body).await?;
-    match is_numbered {
-        true => T::read_numbered(&body),
-        false => T::read_old(&body),
+    match is_protobuf {
+        true => T::decode_protobuf(&body),
+        false => T::decode_postcard(&body),
     }
 }
 
@@ -153,47 +160,47 @@ fn frame_too_long_error(length: usize) -> io::Error {
     io::Error::other(format!("lease message is too long ({length} bytes)"))
 }
 
-fn encode_heartbeat(question: &QuorumHeartbeat) -> lease::Question {
-    let life = |(node, life): &(NodeId, u64)| lease::Life {
+fn encode_heartbeat(heartbeat: &QuorumHeartbeat) -> lease::Question {
+    let incarnation = |(node, incarnation): &(NodeId, u64)| lease::Life {
         node: node.0,
-        life: *life,
+        life: *incarnation,
     };
     let suspicion = |(node, silent_ms): &(NodeId, u64)| lease::Suspicion {
         node: node.0,
         silent_ms: *silent_ms,
     };
     lease::Question {
-        suspects: question.suspects.iter().map(suspicion).collect(),
-        node: question.node.0,
-        life: question.life,
-        number: question.number,
-        heard: question.heard,
-        term: question.term.0,
-        roll: Some(encode_voter_config_id(question.roll)),
-        wanted_ms: question.wanted_ms,
-        word: Some(encode_advertised_policy(question.word)),
-        doubts: question.doubts.iter().map(|node| node.0).collect(),
-        dead: question.dead.iter().map(life).collect(),
+        suspects: heartbeat.suspects.iter().map(suspicion).collect(),
+        node: heartbeat.node.0,
+        life: heartbeat.life,
+        number: heartbeat.number,
+        heard: heartbeat.heard,
+        term: heartbeat.term.0,
+        roll: Some(encode_voter_config_id(heartbeat.roll)),
+        wanted_ms: heartbeat.wanted_ms,
+        word: Some(encode_advertised_policy(heartbeat.word)),
+        doubts: heartbeat.doubts.iter().map(|node| node.0).collect(),
+        dead: heartbeat.dead.iter().map(incarnation).collect(),
     }
 }
 
-fn decode_heartbeat(question: lease::Question) -> QuorumHeartbeat {
-    let suspects = question.suspects.iter();
+fn decode_heartbeat(heartbeat: lease::Question) -> QuorumHeartbeat {
+    let suspects = heartbeat.suspects.iter();
     QuorumHeartbeat {
         suspects: suspects.map(|it| (NodeId(it.node), it.silent_ms)).collect(),
-        node: NodeId(question.node),
-        life: question.life,
-        number: question.number,
-        heard: question.heard,
-        term: Term(question.term),
-        roll: decode_voter_config_id(question.roll),
-        wanted_ms: question.wanted_ms,
-        word: question
+        node: NodeId(heartbeat.node),
+        life: heartbeat.life,
+        number: heartbeat.number,
+        heard: heartbeat.heard,
+        term: Term(heartbeat.term),
+        roll: decode_voter_config_id(heartbeat.roll),
+        wanted_ms: heartbeat.wanted_ms,
+        word: heartbeat
             .word
             .map(decode_advertised_policy)
             .unwrap_or_default(),
-        doubts: question.doubts.into_iter().map(NodeId).collect(),
-        dead: question
+        doubts: heartbeat.doubts.into_iter().map(NodeId).collect(),
+        dead: heartbeat
             .dead
             .into_iter()
             .map(|dead| (NodeId(dead.node), dead.life))
@@ -201,11 +208,13 @@ fn decode_heartbeat(question: lease::Question) -> QuorumHeartbeat {
     }
 }
 
-fn encode_response(answer: &VoterResponse) -> lease::Answer {
+fn encode_response(response: &VoterResponse) -> lease::Answer {
     let refusal = |refusal: &LeaseRefusal| lease::Refusal {
         node: refusal.node.0,
         ends_in_ms: refusal.ends_in_ms,
-        said: refusal.said.map(|(word, _)| encode_advertised_policy(word)),
+        said: refusal
+            .said
+            .map(|(policy, _)| encode_advertised_policy(policy)),
         said_ago_ms: refusal.said.map_or(0, |(_, ago_ms)| ago_ms),
         renewed_ago_ms: refusal.renewed_ago_ms,
     };
@@ -213,64 +222,64 @@ fn encode_response(answer: &VoterResponse) -> lease::Answer {
         nodes: set.iter().map(|node| node.0).collect(),
     };
     lease::Answer {
-        number: answer.number,
-        term: answer.term.0,
-        promise_ms: answer.promise_ms,
-        is_over: answer.is_over,
-        refusals: answer.refusals.iter().map(refusal).collect(),
-        roll: Some(encode_voter_config_id(answer.roll)),
-        voters: answer.voters.iter().map(set).collect(),
+        number: response.number,
+        term: response.term.0,
+        promise_ms: response.promise_ms,
+        is_over: response.is_over,
+        refusals: response.refusals.iter().map(refusal).collect(),
+        roll: Some(encode_voter_config_id(response.roll)),
+        voters: response.voters.iter().map(set).collect(),
     }
 }
 
-fn decode_response(answer: lease::Answer) -> VoterResponse {
+fn decode_response(response: lease::Answer) -> VoterResponse {
     let refusal = |refusal: lease::Refusal| LeaseRefusal {
         node: NodeId(refusal.node),
         ends_in_ms: refusal.ends_in_ms,
         said: refusal
             .said
-            .map(|word| (decode_advertised_policy(word), refusal.said_ago_ms)),
+            .map(|policy| (decode_advertised_policy(policy), refusal.said_ago_ms)),
         renewed_ago_ms: refusal.renewed_ago_ms,
     };
     let set = |set: lease::VoterSet| set.nodes.into_iter().map(NodeId).collect();
     VoterResponse {
-        number: answer.number,
-        term: Term(answer.term),
-        promise_ms: answer.promise_ms,
-        is_over: answer.is_over,
-        refusals: answer.refusals.into_iter().map(refusal).collect(),
-        roll: decode_voter_config_id(answer.roll),
-        voters: answer.voters.into_iter().map(set).collect(),
+        number: response.number,
+        term: Term(response.term),
+        promise_ms: response.promise_ms,
+        is_over: response.is_over,
+        refusals: response.refusals.into_iter().map(refusal).collect(),
+        roll: decode_voter_config_id(response.roll),
+        voters: response.voters.into_iter().map(set).collect(),
     }
 }
 
-pub(super) fn encode_voter_config_id(roll: VoterConfigId) -> lease::Roll {
+pub(super) fn encode_voter_config_id(voter_config: VoterConfigId) -> lease::Roll {
     lease::Roll {
-        term: roll.term,
-        index: roll.index,
+        term: voter_config.term,
+        index: voter_config.index,
     }
 }
 
-pub(super) fn decode_voter_config_id(roll: Option<lease::Roll>) -> VoterConfigId {
-    roll.map_or_else(VoterConfigId::default, |roll| VoterConfigId {
-        term: roll.term,
-        index: roll.index,
+pub(super) fn decode_voter_config_id(voter_config: Option<lease::Roll>) -> VoterConfigId {
+    voter_config.map_or_else(VoterConfigId::default, |voter_config| VoterConfigId {
+        term: voter_config.term,
+        index: voter_config.index,
     })
 }
 
-fn encode_advertised_policy(word: AdvertisedPolicy) -> lease::Word {
+fn encode_advertised_policy(policy: AdvertisedPolicy) -> lease::Word {
     lease::Word {
-        pledge: word.pledge.map(|pledge| lease::Pledge {
-            lets_go: pledge.lets_go,
-            watchdog_ms: pledge.watchdog_ms,
-            disks: encode_disks(pledge.disks),
+        pledge: policy.pledge.map(|expiry_policy| lease::Pledge {
+            lets_go: expiry_policy.lets_go,
+            watchdog_ms: expiry_policy.watchdog_ms,
+            disks: encode_disks(expiry_policy.disks),
         }),
-        drift_ms: word.drift_ms,
-        stop_ms: word.stop_ms,
-        suspect_ms: word.suspect_ms,
-        loss_ms: word.loss_ms,
-        boot: word.startup.boot,
-        resumed: word.startup.resumed,
+        drift_ms: policy.drift_ms,
+        stop_ms: policy.stop_ms,
+        suspect_ms: policy.suspect_ms,
+        loss_ms: policy.loss_ms,
+        boot: policy.startup.boot,
+        resumed: policy.startup.resumed,
     }
 }
 
@@ -285,20 +294,20 @@ fn decode_disks(disks: &[Vec<u8>]) -> Disks {
     Disks::new(disks.iter().map(id))
 }
 
-fn decode_advertised_policy(word: lease::Word) -> AdvertisedPolicy {
+fn decode_advertised_policy(policy: lease::Word) -> AdvertisedPolicy {
     AdvertisedPolicy {
-        pledge: word.pledge.map(|pledge| LeaseExpiryPolicy {
-            lets_go: pledge.lets_go,
-            watchdog_ms: pledge.watchdog_ms,
-            disks: decode_disks(&pledge.disks),
+        pledge: policy.pledge.map(|expiry_policy| LeaseExpiryPolicy {
+            lets_go: expiry_policy.lets_go,
+            watchdog_ms: expiry_policy.watchdog_ms,
+            disks: decode_disks(&expiry_policy.disks),
         }),
-        drift_ms: word.drift_ms,
-        stop_ms: word.stop_ms,
-        suspect_ms: word.suspect_ms,
-        loss_ms: word.loss_ms,
+        drift_ms: policy.drift_ms,
+        stop_ms: policy.stop_ms,
+        suspect_ms: policy.suspect_ms,
+        loss_ms: policy.loss_ms,
         startup: Startup {
-            boot: word.boot,
-            resumed: word.resumed,
+            boot: policy.boot,
+            resumed: policy.resumed,
         },
     }
 }
@@ -307,7 +316,7 @@ fn decode_advertised_policy(word: lease::Word) -> AdvertisedPolicy {
 mod tests {
     use super::*;
 
-    const WORD: AdvertisedPolicy = AdvertisedPolicy {
+    const POLICY: AdvertisedPolicy = AdvertisedPolicy {
         pledge: Some(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 5_000,
@@ -323,9 +332,9 @@ mod tests {
         },
     };
 
-    async fn travelled<T: Form>(word: &T) -> (Vec<u8>, T) {
+    async fn round_trip<T: LeaseFrame>(message: &T) -> (Vec<u8>, T) {
         let mut frame = Vec::new();
-        write_frame(&mut frame, word)
+        write_frame(&mut frame, message)
             .await
             .expect("fits into a frame");
         let read = read_frame(&mut frame.as_slice())
@@ -336,44 +345,48 @@ mod tests {
 
     #[tokio::test]
     async fn quorum_lease_messages_round_trip() {
-        let roll = VoterConfigId { term: 3, index: 77 };
-        let question = LeaseRequest::Question(QuorumHeartbeat {
+        let voter_config = VoterConfigId { term: 3, index: 77 };
+        let heartbeat = LeaseRequest::Heartbeat(QuorumHeartbeat {
             node: NodeId(2),
             life: u64::MAX,
             number: 9_000,
             heard: 8_900,
             term: Term(4),
-            roll,
+            roll: voter_config,
             wanted_ms: 10_000,
-            word: WORD,
+            word: POLICY,
             doubts: vec![NodeId(1), NodeId(3)],
             dead: vec![(NodeId(3), 17)],
             suspects: vec![(NodeId(4), 4_800)],
         });
-        assert_eq!(travelled(&question).await.1, question);
-        let refusal = |node, ends_in_ms, said| LeaseRefusal {
+        assert_eq!(round_trip(&heartbeat).await.1, heartbeat);
+        let refusal = |node, ends_in_ms, advertised| LeaseRefusal {
             node: NodeId(node),
             ends_in_ms,
-            said,
-            renewed_ago_ms: said.map(|_| 0),
+            said: advertised,
+            renewed_ago_ms: advertised.map(|_| 0),
         };
         let disks = Disks::new([Some(Uuid::from_u128(7)), None]);
-        let obeys = AdvertisedPolicy {
-            pledge: WORD
-                .pledge
-                .map(|pledge| LeaseExpiryPolicy { disks, ..pledge }),
-            ..WORD
+        let with_disks = AdvertisedPolicy {
+            pledge: POLICY.pledge.map(|expiry_policy| LeaseExpiryPolicy {
+                disks,
+                ..expiry_policy
+            }),
+            ..POLICY
         };
-        let answer = LeaseResponse::Answer(VoterResponse {
+        let response = LeaseResponse::VoterResponse(VoterResponse {
             number: 9_000,
             term: Term(4),
             promise_ms: 10_000,
             is_over: true,
-            roll,
+            roll: voter_config,
             voters: vec![[1, 2].map(NodeId).into(), [2, 3].map(NodeId).into()],
-            refusals: vec![refusal(1, -700, Some((obeys, 40))), refusal(3, 9_999, None)],
+            refusals: vec![
+                refusal(1, -700, Some((with_disks, 40))),
+                refusal(3, 9_999, None),
+            ],
         });
-        assert_eq!(travelled(&answer).await.1, answer);
+        assert_eq!(round_trip(&response).await.1, response);
     }
 
     #[tokio::test]
@@ -384,9 +397,9 @@ mod tests {
             incarnation: 300,
             ask: 5,
             echo: Some(4),
-            pledge: WORD.pledge,
+            pledge: POLICY.pledge,
         });
-        let (frame, read) = travelled(&renewal).await;
+        let (frame, read) = round_trip(&renewal).await;
         assert_eq!(read, renewal);
         assert_eq!(frame, [0, 11, 2, 3, 172, 2, 5, 1, 4, 1, 1, 136, 39]);
         let grant = LeaseResponse::Grant(LeaderGrant {
@@ -395,7 +408,7 @@ mod tests {
             grant: 6,
             valid_ms: 1_100,
         });
-        let (frame, read) = travelled(&grant).await;
+        let (frame, read) = round_trip(&grant).await;
         assert_eq!(read, grant);
         assert_eq!(frame, [0, 5, 2, 5, 6, 204, 8]);
     }

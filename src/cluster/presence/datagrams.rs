@@ -16,7 +16,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::codec::{Form, LeaseRequest, LeaseResponse};
+use super::codec::{LeaseFrame, LeaseRequest, LeaseResponse};
 use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
@@ -73,9 +73,9 @@ impl Cipher {
         (end(8, 40), end(40, 8))
     }
 
-    fn seal(&mut self, message: &impl Form) -> Option<Vec<u8>> {
+    fn seal(&mut self, message: &impl LeaseFrame) -> Option<Vec<u8>> {
         let (_, mut body) = message
-            .write()
+            .encode()
             .ok()
             .filter(|(_, body)| body.len() <= MAX_DATAGRAM_BYTES)?;
         self.sent += 1;
@@ -87,7 +87,7 @@ impl Cipher {
     }
 
     /// Decrypts a datagram. Returns `None` if it is forged, corrupt, replayed or out of order.
-    fn open<T: Form>(&mut self, datagram: &mut [u8]) -> Option<T> {
+    fn open<T: LeaseFrame>(&mut self, datagram: &mut [u8]) -> Option<T> {
         let (id, rest) = datagram.split_first_chunk_mut::<8>()?;
         let (counter, body) = rest.split_first_chunk_mut::<8>()?;
         let counter = u64::from_be_bytes(*counter);
@@ -99,7 +99,7 @@ impl Cipher {
             .open_in_place(nonce(counter), Aad::empty(), body)
             .ok()?;
         self.received = counter;
-        T::read_numbered(body).ok()
+        T::decode_protobuf(body).ok()
     }
 }
 
@@ -111,7 +111,7 @@ struct Session {
     revision: u64,
     cipher: Cipher,
     /// The destination of the next response.
-    asked_from: Option<(Rc<UdpSocket>, SocketAddr)>,
+    reply_to: Option<(Rc<UdpSocket>, SocketAddr)>,
 }
 
 thread_local! {
@@ -135,7 +135,7 @@ impl SessionGuard {
             certificate: certificate.to_vec(),
             revision,
             cipher,
-            asked_from: None,
+            reply_to: None,
         };
         SESSIONS.with_borrow_mut(|sessions| sessions.insert(id, session));
         Self(id)
@@ -165,19 +165,19 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
         let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
             continue;
         };
-        let asked = SESSIONS.with_borrow_mut(|sessions| {
+        let request = SESSIONS.with_borrow_mut(|sessions| {
             let session = sessions.get_mut(buffer[..length].first_chunk()?)?;
-            let asked: LeaseRequest = session.cipher.open(&mut buffer[..length])?;
+            let request: LeaseRequest = session.cipher.open(&mut buffer[..length])?;
             let revision = (tls.revision)();
             if session.revision != revision {
                 (tls.peer_of)(&session.certificate)?;
                 session.revision = revision;
             }
-            session.asked_from = Some((Rc::clone(&socket), from));
-            Some(asked).filter(|asked| asked.sender() == session.node)
+            session.reply_to = Some((Rc::clone(&socket), from));
+            Some(request).filter(|request| request.sender() == session.node)
         });
-        if let Some(asked) = asked
-            && events.send(asked.event()).await.is_err()
+        if let Some(request) = request
+            && events.send(request.event()).await.is_err()
         {
             return;
         }
@@ -185,11 +185,11 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
 }
 
 /// Sends a response to every address from which the node sent a heartbeat datagram.
-pub(super) fn send_response(to: NodeId, answer: &LeaseResponse) {
+pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
     SESSIONS.with_borrow_mut(|sessions| {
         for session in sessions.values_mut().filter(|session| session.node == to) {
-            if let Some((socket, address)) = session.asked_from.take()
-                && let Some(datagram) = session.cipher.seal(answer)
+            if let Some((socket, address)) = session.reply_to.take()
+                && let Some(datagram) = session.cipher.seal(response)
             {
                 let _ = socket.try_send_to(&datagram, address);
             }
@@ -233,9 +233,10 @@ impl Client {
             loop {
                 // An error is the ICMP reply to an earlier datagram.
                 let length = from.recv(&mut buffer).await.unwrap_or(0);
-                let answer: Option<LeaseResponse> = opener.borrow_mut().open(&mut buffer[..length]);
-                if let Some(answer) = answer
-                    && events.send(answer.event(to)).await.is_err()
+                let response: Option<LeaseResponse> =
+                    opener.borrow_mut().open(&mut buffer[..length]);
+                if let Some(response) = response
+                    && events.send(response.event(to)).await.is_err()
                 {
                     return;
                 }
@@ -250,9 +251,9 @@ impl Client {
     }
 
     /// Sends a heartbeat, if there is a session. Those of cluster level 1 go over TCP only.
-    pub(super) fn send(&self, asked: &LeaseRequest) {
-        if let (Some(connected), LeaseRequest::Question(_)) = (&*self.0.borrow(), asked)
-            && let Some(datagram) = connected.cipher.borrow_mut().seal(asked)
+    pub(super) fn send(&self, request: &LeaseRequest) {
+        if let (Some(connected), LeaseRequest::Heartbeat(_)) = (&*self.0.borrow(), request)
+            && let Some(datagram) = connected.cipher.borrow_mut().seal(request)
         {
             let _ = connected.socket.try_send(&datagram);
         }
@@ -268,11 +269,11 @@ mod tests {
     fn only_fresh_intact_datagram_from_peer_is_accepted() {
         let secret = SessionSecret(std::array::from_fn(|at| at as u8));
         let (mut node, mut voter) = Cipher::pair(&secret);
-        let asked = LeaseRequest::Question(QuorumHeartbeat {
+        let request = LeaseRequest::Heartbeat(QuorumHeartbeat {
             number: 7,
             ..QuorumHeartbeat::default()
         });
-        let datagram = node.seal(&asked).expect("it is short");
+        let datagram = node.seal(&request).expect("it is short");
         for at in 0..datagram.len() {
             let mut damaged = datagram.clone();
             damaged[at] ^= 1;
@@ -287,7 +288,7 @@ mod tests {
             None,
             "reflected"
         );
-        assert_eq!(voter.open(&mut datagram.clone()), Some(asked));
+        assert_eq!(voter.open(&mut datagram.clone()), Some(request));
         assert_eq!(
             voter.open::<LeaseRequest>(&mut datagram.clone()),
             None,

@@ -126,7 +126,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
     }
     let (events, events_in) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (effects, effects_out) = mpsc::unbounded_channel();
-    let (view_in, view) = watch::channel(LeaseSnapshot::default());
+    let (snapshot_out, view) = watch::channel(LeaseSnapshot::default());
     let handle = Handle {
         events: events.clone(),
         addresses: Arc::default(),
@@ -134,7 +134,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         on_renewal: Arc::default(),
     };
     let addresses = Arc::clone(&handle.addresses);
-    let view_in = (view_in, Arc::clone(&handle.on_renewal));
+    let snapshot_out = (snapshot_out, Arc::clone(&handle.on_renewal));
     std::thread::Builder::new()
         .name("presence".into())
         .spawn(move || {
@@ -157,9 +157,17 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             };
             let local = tokio::task::LocalSet::new();
             local.block_on(&runtime, async move {
-                let entrances = LeaseListeners::new(settings.tls.clone(), events.clone(), opened);
-                tokio::task::spawn_local(entrances.maintain(settings.listen.clone()));
-                run(settings, events_in, events, effects, view_in, addresses).await;
+                let listeners = LeaseListeners::new(settings.tls.clone(), events.clone(), opened);
+                tokio::task::spawn_local(listeners.maintain(settings.listen.clone()));
+                run(
+                    settings,
+                    events_in,
+                    events,
+                    effects,
+                    snapshot_out,
+                    addresses,
+                )
+                .await;
             });
         })?;
     Ok((handle, effects_out))
@@ -178,12 +186,12 @@ async fn run(
     let mut paths = HeartbeatPaths::new(settings.tls.clone(), settings.timing, events.clone());
     let mut effects = Vec::new();
     let mut seen_term = 0;
-    let mut seen_roll = VoterConfigId::default();
-    let known = |node: NodeId| {
+    let mut seen_voter_config = VoterConfigId::default();
+    let addresses_of = |node: NodeId| {
         let addresses = addresses.lock().expect("no panic while held");
         addresses.get(&node).cloned().unwrap_or_default()
     };
-    let mut knocking: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
+    let mut probes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
     loop {
         let now = Mono::now();
         let event = tokio::select! {
@@ -201,36 +209,47 @@ async fn run(
             machine.step(now, Event::TermSeen(Term(term)), &mut effects);
         }
         let (term, index) = *settings.newest_voters.lock().expect("no panic while held");
-        let roll = VoterConfigId { term, index };
-        if roll != seen_roll {
-            seen_roll = roll;
-            machine.step(now, Event::RollSeen(roll), &mut effects);
+        let voter_config = VoterConfigId { term, index };
+        if voter_config != seen_voter_config {
+            seen_voter_config = voter_config;
+            machine.step(now, Event::RollSeen(voter_config), &mut effects);
         }
         if let Event::Grant { from, .. } | Event::Answer { from, .. } = event {
             paths.record_response(from);
         }
         if let Event::HungUp(node) = event
-            && knocking.get(&node).is_none_or(|task| task.is_finished())
+            && probes.get(&node).is_none_or(|task| task.is_finished())
         {
-            let asking = tcp_probe::probe_node(node, known(node), settings.timing, events.clone());
-            knocking.insert(node, tokio::task::spawn_local(asking));
+            let probe =
+                tcp_probe::probe_node(node, addresses_of(node), settings.timing, events.clone());
+            probes.insert(node, tokio::task::spawn_local(probe));
         }
         machine.step(now, event, &mut effects);
         for effect in effects.drain(..) {
             match effect {
                 Effect::Ask(to, renewal) => {
-                    paths.send_heartbeat(now, to, known(to), &LeaseRequest::Renewal(renewal));
+                    paths.send_heartbeat(
+                        now,
+                        to,
+                        addresses_of(to),
+                        &LeaseRequest::Renewal(renewal),
+                    );
                 }
-                Effect::Question(to, question) => {
-                    paths.send_heartbeat(now, to, known(to), &LeaseRequest::Question(question));
+                Effect::Question(to, heartbeat) => {
+                    paths.send_heartbeat(
+                        now,
+                        to,
+                        addresses_of(to),
+                        &LeaseRequest::Heartbeat(heartbeat),
+                    );
                 }
                 Effect::Answer(to, grant) => links::send_response(to, &LeaseResponse::Grant(grant)),
-                Effect::Reply(to, answer) => {
-                    links::send_response(to, &LeaseResponse::Answer(answer))
+                Effect::Reply(to, response) => {
+                    links::send_response(to, &LeaseResponse::VoterResponse(response))
                 }
-                Effect::Note(note) => {
+                Effect::Note(record) => {
                     let writing =
-                        persist_voter_record(settings.notebook.clone(), note, events.clone());
+                        persist_voter_record(settings.notebook.clone(), record, events.clone());
                     tokio::task::spawn_local(writing);
                 }
                 other => {
@@ -238,13 +257,13 @@ async fn run(
                 }
             }
         }
-        let seen = machine.view(now);
-        record_lease_metrics(&view.borrow(), &seen, now);
-        let is_renewed = seen.held && seen.heard > view.borrow().heard;
+        let snapshot = machine.view(now);
+        record_lease_metrics(&view.borrow(), &snapshot, now);
+        let is_renewed = snapshot.held && snapshot.heard > view.borrow().heard;
         if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
-            call(&seen);
+            call(&snapshot);
         }
-        view.send_replace(seen);
+        view.send_replace(snapshot);
     }
 }
 
@@ -262,18 +281,18 @@ fn record_lease_metrics(before: &LeaseSnapshot, after: &LeaseSnapshot, now: Mono
 /// Writes a note, retrying until it succeeds: the disk may be full or stalled. Leases are renewed
 /// meanwhile.
 async fn persist_voter_record(
-    notebook: VoterRecordStore,
-    note: VoterRecord,
+    store: VoterRecordStore,
+    record: VoterRecord,
     events: mpsc::Sender<Event>,
 ) {
-    let mut told = false;
+    let mut has_logged = false;
     loop {
-        let notebook = notebook.clone();
-        match tokio::task::spawn_blocking(move || notebook.write(note)).await {
+        let store = store.clone();
+        match tokio::task::spawn_blocking(move || store.write(record)).await {
             Ok(Ok(())) => break,
-            Ok(Err(e)) if !told => {
+            Ok(Err(e)) if !has_logged => {
                 tracing::warn!("failed to save this voter's maximum lease length: {e}; retrying");
-                told = true;
+                has_logged = true;
             }
             _ => {}
         }

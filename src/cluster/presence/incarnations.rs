@@ -17,7 +17,7 @@ const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 pub(super) struct SeenIncarnations {
     /// The newest incarnation seen; 0 if none.
     newest: u64,
-    question: u64,
+    seq: u64,
     /// Earlier incarnations, newest last.
     former: VecDeque<u64>,
 }
@@ -25,17 +25,18 @@ pub(super) struct SeenIncarnations {
 impl SeenIncarnations {
     /// Records a heartbeat and returns whether it is new. `recent` is true if the node was heard a
     /// moment ago.
-    pub(super) fn record_heartbeat(&mut self, life: u64, question: u64, recent: bool) -> bool {
-        let older = question <= self.question;
-        if life != self.newest {
+    pub(super) fn record_heartbeat(&mut self, incarnation: u64, seq: u64, recent: bool) -> bool {
+        let older = seq <= self.seq;
+        if incarnation != self.newest {
             // A new incarnation uses higher sequence numbers unless its machine rebooted, which
             // takes longer than a moment.
-            if self.former.contains(&life) || (older && recent && self.newest != 0) {
+            if self.former.contains(&incarnation) || (older && recent && self.newest != 0) {
                 return false;
             }
             // A receiver that has just restarted remembers no earlier incarnations, but their
             // heartbeats may still arrive late by another path.
-            if self.newest.wrapping_sub(life) < INCARNATIONS_PER_PROCESS && self.newest != 0 {
+            if self.newest.wrapping_sub(incarnation) < INCARNATIONS_PER_PROCESS && self.newest != 0
+            {
                 return false;
             }
             if self.newest != 0 {
@@ -47,7 +48,7 @@ impl SeenIncarnations {
         } else if older {
             return false;
         }
-        (self.newest, self.question) = (life, question);
+        (self.newest, self.seq) = (incarnation, seq);
         true
     }
 }
@@ -59,16 +60,16 @@ mod tests {
     #[test]
     fn delayed_heartbeat_does_not_revive_earlier_incarnation() {
         // A receiver that restarted in between has seen only one incarnation.
-        let mut lives = SeenIncarnations::default();
+        let mut seen = SeenIncarnations::default();
         let (former, now) = (7 << 40, (7 << 40) + 1);
-        assert!(lives.record_heartbeat(now, 2_000, false));
-        assert!(!lives.record_heartbeat(former, 1_000, false));
+        assert!(seen.record_heartbeat(now, 2_000, false));
+        assert!(!seen.record_heartbeat(former, 1_000, false));
         assert!(
-            lives.record_heartbeat(now, 2_100, false),
+            seen.record_heartbeat(now, 2_100, false),
             "it is heard as before"
         );
         // Another process picks a new random number, which may be lower or higher.
-        assert!(lives.record_heartbeat(3 << 40, 10, false));
-        assert!(!lives.record_heartbeat(now, 2_200, false));
+        assert!(seen.record_heartbeat(3 << 40, 10, false));
+        assert!(!seen.record_heartbeat(now, 2_200, false));
     }
 }

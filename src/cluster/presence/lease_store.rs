@@ -43,9 +43,11 @@ impl VoterRecordStore {
             Err(why) => return self.handle_unreadable(&why),
         };
         match lease::Note::decode(content) {
-            Ok(note) => Some(VoterRecord {
-                longest_ms: note.longest_ms,
-                settled: note.settled.map(|roll| decode_voter_config_id(Some(roll))),
+            Ok(record) => Some(VoterRecord {
+                longest_ms: record.longest_ms,
+                settled: record
+                    .settled
+                    .map(|voter_config| decode_voter_config_id(Some(voter_config))),
             }),
             Err(e) => self.handle_unreadable(&e.to_string()),
         }
@@ -57,10 +59,10 @@ impl VoterRecordStore {
         None
     }
 
-    pub(super) fn write(&self, note: VoterRecord) -> io::Result<()> {
+    pub(super) fn write(&self, record: VoterRecord) -> io::Result<()> {
         let content = lease::Note {
-            longest_ms: note.longest_ms,
-            settled: note.settled.map(encode_voter_config_id),
+            longest_ms: record.longest_ms,
+            settled: record.settled.map(encode_voter_config_id),
         };
         let sealed = seal(&self.owner, &content.encode_to_vec());
         files::replace(&self.path, &sealed)
@@ -75,23 +77,23 @@ mod tests {
     #[test]
     fn note_is_read_only_if_intact_and_owned() {
         let dir = tempfile::tempdir().unwrap();
-        let mine = VoterRecordStore::new(dir.path(), Uuid::from_u128(1));
-        assert_eq!(mine.read(), None);
+        let store = VoterRecordStore::new(dir.path(), Uuid::from_u128(1));
+        assert_eq!(store.read(), None);
         for settled in [None, Some(VoterConfigId { term: 2, index: 9 })] {
-            let note = VoterRecord {
+            let record = VoterRecord {
                 longest_ms: 1_100,
                 settled,
             };
-            mine.write(note).unwrap();
-            assert_eq!(mine.read(), Some(note));
+            store.write(record).unwrap();
+            assert_eq!(store.read(), Some(record));
         }
         assert_eq!(
             VoterRecordStore::new(dir.path(), Uuid::from_u128(2)).read(),
             None
         );
-        let mut torn = std::fs::read(&mine.path).unwrap();
+        let mut torn = std::fs::read(&store.path).unwrap();
         torn.pop();
-        std::fs::write(&mine.path, torn).unwrap();
-        assert_eq!(mine.read(), None);
+        std::fs::write(&store.path, torn).unwrap();
+        assert_eq!(store.read(), None);
     }
 }

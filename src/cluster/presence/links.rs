@@ -26,17 +26,17 @@ const LINK_USER_TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// Open incoming connections, by node.
-    static ASKERS: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<LeaseResponse>>>> =
+    static INCOMING: RefCell<BTreeMap<NodeId, Vec<mpsc::Sender<LeaseResponse>>>> =
         const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Sends a response to a node over all its open connections.
-pub(super) fn send_response(to: NodeId, answer: &LeaseResponse) {
-    datagrams::send_response(to, answer);
-    ASKERS.with_borrow(|askers| {
-        for asker in askers.get(&to).into_iter().flatten() {
+pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
+    datagrams::send_response(to, response);
+    INCOMING.with_borrow(|incoming| {
+        for connection in incoming.get(&to).into_iter().flatten() {
             // A stalled path drops this response; the next one supersedes it.
-            let _ = asker.try_send(answer.clone());
+            let _ = connection.try_send(response.clone());
         }
     });
 }
@@ -46,7 +46,7 @@ pub(super) struct LeaseListeners {
     tls: Tls,
     events: mpsc::Sender<Event>,
     open: BTreeMap<SocketAddr, AbortHandle>,
-    told: BTreeMap<SocketAddr, String>,
+    bind_errors: BTreeMap<SocketAddr, String>,
 }
 
 impl LeaseListeners {
@@ -57,16 +57,16 @@ impl LeaseListeners {
         events: mpsc::Sender<Event>,
         opened: Vec<(SocketAddr, std::net::TcpListener)>,
     ) -> Self {
-        let mut entrances = Self {
+        let mut listeners = Self {
             tls,
             events,
             open: BTreeMap::new(),
-            told: BTreeMap::new(),
+            bind_errors: BTreeMap::new(),
         };
         for (address, listener) in opened {
-            entrances.add_listener(address, Ok(listener));
+            listeners.add_listener(address, Ok(listener));
         }
-        entrances
+        listeners
     }
 
     /// Keeps the listeners in sync with the configured addresses, retrying those that cannot be
@@ -75,7 +75,7 @@ impl LeaseListeners {
         loop {
             let addresses = wanted.borrow_and_update().clone();
             self.reconcile(&addresses);
-            let missing = !self.told.is_empty();
+            let missing = !self.bind_errors.is_empty();
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() {
                     // The sender is gone, so the addresses can no longer change.
@@ -87,14 +87,15 @@ impl LeaseListeners {
     }
 
     fn reconcile(&mut self, wanted: &[SocketAddr]) {
-        self.open.retain(|address, entrance| {
+        self.open.retain(|address, task| {
             let stays = wanted.contains(address);
             if !stays {
-                entrance.abort();
+                task.abort();
             }
             stays
         });
-        self.told.retain(|address, _| wanted.contains(address));
+        self.bind_errors
+            .retain(|address, _| wanted.contains(address));
         for address in wanted {
             if !self.open.contains_key(address) {
                 self.add_listener(*address, listen(*address));
@@ -109,7 +110,7 @@ impl LeaseListeners {
     ) {
         match listener.and_then(TcpListener::from_std) {
             Ok(listener) => {
-                if self.told.remove(&address).is_some() {
+                if self.bind_errors.remove(&address).is_some() {
                     tracing::info!("now listening for leases on {address}");
                 }
                 let accepting = accept(listener, self.tls.clone(), self.events.clone());
@@ -120,10 +121,10 @@ impl LeaseListeners {
             }
             Err(e) => {
                 let why = cannot_listen(address, &e);
-                if self.told.get(&address) != Some(&why) {
+                if self.bind_errors.get(&address) != Some(&why) {
                     tracing::warn!("failed to listen for leases: {why}");
                 }
-                self.told.insert(address, why);
+                self.bind_errors.insert(address, why);
             }
         }
     }
@@ -170,38 +171,38 @@ async fn serve(
     let certificate = certificate.and_then(|chain| chain.first()).cloned();
     let certificate =
         certificate.ok_or_else(|| std::io::Error::other("the peer presented no certificate"))?;
-    let unbelieved = || {
+    let untrusted = || {
         std::io::Error::other("the peer's certificate belongs to no node or has been superseded")
     };
     let mut revision = (tls.revision)();
-    let node = (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
+    let node = (tls.peer_of)(&certificate).ok_or_else(untrusted)?;
     let secret = SessionSecret::export(stream.get_ref().1);
     let session = secret.map(|secret| SessionGuard::new(&secret, node, &certificate, revision));
     let (mut read, mut write) = tokio::io::split(stream);
-    let (answers_in, mut answers) = mpsc::channel::<LeaseResponse>(8);
-    let mine = answers_in.clone();
-    ASKERS.with_borrow_mut(|askers| askers.entry(node).or_default().push(answers_in));
+    let (response_sender, mut responses) = mpsc::channel::<LeaseResponse>(8);
+    let own_sender = response_sender.clone();
+    INCOMING.with_borrow_mut(|incoming| incoming.entry(node).or_default().push(response_sender));
     let writing = async {
-        while let Some(answer) = answers.recv().await {
-            write_frame(&mut write, &answer).await?;
+        while let Some(response) = responses.recv().await {
+            write_frame(&mut write, &response).await?;
         }
         Ok(())
     };
     let reading = async {
         loop {
-            let asked = read_frame::<LeaseRequest>(&mut read).await?;
+            let request = read_frame::<LeaseRequest>(&mut read).await?;
             if (tls.revision)() != revision {
                 revision = (tls.revision)();
-                (tls.peer_of)(&certificate).ok_or_else(unbelieved)?;
+                (tls.peer_of)(&certificate).ok_or_else(untrusted)?;
             }
             // The certificate, not the message, identifies the sender.
-            if asked.sender() != node {
+            if request.sender() != node {
                 return Err(std::io::Error::other(format!(
                     "node {node} sent a heartbeat claiming to be node {}",
-                    asked.sender()
+                    request.sender()
                 )));
             }
-            if events.send(asked.event()).await.is_err() {
+            if events.send(request.event()).await.is_err() {
                 return Ok(());
             }
         }
@@ -217,9 +218,9 @@ async fn serve(
     if result.as_ref().is_err_and(is_closed_by_peer) {
         let _ = events.send(Event::HungUp(node)).await;
     }
-    ASKERS.with_borrow_mut(|askers| {
-        if let Some(paths) = askers.get_mut(&node) {
-            paths.retain(|path| !path.same_channel(&mine));
+    INCOMING.with_borrow_mut(|incoming| {
+        if let Some(paths) = incoming.get_mut(&node) {
+            paths.retain(|path| !path.same_channel(&own_sender));
         }
     });
     result
@@ -236,18 +237,18 @@ pub(super) fn spawn_link(
     to: NodeId,
     address: SocketAddr,
     tls: Tls,
-    patience: Duration,
+    io_timeout: Duration,
     events: mpsc::Sender<Event>,
 ) -> Link {
-    let (questions_in, mut questions) = mpsc::channel::<LeaseRequest>(2);
+    let (request_sender, mut requests) = mpsc::channel::<LeaseRequest>(2);
     let link = Link {
-        stream: questions_in,
+        stream: request_sender,
         datagrams: Client::default(),
     };
     let datagrams = link.datagrams.clone();
     tokio::task::spawn_local(async move {
-        while let Some(mut question) = questions.recv().await {
-            let connected = tokio::time::timeout(patience, connect(address, &tls)).await;
+        while let Some(mut request) = requests.recv().await {
+            let connected = tokio::time::timeout(io_timeout, connect(address, &tls)).await;
             let stream = match connected {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(e)) => {
@@ -272,8 +273,8 @@ pub(super) fn spawn_link(
             let reader = tokio::task::spawn_local(async move {
                 let ended = loop {
                     match read_frame::<LeaseResponse>(&mut read).await {
-                        Ok(answer) => {
-                            if events.send(answer.event(to)).await.is_err() {
+                        Ok(response) => {
+                            if events.send(response.event(to)).await.is_err() {
                                 return;
                             }
                         }
@@ -285,12 +286,13 @@ pub(super) fn spawn_link(
                 }
             });
             loop {
-                let sent = tokio::time::timeout(patience, write_frame(&mut write, &question)).await;
+                let sent =
+                    tokio::time::timeout(io_timeout, write_frame(&mut write, &request)).await;
                 if !matches!(sent, Ok(Ok(()))) || reader.is_finished() {
                     break;
                 }
-                match questions.recv().await {
-                    Some(next) => question = next,
+                match requests.recv().await {
+                    Some(next) => request = next,
                     None => break,
                 }
             }

@@ -45,40 +45,40 @@ pub struct Machine {
     members: BTreeSet<NodeId>,
     last_step: Option<Mono>,
     /// The leader that last responded to this node, and when.
-    last_answer: Option<(NodeId, Mono)>,
+    last_leader_response: Option<(NodeId, Mono)>,
     /// When this node began sending renewals to its current leader.
-    led_since: Mono,
+    following_since: Mono,
     /// The previous leader, and how long it had been unresponsive when its term ended.
-    unanswered: Option<(NodeId, u64)>,
+    previous_leader_silence: Option<(NodeId, u64)>,
     /// This node may run resources until this time.
     lease_until: Mono,
     /// Send time of the newest heartbeat that a majority answered with a promise.
-    heard_at: Mono,
+    renewed_at: Mono,
     held: bool,
     /// When this incarnation first requested a lease, if it has never held one.
-    unheeded_since: Option<Mono>,
+    unleased_since: Option<Mono>,
     /// Set when this incarnation is declared dead. Until this time the node accepts no lease, so
     /// that it can stop its resources.
-    lets_go_until: Mono,
-    asks: VecDeque<(u64, Mono)>,
-    next_ask: u64,
+    stopping_until: Mono,
+    sent_heartbeats: VecDeque<(u64, Mono)>,
+    next_seq: u64,
     /// This node's lease-expiry policy.
-    pledge: Option<LeaseExpiryPolicy>,
+    expiry_policy: Option<LeaseExpiryPolicy>,
     /// The newest heartbeat that promised to stop resources on expiry. A receiver may rely on it
     /// even if no response arrived.
-    lets_go_since: u64,
+    last_stop_promise_seq: u64,
     /// The newest heartbeat that was answered with a lease.
-    granted: u64,
-    ask_at: Mono,
+    last_granted_seq: u64,
+    next_heartbeat_at: Mono,
     echo: Option<u64>,
-    reign: Option<LeaderLeaseState>,
+    leader_leases: Option<LeaderLeaseState>,
     /// When each peer's daemon was last seen to exit. Cleared by its next heartbeat.
-    hung_up: BTreeMap<NodeId, Mono>,
+    daemon_exits: BTreeMap<NodeId, Mono>,
     near_misses: u64,
     longest_pause_ms: u64,
     /// Whether quorum leases are in use. The leader then grants none itself.
-    promises: bool,
-    promised: QuorumLeaseState,
+    uses_quorum_leases: bool,
+    quorum: QuorumLeaseState,
     /// Silence after which a suspected node is lost; 0 where suspicion is enough.
     loss_ms: u64,
     startup: Startup,
@@ -97,30 +97,30 @@ struct LeaderLeaseState {
     peers: BTreeMap<NodeId, Peer>,
     majority: bool,
     /// This node's last reported incarnation.
-    myself: Option<u64>,
+    own_incarnation: Option<u64>,
     /// This node's last reported lease-expiry policy.
-    own_pledge: Option<LeaseExpiryPolicy>,
+    own_policy: Option<LeaseExpiryPolicy>,
 }
 
 #[derive(Debug)]
 struct Peer {
     state: Option<PeerState>,
     /// The newest incarnation seen while the peer was receiving our responses, if any.
-    life: Option<u64>,
+    incarnation: Option<u64>,
     /// Send time of the newest response known to have arrived; initially the start of the term.
-    reached: Mono,
+    last_delivered: Mono,
     /// The peer's fenced incarnation.
-    condemned: Option<u64>,
-    heard: Mono,
+    fenced_incarnation: Option<u64>,
+    last_heard: Mono,
     /// Whether this daemon has ever seen the peer. One that was never seen may just be starting
     /// late.
     ever_heard: bool,
     /// Upper bound on the expiry of the peer's leases.
     lease_bound: Mono,
     /// The lease-expiry policy in the peer's newest request.
-    pledge: Option<LeaseExpiryPolicy>,
+    expiry_policy: Option<LeaseExpiryPolicy>,
     /// The peer's incarnations and sequence numbers, for deduplication.
-    lives: SeenIncarnations,
+    incarnations: SeenIncarnations,
 }
 
 impl Machine {
@@ -135,27 +135,27 @@ impl Machine {
             voters: Vec::new(),
             members: BTreeSet::new(),
             last_step: None,
-            last_answer: None,
-            led_since: Mono(0),
-            unanswered: None,
+            last_leader_response: None,
+            following_since: Mono(0),
+            previous_leader_silence: None,
             lease_until: Mono(0),
-            heard_at: Mono(0),
+            renewed_at: Mono(0),
             held: false,
-            unheeded_since: None,
-            lets_go_until: Mono(0),
-            asks: VecDeque::new(),
-            next_ask: 1,
-            pledge: None,
-            lets_go_since: 0,
-            granted: 0,
-            ask_at: Mono(0),
+            unleased_since: None,
+            stopping_until: Mono(0),
+            sent_heartbeats: VecDeque::new(),
+            next_seq: 1,
+            expiry_policy: None,
+            last_stop_promise_seq: 0,
+            last_granted_seq: 0,
+            next_heartbeat_at: Mono(0),
             echo: None,
-            reign: None,
-            hung_up: BTreeMap::new(),
+            leader_leases: None,
+            daemon_exits: BTreeMap::new(),
             near_misses: 0,
             longest_pause_ms: 0,
-            promises: false,
-            promised: QuorumLeaseState::new(),
+            uses_quorum_leases: false,
+            quorum: QuorumLeaseState::new(),
             loss_ms: 0,
             startup: Startup::default(),
             lapsed_after: Mono(0),
@@ -164,18 +164,18 @@ impl Machine {
 
     /// Restores the note that an earlier daemon of this node left on disk.
     pub fn with_note(mut self, found: Option<VoterRecord>) -> Self {
-        self.promised.notes = VoterRecordTracker::new(found);
+        self.quorum.records = VoterRecordTracker::new(found);
         self
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Mono, event: Event, effects: &mut Vec<Effect>) {
         if self.last_step.is_none() {
-            self.promised.initialize(now);
+            self.quorum.initialize(now);
         }
         let before = (self.term, self.held.then_some(self.incarnation));
         self.detect_pause(now);
-        if self.promises {
+        if self.uses_quorum_leases {
             self.check_majority_contact(now);
             self.check_short_lease(now, effects);
             // Check for expiry first: a late response must not revive an incarnation that has
@@ -192,7 +192,7 @@ impl Machine {
             } => {
                 if voters != self.voters {
                     self.on_voters_changed(now);
-                    self.ask_at = now;
+                    self.next_heartbeat_at = now;
                 }
                 self.voters = voters;
                 self.members = members;
@@ -202,7 +202,7 @@ impl Machine {
                 let deposed = leader.is_none() && self.leader == Some(self.me);
                 if term == self.term && leader != self.leader && (leader.is_some() || deposed) {
                     self.leader = leader;
-                    (self.led_since, self.ask_at) = (now, now);
+                    (self.following_since, self.next_heartbeat_at) = (now, now);
                 }
                 self.update_leader_state(now);
             }
@@ -212,39 +212,46 @@ impl Machine {
             }
             Event::Level(level) if level >= PROMISES => self.switch_to_quorum_leases(now),
             Event::Level(_) => {}
-            Event::Roll(roll) => self.promised.set_voter_config(roll),
-            Event::RollSeen(roll) => self.promised.roll_seen = roll,
-            Event::Noted => self.promised.on_record_persisted(),
-            Event::Fenced(fenced) => self.promised.is_fenced = fenced,
-            Event::Question(question) => self.on_heartbeat(now, question, effects),
-            Event::Answer { from, answer } => self.on_voter_response(now, from, &answer),
-            Event::Renewal(renewal) if self.promises => {
+            Event::Roll(voter_config) => self.quorum.set_voter_config(voter_config),
+            Event::RollSeen(voter_config) => self.quorum.logged_voter_config = voter_config,
+            Event::Noted => self.quorum.on_record_persisted(),
+            Event::Fenced(fenced) => self.quorum.has_fence_device = fenced,
+            Event::Question(heartbeat) => self.on_heartbeat(now, heartbeat, effects),
+            Event::Answer {
+                from,
+                answer: response,
+            } => self.on_voter_response(now, from, &response),
+            Event::Renewal(renewal) if self.uses_quorum_leases => {
                 announce_quorum_leases(&renewal, self.term, effects)
             }
             Event::Renewal(renewal) => self.on_renewal(now, renewal, effects),
             Event::Grant { from, grant } => self.on_grant(now, from, grant),
             Event::HungUp(node) => {
-                self.hung_up.insert(node, now);
+                self.daemon_exits.insert(node, now);
             }
             Event::Gone(node) => {
-                self.hung_up.remove(&node);
+                self.daemon_exits.remove(&node);
             }
-            Event::Condemned(node, life) if node == self.me => {
-                if life == self.incarnation {
-                    self.lets_go_until = now.plus(self.timing.stop_deadline_ms);
+            Event::Condemned(node, peer_incarnation) if node == self.me => {
+                if peer_incarnation == self.incarnation {
+                    self.stopping_until = now.plus(self.timing.stop_deadline_ms);
                 }
             }
-            Event::Condemned(node, life) => {
-                self.promised.mark_fenced(node, life);
-                if let Some(peer) = self.reign.as_mut().and_then(|r| r.peers.get_mut(&node)) {
-                    peer.condemned = Some(life);
+            Event::Condemned(node, peer_incarnation) => {
+                self.quorum.mark_fenced(node, peer_incarnation);
+                if let Some(peer) = self
+                    .leader_leases
+                    .as_mut()
+                    .and_then(|r| r.peers.get_mut(&node))
+                {
+                    peer.fenced_incarnation = Some(peer_incarnation);
                 }
             }
-            Event::Pledge(pledge) => self.pledge = Some(pledge),
+            Event::Pledge(expiry_policy) => self.expiry_policy = Some(expiry_policy),
             Event::Startup(startup) => self.startup = startup,
             Event::LossTimeout(loss_ms) => self.loss_ms = loss_ms,
-            Event::ShortLeases(nodes) => self.promised.short_leases = nodes,
-            Event::PoweredOff(node) => self.promised.mark_powered_off(node),
+            Event::ShortLeases(nodes) => self.quorum.short_leases = nodes,
+            Event::PoweredOff(node) => self.quorum.mark_powered_off(node),
             Event::Tick => {}
         }
         self.advance(now, effects);
@@ -263,7 +270,7 @@ impl Machine {
             "an incarnation ends with its lease"
         );
         assert!(
-            self.reign.is_none() || !self.promises,
+            self.leader_leases.is_none() || !self.uses_quorum_leases,
             "leases are granted by the leader or by the voters, never by both"
         );
     }
@@ -273,29 +280,33 @@ impl Machine {
         // Wake at least once per heartbeat interval, to distinguish a pause of this thread from a
         // quiet network.
         let mut at = now.plus(self.timing.renew_ms);
-        if self.promises {
+        if self.uses_quorum_leases {
             at = at.min(self.next_peer_timeout(now));
         }
-        if self.promises || self.leader.is_some_and(|leader| leader != self.me) {
-            at = at.min(self.ask_at);
+        if self.uses_quorum_leases || self.leader.is_some_and(|leader| leader != self.me) {
+            at = at.min(self.next_heartbeat_at);
         }
         if let Some(lapses) = self.short_lease_expiry() {
             at = at.min(lapses);
         }
         if self.held {
             at = at.min(self.lease_until.plus(1));
-        } else if self.lets_go_until > now {
-            at = at.min(self.lets_go_until);
+        } else if self.stopping_until > now {
+            at = at.min(self.stopping_until);
         }
-        for (id, peer) in self.reign.iter().flat_map(|reign| &reign.peers) {
+        for (id, peer) in self
+            .leader_leases
+            .iter()
+            .flat_map(|leader_leases| &leader_leases.peers)
+        {
             at = match peer.state {
                 Some(PeerState::Expired) => at,
                 Some(PeerState::Suspect { .. } | PeerState::Lost { .. }) => {
                     at.min(peer_stop_deadline(&self.timing, peer).plus(1))
                 }
                 Some(PeerState::Alive { .. }) | None => at.min(
-                    peer.heard
-                        .plus(suspicion_timeout_ms(&self.timing, &self.hung_up, *id) + 1),
+                    peer.last_heard
+                        .plus(suspicion_timeout_ms(&self.timing, &self.daemon_exits, *id) + 1),
                 ),
             };
         }
@@ -304,16 +315,16 @@ impl Machine {
 
     /// Returns a snapshot of the current state.
     pub fn view(&self, now: Mono) -> LeaseSnapshot {
-        let (peers, pledges) = match self.promises {
-            true => self.promised.peer_snapshot(self.me, now),
+        let (peers, policies) = match self.uses_quorum_leases {
+            true => self.quorum.peer_snapshot(self.me, now),
             false => self.peer_snapshot(now),
         };
         LeaseSnapshot {
             held: self.held,
             incarnation: self.incarnation,
             until: self.lease_until,
-            heard: match self.promises {
-                true => self.heard_at,
+            heard: match self.uses_quorum_leases {
+                true => self.renewed_at,
                 false => self.lease_until.minus(self.timing.lease_ms),
             },
             may_keep: self.may_run_without_lease(),
@@ -321,12 +332,12 @@ impl Machine {
             near_misses: self.near_misses,
             longest_pause_ms: self.longest_pause_ms,
             peers,
-            pledges,
+            pledges: policies,
             lease_ends: self.peer_lease_expiries(now),
-            startups: self.promised.startups(),
+            startups: self.quorum.startups(),
             lapses: self.lapse_proofs(now),
             unheard: self.unresponsive_nodes(now),
-            longest_lease_ms: match self.promises {
+            longest_lease_ms: match self.uses_quorum_leases {
                 true => LeaseDurations::STANDARD.longest_ms,
                 false => self.timing.lease_ms,
             },
@@ -341,16 +352,16 @@ impl Machine {
         Vec<(NodeId, PeerState, u64)>,
         Vec<(NodeId, LeaseExpiryPolicy)>,
     ) {
-        let Some(reign) = &self.reign else {
+        let Some(leader_leases) = &self.leader_leases else {
             return Default::default();
         };
-        let peers = reign.peers.iter();
-        let heard = |(id, p): (&NodeId, &Peer)| p.state.map(|s| (*id, s, now.since(p.heard)));
-        let own = std::iter::once((self.me, reign.own_pledge));
-        let pledges = own.chain(peers.clone().map(|(id, p)| (*id, p.pledge)));
+        let peers = leader_leases.peers.iter();
+        let heard = |(id, p): (&NodeId, &Peer)| p.state.map(|s| (*id, s, now.since(p.last_heard)));
+        let own = std::iter::once((self.me, leader_leases.own_policy));
+        let policies = own.chain(peers.clone().map(|(id, p)| (*id, p.expiry_policy)));
         (
             peers.filter_map(heard).collect(),
-            pledges.filter_map(|(id, p)| Some((id, p?))).collect(),
+            policies.filter_map(|(id, p)| Some((id, p?))).collect(),
         )
     }
 
@@ -361,14 +372,18 @@ impl Machine {
         self.last_step = Some(now);
         self.longest_pause_ms = self.longest_pause_ms.max(pause);
         if pause * 2 > self.timing.suspect_ms {
-            self.promised.record_pause(now);
-            for peer in self.reign.iter_mut().flat_map(|r| r.peers.values_mut()) {
+            self.quorum.record_pause(now);
+            for peer in self
+                .leader_leases
+                .iter_mut()
+                .flat_map(|r| r.peers.values_mut())
+            {
                 // This does not revive a peer that was already unresponsive.
                 if matches!(peer.state, None | Some(PeerState::Alive { .. })) {
-                    peer.heard = now;
+                    peer.last_heard = now;
                 }
             }
-            if let Some((_, at)) = &mut self.last_answer {
+            if let Some((_, at)) = &mut self.last_leader_response {
                 *at = now;
             }
         }
@@ -379,59 +394,64 @@ impl Machine {
     fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
-                let answer = self.last_answer.filter(|(from, _)| *from == leader);
-                let silent = |(from, at): (_, Mono)| (from, now.since(at.max(self.led_since)));
-                self.unanswered = answer.map(silent);
+                let response = self
+                    .last_leader_response
+                    .filter(|(from, _)| *from == leader);
+                let silent =
+                    |(from, at): (_, Mono)| (from, now.since(at.max(self.following_since)));
+                self.previous_leader_silence = response.map(silent);
             }
             self.term = term;
             self.leader = None;
             self.echo = None;
-            if self.promises {
+            if self.uses_quorum_leases {
                 // The next leader must learn that this node knows the new term.
-                self.ask_at = now;
+                self.next_heartbeat_at = now;
             }
         }
     }
 
     fn update_leader_state(&mut self, now: Mono) {
-        if self.promises || self.leader != Some(self.me) {
-            self.reign = None;
+        if self.uses_quorum_leases || self.leader != Some(self.me) {
+            self.leader_leases = None;
             return;
         }
         let lease_bound = match seeded(Bug::NoWaitForOldLeases) {
             true => Mono(0),
             false => now.plus(self.timing.lease_ms),
         };
-        let unanswered = self.unanswered;
-        let reign = self.reign.get_or_insert_with(|| LeaderLeaseState {
+        let previous_leader_silence = self.previous_leader_silence;
+        let leader_leases = self.leader_leases.get_or_insert_with(|| LeaderLeaseState {
             since: now,
             grants: VecDeque::new(),
             next_grant: 1,
             followed: BTreeMap::new(),
             peers: BTreeMap::new(),
             majority: false,
-            myself: None,
-            own_pledge: None,
+            own_incarnation: None,
+            own_policy: None,
         });
-        reign.peers.retain(|id, _| self.members.contains(id));
-        reign
+        leader_leases
+            .peers
+            .retain(|id, _| self.members.contains(id));
+        leader_leases
             .followed
             .retain(|id, _| self.voters.iter().any(|set| set.contains(id)));
         for id in self.members.iter().filter(|id| **id != self.me) {
-            reign.peers.entry(*id).or_insert_with(|| {
+            leader_leases.peers.entry(*id).or_insert_with(|| {
                 // A dead leader's silence began before the election that it caused.
-                let silent = unanswered.filter(|(leader, _)| leader == id);
+                let silent = previous_leader_silence.filter(|(leader, _)| leader == id);
                 let heard = silent.map_or(now, |(_, ms)| now.minus(ms));
                 Peer {
                     state: None,
-                    life: None,
-                    reached: reign.since,
-                    condemned: None,
-                    heard,
+                    incarnation: None,
+                    last_delivered: leader_leases.since,
+                    fenced_incarnation: None,
+                    last_heard: heard,
                     ever_heard: silent.is_some(),
                     lease_bound,
-                    pledge: None,
-                    lives: SeenIncarnations::default(),
+                    expiry_policy: None,
+                    incarnations: SeenIncarnations::default(),
                 }
             });
         }
@@ -443,65 +463,71 @@ impl Machine {
         if renewal.term < self.term || self.leader != Some(self.me) {
             return; // Stale term, or this node is not the leader: the sender finds the leader through Raft.
         }
-        let Some(reign) = &mut self.reign else { return };
-        if let Some(peer) = reign.peers.get_mut(&renewal.node) {
-            let recent = now.since(peer.heard) < self.timing.suspect_ms;
+        let Some(leader_leases) = &mut self.leader_leases else {
+            return;
+        };
+        if let Some(peer) = leader_leases.peers.get_mut(&renewal.node) {
+            let recent = now.since(peer.last_heard) < self.timing.suspect_ms;
             if !peer
-                .lives
+                .incarnations
                 .record_heartbeat(renewal.incarnation, renewal.ask, recent)
             {
                 return;
             }
         }
         let echoed = renewal.echo.and_then(|echo| {
-            let grant = reign.grants.iter().find(|(id, _)| *id == echo);
+            let grant = leader_leases.grants.iter().find(|(id, _)| *id == echo);
             grant.map(|(_, sent)| *sent)
         });
         if let Some(sent) = echoed
             && self.voters.iter().any(|set| set.contains(&renewal.node))
         {
-            let followed = reign.followed.entry(renewal.node).or_insert(sent);
+            let followed = leader_leases.followed.entry(renewal.node).or_insert(sent);
             *followed = (*followed).max(sent);
         }
-        let until = majority_ack_time(&self.voters, &reign.followed, self.me, now)
+        let until = majority_ack_time(&self.voters, &leader_leases.followed, self.me, now)
             .map_or(now, |t| t.plus(self.timing.lease_ms));
-        let Some(peer) = reign.peers.get_mut(&renewal.node) else {
+        let Some(peer) = leader_leases.peers.get_mut(&renewal.node) else {
             return;
         };
-        if peer.condemned == Some(renewal.incarnation) {
+        if peer.fenced_incarnation == Some(renewal.incarnation) {
             return;
         }
-        self.hung_up.remove(&renewal.node);
-        peer.reached = peer.reached.max(echoed.unwrap_or(peer.reached));
+        self.daemon_exits.remove(&renewal.node);
+        peer.last_delivered = peer
+            .last_delivered
+            .max(echoed.unwrap_or(peer.last_delivered));
         // A node that sends but cannot receive (a one-way link) counts as unresponsive, because it
         // cannot take commands.
-        let hears_us = now.since(peer.reached) <= 2 * self.timing.suspect_ms;
+        let hears_us = now.since(peer.last_delivered) <= 2 * self.timing.suspect_ms;
         let mut valid_ms = 0;
         if hears_us {
-            peer.heard = now;
+            peer.last_heard = now;
             peer.ever_heard = true;
-            peer.life = Some(renewal.incarnation);
+            peer.incarnation = Some(renewal.incarnation);
             peer.lease_bound = peer.lease_bound.max(until);
             valid_ms = until.since(now);
         }
         if seeded(Bug::LeaseWithoutMajority) {
             valid_ms = self.timing.lease_ms;
         }
-        if renewal.pledge != peer.pledge {
-            peer.pledge = renewal.pledge;
-            effects.extend(peer.pledge.map(|p| Effect::Pledged(renewal.node, p)));
+        if renewal.pledge != peer.expiry_policy {
+            peer.expiry_policy = renewal.pledge;
+            effects.extend(peer.expiry_policy.map(|p| Effect::Pledged(renewal.node, p)));
         }
         let grant = LeaderGrant {
             term: self.term,
             ask: renewal.ask,
-            grant: reign.next_grant,
+            grant: leader_leases.next_grant,
             valid_ms,
         };
-        reign.grants.push_back((reign.next_grant, now));
-        while reign.grants.len() > MAX_TRACKED_HEARTBEATS * self.members.len().max(1) {
-            reign.grants.pop_front();
+        leader_leases
+            .grants
+            .push_back((leader_leases.next_grant, now));
+        while leader_leases.grants.len() > MAX_TRACKED_HEARTBEATS * self.members.len().max(1) {
+            leader_leases.grants.pop_front();
         }
-        reign.next_grant += 1;
+        leader_leases.next_grant += 1;
         effects.push(Effect::Answer(renewal.node, grant));
     }
 
@@ -509,8 +535,8 @@ impl Machine {
         if grant.term != self.term || self.leader != Some(from) {
             return;
         }
-        let Some(asked) = self
-            .asks
+        let Some(sent_at) = self
+            .sent_heartbeats
             .iter()
             .find(|(id, _)| *id == grant.ask)
             .map(|(_, at)| *at)
@@ -520,16 +546,16 @@ impl Machine {
         // Grants also arrive over every path, possibly late. A duplicate is measured from the
         // request and so has the same expiry, but it is not a sign of life.
         if self.echo.is_some_and(|newest| grant.grant <= newest) {
-            self.extend_lease(asked, &grant);
+            self.extend_lease(sent_at, &grant);
             return;
         }
-        self.hung_up.remove(&from);
-        self.last_answer = Some((from, now));
+        self.daemon_exits.remove(&from);
+        self.last_leader_response = Some((from, now));
         self.echo = Some(grant.grant);
         if grant.valid_ms == 0 {
             // The leader needs this node's echo before it can grant a lease, so send it
             // immediately.
-            self.ask_at = now;
+            self.next_heartbeat_at = now;
             return;
         }
         if self.held && self.lease_until.since(now) * 3 < self.timing.lease_ms {
@@ -537,7 +563,7 @@ impl Machine {
         }
         let counted_from = match seeded(Bug::LeaseTwice) {
             true => now.plus(self.timing.lease_ms),
-            false => asked,
+            false => sent_at,
         };
         self.extend_lease(counted_from, &grant);
     }
@@ -545,7 +571,7 @@ impl Machine {
     fn extend_lease(&mut self, counted_from: Mono, grant: &LeaderGrant) {
         if grant.valid_ms > 0 {
             self.lease_until = self.lease_until.max(counted_from.plus(grant.valid_ms));
-            self.granted = self.granted.max(grant.ask);
+            self.last_granted_seq = self.last_granted_seq.max(grant.ask);
         }
     }
 
@@ -553,21 +579,23 @@ impl Machine {
     /// That requires that the leader knew this policy when it granted the lease, and cannot have
     /// received a promise to stop since.
     fn may_run_without_lease(&self) -> bool {
-        if self.leader == Some(self.me) && !self.promises {
+        if self.leader == Some(self.me) && !self.uses_quorum_leases {
             // A leader uses its own current policy. Its successor waits for its lease to expire and
             // then uses the CIB.
-            return self.pledge.is_none_or(|pledge| !pledge.lets_go);
+            return self
+                .expiry_policy
+                .is_none_or(|expiry_policy| !expiry_policy.lets_go);
         }
-        self.lets_go_since == 0 || self.granted > self.lets_go_since
+        self.last_stop_promise_seq == 0 || self.last_granted_seq > self.last_stop_promise_seq
     }
 
     /// Performs all time-driven work.
     fn advance(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         self.expire_unleased_incarnation(now);
-        if self.promises {
+        if self.uses_quorum_leases {
             self.run_failure_detector(now, effects);
             self.send_heartbeats(now, effects);
-            effects.extend(self.promised.next_record(now).map(Effect::Note));
+            effects.extend(self.quorum.next_record(now).map(Effect::Note));
         } else {
             self.request_lease_from_leader(now, effects);
             self.tick_as_leader(now, effects);
@@ -577,27 +605,27 @@ impl Machine {
 
     /// When the short lease lapses, unless that has been reported already.
     fn short_lease_expiry(&self) -> Option<Mono> {
-        let is_open = self.loss_ms > 0 && self.held && self.heard_at > self.lapsed_after;
-        is_open.then(|| self.heard_at.plus(self.timing.lease_ms))
+        let is_open = self.loss_ms > 0 && self.held && self.renewed_at > self.lapsed_after;
+        is_open.then(|| self.renewed_at.plus(self.timing.lease_ms))
     }
 
     /// Runs before a response is processed: a late renewal must not hide the gap before it.
     fn check_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.short_lease_expiry().is_some_and(|end| end <= now) {
-            self.lapsed_after = self.heard_at;
+            self.lapsed_after = self.renewed_at;
             effects.push(Effect::ShortLeaseLapsed);
         }
     }
 
     /// Emits an effect when the lease is acquired or expires.
     fn check_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let until = match now < self.lets_go_until {
+        let until = match now < self.stopping_until {
             true => now.min(self.lease_until),
             false => self.lease_until,
         };
         if until > now && !self.held {
             self.held = true;
-            self.unheeded_since = None;
+            self.unleased_since = None;
             effects.push(Effect::LeaseHeld(until, self.incarnation));
         } else if until <= now && self.held && !seeded(Bug::LeaseNeverEnds) {
             self.held = false;
@@ -616,19 +644,19 @@ impl Machine {
     /// lease. No leader declares a loss sooner than this timeout after the last heartbeat it
     /// received.
     fn expire_unleased_incarnation(&mut self, now: Mono) {
-        let in_vain_ms = self.first_lease_timeout_ms();
-        let long = |since: Mono| now.since(since) >= in_vain_ms;
-        if !self.held && self.lease_until <= now && self.unheeded_since.is_some_and(long) {
+        let timeout_ms = self.first_lease_timeout_ms();
+        let long = |since: Mono| now.since(since) >= timeout_ms;
+        if !self.held && self.lease_until <= now && self.unleased_since.is_some_and(long) {
             self.start_new_incarnation();
         }
     }
 
     fn start_new_incarnation(&mut self) {
-        self.unheeded_since = None;
-        if self.promises {
+        self.unleased_since = None;
+        if self.uses_quorum_leases {
             // The promises belonged to the previous incarnation.
-            self.asks.clear();
-            self.promised.reset_for_new_incarnation();
+            self.sent_heartbeats.clear();
+            self.quorum.reset_for_new_incarnation();
         }
         if !seeded(Bug::SameIncarnation) {
             self.incarnation = self.incarnation.wrapping_add(1).max(1);
@@ -639,13 +667,13 @@ impl Machine {
         let Some(leader) = self.leader.filter(|l| *l != self.me) else {
             return;
         };
-        if now < self.ask_at {
+        if now < self.next_heartbeat_at {
             return;
         }
-        let ask = self.next_heartbeat_seq(now);
-        self.ask_at = now.plus(self.timing.renew_ms);
+        let seq = self.next_heartbeat_seq(now);
+        self.next_heartbeat_at = now.plus(self.timing.renew_ms);
         if !self.held {
-            self.unheeded_since.get_or_insert(now);
+            self.unleased_since.get_or_insert(now);
         }
         effects.push(Effect::Ask(
             leader,
@@ -653,9 +681,9 @@ impl Machine {
                 term: self.term,
                 node: self.me,
                 incarnation: self.incarnation,
-                ask,
+                ask: seq,
                 echo: self.echo,
-                pledge: self.pledge,
+                pledge: self.expiry_policy,
             },
         ));
     }
@@ -664,55 +692,61 @@ impl Machine {
     fn next_heartbeat_seq(&mut self, now: Mono) -> u64 {
         // At least the milliseconds since boot, so that a later daemon on this machine uses higher
         // numbers.
-        let ask = self.next_ask.max(now.0);
-        self.next_ask = ask + 1;
-        self.asks.push_back((ask, now));
-        while self.asks.len() > MAX_TRACKED_HEARTBEATS {
-            self.asks.pop_front();
+        let seq = self.next_seq.max(now.0);
+        self.next_seq = seq + 1;
+        self.sent_heartbeats.push_back((seq, now));
+        while self.sent_heartbeats.len() > MAX_TRACKED_HEARTBEATS {
+            self.sent_heartbeats.pop_front();
         }
-        if self.pledge.is_some_and(|pledge| pledge.lets_go) {
-            self.lets_go_since = ask;
+        if self
+            .expiry_policy
+            .is_some_and(|expiry_policy| expiry_policy.lets_go)
+        {
+            self.last_stop_promise_seq = seq;
         }
-        ask
+        seq
     }
 
     /// Updates the leader's own lease and the state of its peers.
     fn tick_as_leader(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let Some(reign) = &mut self.reign else { return };
-        let moment = majority_ack_time(&self.voters, &reign.followed, self.me, now);
-        let until = moment.map_or(Mono(0), |t| t.plus(self.timing.lease_ms));
+        let Some(leader_leases) = &mut self.leader_leases else {
+            return;
+        };
+        let ack_time = majority_ack_time(&self.voters, &leader_leases.followed, self.me, now);
+        let until = ack_time.map_or(Mono(0), |t| t.plus(self.timing.lease_ms));
         self.lease_until = self.lease_until.max(until);
         let majority = until > now;
-        if majority != reign.majority {
-            reign.majority = majority;
+        if majority != leader_leases.majority {
+            leader_leases.majority = majority;
             effects.push(Effect::Majority(majority));
         }
         if !majority {
             return; // A leader without a majority does not evaluate its peers.
         }
-        if now >= self.lets_go_until && reign.myself != Some(self.incarnation) {
-            reign.myself = Some(self.incarnation);
+        if now >= self.stopping_until && leader_leases.own_incarnation != Some(self.incarnation) {
+            leader_leases.own_incarnation = Some(self.incarnation);
             let alive = PeerState::Alive {
                 incarnation: self.incarnation,
             };
             effects.push(Effect::Peer(self.me, alive));
         }
-        if reign.own_pledge != self.pledge {
-            reign.own_pledge = self.pledge;
-            effects.extend(self.pledge.map(|p| Effect::Pledged(self.me, p)));
+        if leader_leases.own_policy != self.expiry_policy {
+            leader_leases.own_policy = self.expiry_policy;
+            effects.extend(self.expiry_policy.map(|p| Effect::Pledged(self.me, p)));
         }
-        for (id, peer) in &mut reign.peers {
-            let silent = now.since(peer.heard);
-            let patience = suspicion_timeout_ms(&self.timing, &self.hung_up, *id);
+        for (id, peer) in &mut leader_leases.peers {
+            let silent = now.since(peer.last_heard);
+            let timeout_ms = suspicion_timeout_ms(&self.timing, &self.daemon_exits, *id);
             let stopped_by = peer_stop_deadline(&self.timing, peer);
-            let state = if let Some(incarnation) = peer.life
-                && (silent <= patience || seeded(Bug::NeverSuspect))
+            let state = if let Some(incarnation) = peer.incarnation
+                && (silent <= timeout_ms || seeded(Bug::NeverSuspect))
             {
                 PeerState::Alive { incarnation }
-            } else if silent <= patience {
+            } else if silent <= timeout_ms {
                 continue; // Not seen yet in this term, but not silent for long enough either.
             } else if now > stopped_by
-                && (now > reign.since.plus(self.timing.lease_ms) || seeded(Bug::NoWaitForOldLeases))
+                && (now > leader_leases.since.plus(self.timing.lease_ms)
+                    || seeded(Bug::NoWaitForOldLeases))
             {
                 PeerState::Expired
             } else {
@@ -730,8 +764,8 @@ impl Machine {
 
 /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
 /// restart.
-fn suspicion_timeout_ms(timing: &Timing, hung_up: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
-    if hung_up.contains_key(&id) {
+fn suspicion_timeout_ms(timing: &Timing, daemon_exits: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
+    if daemon_exits.contains_key(&id) {
         timing.lease_ms
     } else {
         timing.suspect_ms
@@ -744,7 +778,9 @@ fn peer_stop_deadline(timing: &Timing, peer: &Peer) -> Mono {
     if seeded(Bug::StopDeadlineForgotten) {
         return peer.lease_bound;
     }
-    let watchdog_ms = peer.pledge.map_or(0, |pledge| pledge.watchdog_ms);
+    let watchdog_ms = peer
+        .expiry_policy
+        .map_or(0, |expiry_policy| expiry_policy.watchdog_ms);
     peer.lease_bound
         .plus(timing.drift_ms + timing.stop_deadline_ms.max(watchdog_ms))
 }

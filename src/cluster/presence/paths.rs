@@ -25,7 +25,7 @@ enum Lane {
 /// Selects the lanes for the next heartbeat: both if the previous one is unanswered.
 #[derive(Debug, Default)]
 struct LaneSelector {
-    asked: u64,
+    sent: u64,
     waiting: bool,
 }
 
@@ -34,8 +34,8 @@ impl LaneSelector {
     const KEEPALIVE_EVERY: u64 = 10;
 
     fn select_for_heartbeat(&mut self) -> &'static [Lane] {
-        let both = self.waiting || self.asked.is_multiple_of(Self::KEEPALIVE_EVERY);
-        self.asked += 1;
+        let both = self.waiting || self.sent.is_multiple_of(Self::KEEPALIVE_EVERY);
+        self.sent += 1;
         self.waiting = true;
         match both {
             true => &[Lane::First, Lane::Second],
@@ -51,12 +51,12 @@ impl LaneSelector {
 /// All outgoing heartbeat connections.
 pub(super) struct HeartbeatPaths {
     tls: Tls,
-    patience: Duration,
+    io_timeout: Duration,
     events: mpsc::Sender<Event>,
     /// Keyed by node, address, certificate generation and lane.
     links: BTreeMap<(NodeId, SocketAddr, u64, Lane), links::Link>,
     lanes: BTreeMap<NodeId, LaneSelector>,
-    round: u64,
+    generation: u64,
     /// When the newest certificate was installed.
     since: Mono,
 }
@@ -64,9 +64,9 @@ pub(super) struct HeartbeatPaths {
 impl HeartbeatPaths {
     pub(super) fn new(tls: Tls, timing: Timing, events: mpsc::Sender<Event>) -> Self {
         Self {
-            round: (tls.round)(),
+            generation: (tls.round)(),
             since: Mono::now(),
-            patience: Duration::from_millis(timing.suspect_ms.max(100)),
+            io_timeout: Duration::from_millis(timing.suspect_ms.max(100)),
             links: BTreeMap::new(),
             lanes: BTreeMap::new(),
             tls,
@@ -84,38 +84,38 @@ impl HeartbeatPaths {
         &mut self,
         now: Mono,
         to: NodeId,
-        known: Vec<SocketAddr>,
-        asked: &LeaseRequest,
+        addresses: Vec<SocketAddr>,
+        request: &LeaseRequest,
     ) {
-        if (self.tls.round)() != self.round {
-            (self.round, self.since) = ((self.tls.round)(), now);
+        if (self.tls.round)() != self.generation {
+            (self.generation, self.since) = ((self.tls.round)(), now);
         }
-        let round = self.round;
+        let generation = self.generation;
         // While the new connections are being established, heartbeats also use the old ones.
         let overlap = now.since(self.since) < OVERLAP_MS;
-        self.links.retain(|(node, address, made, _), _| {
-            let fits = *node != to || known.contains(address);
-            fits && (*made == round || overlap)
+        self.links.retain(|(node, address, link_generation, _), _| {
+            let fits = *node != to || addresses.contains(address);
+            fits && (*link_generation == generation || overlap)
         });
         let lanes = self.lanes.entry(to).or_default();
         let is_unanswered = lanes.waiting;
         for lane in lanes.select_for_heartbeat() {
-            for address in &known {
-                let link = self.links.entry((to, *address, round, *lane));
+            for address in &addresses {
+                let link = self.links.entry((to, *address, generation, *lane));
                 let link = link.or_insert_with(|| {
                     let (tls, events) = (self.tls.clone(), self.events.clone());
-                    links::spawn_link(to, *address, tls, self.patience, events)
+                    links::spawn_link(to, *address, tls, self.io_timeout, events)
                 });
                 if is_unanswered {
-                    link.datagrams.send(asked);
+                    link.datagrams.send(request);
                 }
                 // A stalled link drops the heartbeat; the next one supersedes it.
-                let _ = link.stream.try_send(asked.clone());
+                let _ = link.stream.try_send(request.clone());
             }
         }
-        for ((node, _, made, _), link) in &self.links {
-            if *node == to && *made != round {
-                let _ = link.stream.try_send(asked.clone());
+        for ((node, _, link_generation, _), link) in &self.links {
+            if *node == to && *link_generation != generation {
+                let _ = link.stream.try_send(request.clone());
             }
         }
     }

@@ -21,7 +21,7 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
     if addresses.len() > MAX_NODE_ADDRESSES {
         return Err(format!("a node has at most {MAX_NODE_ADDRESSES} addresses"));
     }
-    for (at, address) in addresses.iter().enumerate() {
+    for (index, address) in addresses.iter().enumerate() {
         let broadcast = matches!(address.ip(), IpAddr::V4(ip) if ip.is_broadcast());
         if address.ip().is_unspecified() || address.ip().is_multicast() || broadcast {
             return Err(format!("{address} is not the address of one machine"));
@@ -30,7 +30,7 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
         if address.port() == 0 || address.port() == u16::MAX {
             return Err(format!("{address}: use a port from 1 to {}", u16::MAX - 1));
         }
-        if let Some(other) = addresses[..at].iter().find(|it| collide(it, address)) {
+        if let Some(other) = addresses[..index].iter().find(|it| collide(it, address)) {
             return Err(format!(
                 "{other} and {address} are in each other's way: each address uses its port and the next one"
             ));
@@ -67,7 +67,7 @@ mod tests {
 
     fn addresses(text: &str) -> Vec<SocketAddr> {
         text.split_whitespace()
-            .map(|word| word.parse().expect("an address"))
+            .map(|address| address.parse().expect("an address"))
             .collect()
     }
 
@@ -105,9 +105,13 @@ mod tests {
         };
         let all = [member(1, "10.0.0.1:5405"), member(2, "10.0.0.2:5405")];
         let all: BTreeMap<_, _> = all.into_iter().map(|m| (m.id, m)).collect();
-        let fits = |text| validate_addresses(&addresses(text), NodeId(1), &all);
-        assert_eq!(fits("10.0.0.1:5405 10.1.0.1:5405"), Ok(()), "its own stays");
-        let taken = fits("10.0.0.1:5405 10.0.0.2:5404").expect_err("leases of 1 at 2's port");
-        assert_eq!(taken, "10.0.0.2:5404 is in use by `n2`");
+        let validate = |text| validate_addresses(&addresses(text), NodeId(1), &all);
+        assert_eq!(
+            validate("10.0.0.1:5405 10.1.0.1:5405"),
+            Ok(()),
+            "its own stays"
+        );
+        let error = validate("10.0.0.1:5405 10.0.0.2:5404").expect_err("leases of 1 at 2's port");
+        assert_eq!(error, "10.0.0.2:5404 is in use by `n2`");
     }
 }

@@ -46,11 +46,11 @@ impl AffectedObject {
     /// Returns the objects that a patch affects, each once, in patch order.
     pub fn of(patch: &Patch) -> Vec<AffectedObject> {
         let mut found: Vec<AffectedObject> = Vec::new();
-        let mut note = |id: Option<String>, how| {
+        let mut record = |id: Option<String>, how| {
             let Some(id) = id else { return };
             match found.iter_mut().find(|it| it.id == id) {
                 // An object that was removed and added elsewhere counts as changed.
-                Some(known) if known.how != how => known.how = ObjectChangeKind::Changed,
+                Some(existing) if existing.how != how => existing.how = ObjectChangeKind::Changed,
                 Some(_) => {}
                 None => found.push(AffectedObject { id, how }),
             }
@@ -63,18 +63,18 @@ impl AffectedObject {
                     };
                     for (path, element) in objects_in(path, element) {
                         match own_object_id(&path, element) {
-                            Some(id) => note(Some(id), ObjectChangeKind::Added),
-                            None => note(containing_object(&path), ObjectChangeKind::Changed),
+                            Some(id) => record(Some(id), ObjectChangeKind::Added),
+                            None => record(containing_object(&path), ObjectChangeKind::Changed),
                         }
                     }
                 }
                 Change::Modify { path, result, .. } => {
                     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
                     let id = own_object_id(parent, result).or_else(|| containing_object(path));
-                    note(id, ObjectChangeKind::Changed);
+                    record(id, ObjectChangeKind::Changed);
                 }
                 Change::Move { path, .. } => {
-                    note(containing_object(path), ObjectChangeKind::Changed)
+                    record(containing_object(path), ObjectChangeKind::Changed)
                 }
                 Change::Delete { path, .. } => {
                     let how = if is_object(path) {
@@ -82,7 +82,7 @@ impl AffectedObject {
                     } else {
                         ObjectChangeKind::Changed
                     };
-                    note(containing_object(path), how);
+                    record(containing_object(path), how);
                 }
             }
         }
@@ -94,13 +94,13 @@ impl AffectedObject {
 /// Returns the objects created below a path: the element itself, or the contents of a section or
 /// option set.
 fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Element)> {
-    let inside = format!("{parent}/{}", element.tag());
-    let is_section = parent == CONFIGURATION_PATH || inside == CONFIGURATION_PATH;
+    let child_path = format!("{parent}/{}", element.tag());
+    let is_section = parent == CONFIGURATION_PATH || child_path == CONFIGURATION_PATH;
     let is_set = element.is("cluster_property_set");
     if is_section || is_set {
         let below = match element.id() {
-            Some(id) => format!("{inside}[@id='{id}']"),
-            None => inside,
+            Some(id) => format!("{child_path}[@id='{id}']"),
+            None => child_path,
         };
         let children = element.children();
         return children
@@ -176,17 +176,17 @@ mod tests {
     use crate::cib::patch;
     use crate::xml::{Limits, parse};
 
-    fn touched(old: &str, new: &str) -> String {
+    fn affected_objects(old: &str, new: &str) -> String {
         let read = |text: &str| {
             let text = format!("<cib><configuration>{text}</configuration></cib>");
             parse(&text, &Limits::CIB).expect("well-formed")
         };
         let patch = patch::diff(&read(old), &read(new));
-        let words: Vec<String> = AffectedObject::of(&patch)
+        let labels: Vec<String> = AffectedObject::of(&patch)
             .iter()
             .map(ToString::to_string)
             .collect();
-        words.join(" ")
+        labels.join(" ")
     }
 
     #[test]
@@ -196,18 +196,24 @@ mod tests {
                 "<resources><group id='g'><primitive id='web'>{inside}</primitive></group></resources>"
             )
         };
-        assert_eq!(touched("<resources/>", &web("")), "+g");
-        assert_eq!(touched(&web(""), &web("<meta_attributes id='m'/>")), "~web");
-        assert_eq!(touched(&web("<operations/>"), "<resources/>"), "-g");
-        let two = "<resources><group id='g'><primitive id='web'/><primitive id='fs'/></group></resources>";
-        assert_eq!(touched(&web(""), two), "+fs");
-        assert_eq!(touched(two, &web("")), "-fs");
+        assert_eq!(affected_objects("<resources/>", &web("")), "+g");
         assert_eq!(
-            touched("", "<constraints><rsc_location id='l'/></constraints>"),
+            affected_objects(&web(""), &web("<meta_attributes id='m'/>")),
+            "~web"
+        );
+        assert_eq!(
+            affected_objects(&web("<operations/>"), "<resources/>"),
+            "-g"
+        );
+        let two = "<resources><group id='g'><primitive id='web'/><primitive id='fs'/></group></resources>";
+        assert_eq!(affected_objects(&web(""), two), "+fs");
+        assert_eq!(affected_objects(two, &web("")), "-fs");
+        assert_eq!(
+            affected_objects("", "<constraints><rsc_location id='l'/></constraints>"),
             "+l"
         );
         assert_eq!(
-            touched(
+            affected_objects(
                 "<nodes><node id='1' uname='n1'/></nodes>",
                 "<nodes><node id='1' uname='x'/></nodes>"
             ),
@@ -223,10 +229,10 @@ mod tests {
             )
         };
         let a = "<nvpair id='o-a' name='a' value='1'/>";
-        assert_eq!(touched("<crm_config/>", &options(a)), "+a");
-        assert_eq!(touched(&options(""), &options(a)), "+a");
+        assert_eq!(affected_objects("<crm_config/>", &options(a)), "+a");
+        assert_eq!(affected_objects(&options(""), &options(a)), "+a");
         let b = "<nvpair id='o-a' name='a' value='2'/>";
-        assert_eq!(touched(&options(a), &options(b)), "~a");
-        assert_eq!(touched(&options(a), &options("")), "-a");
+        assert_eq!(affected_objects(&options(a), &options(b)), "~a");
+        assert_eq!(affected_objects(&options(a), &options("")), "-a");
     }
 }

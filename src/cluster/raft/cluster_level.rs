@@ -68,7 +68,7 @@ impl State {
 pub(super) fn apply_level_upgrade(
     state: &mut State,
     level: Level,
-    speaks: &[(NodeId, Level)],
+    supported_levels: &[(NodeId, Level)],
 ) -> Result<(), (CrmExit, String)> {
     if level <= state.level {
         let message = format!("the cluster's level is {} already", state.level);
@@ -81,8 +81,16 @@ pub(super) fn apply_level_upgrade(
             format!("the cluster option `{LEVEL_LIMIT_OPTION}` keeps the level at {limit}");
         return Err((CrmExit::UNSAFE, message));
     }
-    let knows = |id: &NodeId| speaks.iter().any(|(who, it)| who == id && *it >= level);
-    if let Some(behind) = state.members.values().find(|member| !knows(&member.id)) {
+    let supports_level = |id: &NodeId| {
+        supported_levels
+            .iter()
+            .any(|(member_id, it)| member_id == id && *it >= level)
+    };
+    if let Some(behind) = state
+        .members
+        .values()
+        .find(|member| !supports_level(&member.id))
+    {
         let message = format!(
             "`{}` has not said that it speaks level {level}: upgrade it first",
             behind.name
@@ -94,8 +102,11 @@ pub(super) fn apply_level_upgrade(
 }
 
 /// Checks that a node supporting this level may join.
-pub(super) fn check_joining_level(state: &State, speaks: Level) -> Result<(), (CrmExit, String)> {
-    if speaks >= state.level {
+pub(super) fn check_joining_level(
+    state: &State,
+    supported: Level,
+) -> Result<(), (CrmExit, String)> {
+    if supported >= state.level {
         return Ok(());
     }
     let message = format!(
@@ -146,7 +157,7 @@ mod tests {
         }
     }
 
-    fn limited(cib: &Cib, limit: &str) -> Cib {
+    fn with_level_limit(cib: &Cib, limit: &str) -> Cib {
         let option = Element::new("nvpair")
             .with("id", "limit")
             .with("name", LEVEL_LIMIT_OPTION)
@@ -162,23 +173,23 @@ mod tests {
     #[test]
     fn level_rises_when_all_members_support_it_and_never_falls() {
         let mut state = state(&[1, 2, 3]);
-        let said = |third: Option<u32>| {
+        let reported = |third: Option<u32>| {
             move |id: NodeId| match id.0 {
                 3 => third.map(Level),
                 _ => Some(Level(2)),
             }
         };
         assert_eq!(
-            next_level_upgrade(&state, said(None)),
+            next_level_upgrade(&state, reported(None)),
             None,
             "3 has never been heard"
         );
         assert_eq!(
-            next_level_upgrade(&state, said(Some(1))),
+            next_level_upgrade(&state, reported(Some(1))),
             None,
             "3 is an older release"
         );
-        let raise = next_level_upgrade(&state, said(Some(2))).expect("all speak it");
+        let upgrade = next_level_upgrade(&state, reported(Some(2))).expect("all speak it");
 
         let mut joined = state.clone();
         let late = Member {
@@ -187,15 +198,15 @@ mod tests {
             ..joined.members[&NodeId(1)].clone()
         };
         Arc::make_mut(&mut joined.members).insert(late.id, late);
-        let refused = joined.apply_cluster_change(&raise);
+        let refused = joined.apply_cluster_change(&upgrade);
         let why = refused.message().expect("4 has joined meanwhile");
         assert!(why.contains("`n4` has not said"), "{why}");
         assert_eq!(joined.level(), Level::FIRST);
 
-        assert_eq!(state.apply_cluster_change(&raise), Outcome::Done(None));
+        assert_eq!(state.apply_cluster_change(&upgrade), Outcome::Done(None));
         assert_eq!(state.level(), Level(2));
-        assert_eq!(state.apply_cluster_change(&raise).exit(), CrmExit::EXISTS);
-        assert_eq!(next_level_upgrade(&state, said(Some(2))), None);
+        assert_eq!(state.apply_cluster_change(&upgrade).exit(), CrmExit::EXISTS);
+        assert_eq!(next_level_upgrade(&state, reported(Some(2))), None);
     }
 
     #[test]
@@ -213,11 +224,11 @@ mod tests {
     #[test]
     fn level_limit_postpones_the_upgrade() {
         let mut state = state(&[1]);
-        let raise = next_level_upgrade(&state, |_| Some(Level(2))).expect("it speaks it");
-        state.cib = limited(&state.cib, "1");
+        let upgrade = next_level_upgrade(&state, |_| Some(Level(2))).expect("it speaks it");
+        state.cib = with_level_limit(&state.cib, "1");
         assert_eq!(next_level_upgrade(&state, |_| Some(Level(2))), None);
-        assert_eq!(state.apply_cluster_change(&raise).exit(), CrmExit::UNSAFE);
-        state.cib = limited(&state.cib, "2");
-        assert_eq!(state.apply_cluster_change(&raise), Outcome::Done(None));
+        assert_eq!(state.apply_cluster_change(&upgrade).exit(), CrmExit::UNSAFE);
+        state.cib = with_level_limit(&state.cib, "2");
+        assert_eq!(state.apply_cluster_change(&upgrade), Outcome::Done(None));
     }
 }

@@ -51,13 +51,16 @@ impl UnconfirmedChange {
         };
         let patch: Patch =
             cib::patch::diff(&with(&self.after), &with(&self.before)).without_versions();
-        let own = Command::new(Op::Patch, Target::Whole, Some(patch.to_element()));
+        let reverse_patch = Command::new(Op::Patch, Target::Whole, Some(patch.to_element()));
         let mut whole = self.before.clone();
         if let Some(nodes) = cib.configuration().and_then(|now| now.child("nodes")) {
             *whole.child_or_new("nodes") = nodes.clone();
         }
         let target = Target::Section("configuration".into());
-        vec![own, Command::new(Op::Replace, target, Some(whole))]
+        vec![
+            reverse_patch,
+            Command::new(Op::Replace, target, Some(whole)),
+        ]
     }
 }
 
@@ -91,8 +94,8 @@ mod tests {
         }
 
         fn apply(&mut self, write: ClientWrite) -> Outcome {
-            let (answer, _) = apply(&mut self.state, &mut self.dedup, self.seq, Term(1), write);
-            answer.outcome
+            let (response, _) = apply(&mut self.state, &mut self.dedup, self.seq, Term(1), write);
+            response.outcome
         }
 
         fn write(&mut self, command: Command) -> bool {
@@ -106,12 +109,12 @@ mod tests {
             self.apply(ClientWrite::cluster(Uuid::nil(), self.seq, change))
         }
 
-        fn try_out(&mut self, command: Command, within_s: u64) -> Outcome {
+        fn apply_unconfirmed(&mut self, command: Command, within_s: u64) -> Outcome {
             let command = Box::new(command.at(1000));
             self.change(ClusterChange::Try { command, within_s })
         }
 
-        fn end(&mut self, number: u64, keep: bool) -> Outcome {
+        fn resolve(&mut self, number: u64, keep: bool) -> Outcome {
             let origin = Origin {
                 client: "systole".into(),
                 comment: "taken back".into(),
@@ -150,12 +153,12 @@ mod tests {
     #[test]
     fn rollback_keeps_unrelated_changes() {
         let mut world = World::new();
-        let tried = world.try_out(Command::create("resources", primitive("b")), 60);
-        assert_eq!(tried, Outcome::Done(None));
+        let outcome = world.apply_unconfirmed(Command::create("resources", primitive("b")), 60);
+        assert_eq!(outcome, Outcome::Done(None));
         let trial = world.state.trial.clone().expect("on trial");
         assert_eq!((trial.number, trial.until_s), (2, 1060));
         assert!(world.write(Command::create("resources", primitive("c"))));
-        let second = world.try_out(Command::create("resources", primitive("d")), 60);
+        let second = world.apply_unconfirmed(Command::create("resources", primitive("d")), 60);
         assert!(
             second
                 .message()
@@ -169,38 +172,41 @@ mod tests {
         assert_eq!(restored.history, world.state.history);
         world.state = restored;
 
-        assert!(world.end(1, false).message().is_some(), "another change");
+        assert!(
+            world.resolve(1, false).message().is_some(),
+            "another change"
+        );
         assert!(world.has("b"));
-        assert_eq!(world.end(2, false), Outcome::Done(None));
+        assert_eq!(world.resolve(2, false), Outcome::Done(None));
         assert!(world.has("a") && !world.has("b") && world.has("c"));
         assert_eq!(world.state.trial, None);
         let newest = world.state.history.get(4).expect("remembered");
         assert_eq!(newest.comment, "taken back");
         assert_eq!(newest.objects[0].to_string(), "-b");
-        assert!(world.end(2, false).message().is_some(), "it has ended");
+        assert!(world.resolve(2, false).message().is_some(), "it has ended");
     }
 
     #[test]
     fn rollback_drops_dependent_changes_but_keeps_new_nodes() {
         let mut world = World::new();
-        world.try_out(Command::create("resources", primitive("b")), 60);
+        world.apply_unconfirmed(Command::create("resources", primitive("b")), 60);
         assert!(world.write(location("l", "b")));
         let node = Element::new("node").with("id", "1").with("uname", "n1");
         assert!(world.write(Command::create("nodes", node)));
-        assert_eq!(world.end(2, false), Outcome::Done(None));
+        assert_eq!(world.resolve(2, false), Outcome::Done(None));
         assert!(!world.has("b") && !world.has("l") && world.has("1"));
     }
 
     #[test]
     fn confirmed_change_stays_and_no_op_needs_no_confirmation() {
         let mut world = World::new();
-        world.try_out(Command::create("resources", primitive("b")), 60);
-        assert_eq!(world.end(2, true), Outcome::Done(None));
+        world.apply_unconfirmed(Command::create("resources", primitive("b")), 60);
+        assert_eq!(world.resolve(2, true), Outcome::Done(None));
         assert!(world.has("b") && world.state.trial.is_none());
         let same = Command::modify("resources", primitive("b"));
-        assert_eq!(world.try_out(same, 60), Outcome::Done(None));
+        assert_eq!(world.apply_unconfirmed(same, 60), Outcome::Done(None));
         assert_eq!(world.state.trial, None);
-        let long = world.try_out(Command::create("resources", primitive("c")), 1 << 40);
+        let long = world.apply_unconfirmed(Command::create("resources", primitive("c")), 1 << 40);
         assert!(long.message().is_some() && !world.has("c"));
     }
 }

@@ -89,8 +89,8 @@ fn add_authority(
     present: &AuthorityRecord,
     new: &AuthorityRecord,
 ) -> Result<(), (CrmExit, String)> {
-    if let Some(signs) = state.authorities.first()
-        && signs.fingerprint != present.fingerprint
+    if let Some(signing_ca) = state.authorities.first()
+        && signing_ca.fingerprint != present.fingerprint
     {
         let why = "the authority was replaced meanwhile: ask again".to_owned();
         return Err((CrmExit::OLD, why));

@@ -30,7 +30,8 @@ pub(crate) struct Dedup {
 pub(super) struct ClientResponses {
     /// Log index of the client's latest write. The least recently active client is evicted first.
     pub(super) newest: u64,
-    pub(super) answers: BTreeMap<u64, WriteResponse>,
+    #[serde(rename = "answers")]
+    pub(super) responses: BTreeMap<u64, WriteResponse>,
     /// Writes up to this sequence number may have been applied and evicted.
     pub(super) floor: u64,
 }
@@ -38,8 +39,8 @@ pub(super) struct ClientResponses {
 impl Dedup {
     pub(super) fn cached_response(&self, write: &ClientWrite) -> Option<WriteResponse> {
         let client = self.clients.get(&write.client)?;
-        if let Some(answer) = client.answers.get(&write.seq) {
-            return Some(answer.clone());
+        if let Some(response) = client.responses.get(&write.seq) {
+            return Some(response.clone());
         }
         (write.seq <= client.floor).then(|| WriteResponse {
             index: client.newest,
@@ -54,16 +55,16 @@ impl Dedup {
         })
     }
 
-    pub(super) fn cache_response(&mut self, write: &ClientWrite, answer: &WriteResponse) {
+    pub(super) fn cache_response(&mut self, write: &ClientWrite, response: &WriteResponse) {
         let client = self.clients.entry(write.client).or_default();
-        client.newest = answer.index;
-        let answer = WriteResponse {
-            index: answer.index,
-            outcome: truncate_outcome(&answer.outcome),
+        client.newest = response.index;
+        let response = WriteResponse {
+            index: response.index,
+            outcome: truncate_outcome(&response.outcome),
         };
-        client.answers.insert(write.seq, answer);
-        while client.answers.len() > MAX_RESPONSES_PER_CLIENT
-            && let Some((seq, _)) = client.answers.pop_first()
+        client.responses.insert(write.seq, response);
+        while client.responses.len() > MAX_RESPONSES_PER_CLIENT
+            && let Some((seq, _)) = client.responses.pop_first()
         {
             client.floor = client.floor.max(seq);
         }
@@ -80,9 +81,9 @@ impl Dedup {
 
     /// Truncates the responses that an older release cached in full.
     pub(super) fn truncated(mut self) -> Self {
-        let answers = self.clients.values_mut();
-        for answer in answers.flat_map(|client| client.answers.values_mut()) {
-            answer.outcome = truncate_outcome(&answer.outcome);
+        let responses = self.clients.values_mut();
+        for response in responses.flat_map(|client| client.responses.values_mut()) {
+            response.outcome = truncate_outcome(&response.outcome);
         }
         self
     }
@@ -91,9 +92,9 @@ impl Dedup {
 /// Returns the outcome truncated to a bounded size. Older releases cache more of a rejection; the
 /// exit status and reason are the same.
 fn truncate_outcome(outcome: &Outcome) -> Outcome {
-    let long = |element: &Element| compact(element).len() > MAX_RESPONSE_BYTES;
+    let is_too_long = |element: &Element| compact(element).len() > MAX_RESPONSE_BYTES;
     match outcome {
-        Outcome::Done(output) => Outcome::Done(output.clone().filter(|xml| !long(xml))),
+        Outcome::Done(output) => Outcome::Done(output.clone().filter(|xml| !is_too_long(xml))),
         Outcome::Joined { id } => Outcome::Joined { id: *id },
         Outcome::Refused { exit, message } => Outcome::Refused {
             exit: *exit,
@@ -102,7 +103,7 @@ fn truncate_outcome(outcome: &Outcome) -> Outcome {
         Outcome::Failed(error) => Outcome::Failed(match error {
             cib::Error::Exists { what, failed } => cib::Error::Exists {
                 what: truncate_text(what),
-                failed: match long(failed) {
+                failed: match is_too_long(failed) {
                     true => Element::new(failed.tag()),
                     false => failed.clone(),
                 },
@@ -138,15 +139,15 @@ fn truncate_violations(violations: &[cib::Violation]) -> Vec<cib::Violation> {
         bytes += 64 + it.element.len() + id + it.problem.len();
         bytes <= MAX_RESPONSE_BYTES
     };
-    let kept: Vec<_> = violations.iter().take_while(fits).cloned().collect();
-    match (kept.is_empty(), violations.first()) {
+    let leading: Vec<_> = violations.iter().take_while(fits).cloned().collect();
+    match (leading.is_empty(), violations.first()) {
         (true, Some(first)) => vec![cib::Violation {
             element: truncate_text(&first.element),
             id: first.id.as_deref().map(truncate_text),
             line: first.line,
             problem: truncate_text(&first.problem),
         }],
-        _ => kept,
+        _ => leading,
     }
 }
 
@@ -158,25 +159,29 @@ mod tests {
     use crate::terms::Term;
 
     /// Returns the response to a write, the response to its retry, and the cache size.
-    fn twice(command: Command) -> (WriteResponse, WriteResponse, usize) {
+    fn apply_twice(command: Command) -> (WriteResponse, WriteResponse, usize) {
         let (mut state, mut dedup) = (State::default(), Dedup::default());
         let write = ClientWrite::cib(Uuid::from_u128(1), 1, command);
         let (first, _) = apply(&mut state, &mut dedup, 1, Term(1), write.clone());
-        let (again, change) = apply(&mut state, &mut dedup, 2, Term(1), write);
+        let (retried, change) = apply(&mut state, &mut dedup, 2, Term(1), write);
         assert!(change.is_none(), "it was applied again");
-        let kept = serde_json::to_vec(&dedup).expect("serialises").len();
-        (first, again, kept)
+        let cache_bytes = serde_json::to_vec(&dedup).expect("serialises").len();
+        (first, retried, cache_bytes)
     }
 
     #[test]
     fn cached_rejection_omits_the_rejected_xml() {
         let long = "x".repeat(1 << 20);
-        let there = Element::new("nodes").with("description", &long);
-        let (first, again, kept) = twice(Command::create("configuration", there));
+        let duplicate = Element::new("nodes").with("description", &long);
+        let (first, retried, cache_bytes) =
+            apply_twice(Command::create("configuration", duplicate));
         assert_eq!(first.outcome.exit(), CrmExit::EXISTS, "{first:?}");
-        assert_eq!(again.outcome.exit(), first.outcome.exit());
-        assert_eq!(again.outcome.message(), first.outcome.message());
-        assert!(kept < 2 * MAX_RESPONSE_BYTES, "{kept} bytes are remembered");
+        assert_eq!(retried.outcome.exit(), first.outcome.exit());
+        assert_eq!(retried.outcome.message(), first.outcome.message());
+        assert!(
+            cache_bytes < 2 * MAX_RESPONSE_BYTES,
+            "{cache_bytes} bytes are remembered"
+        );
     }
 
     #[test]
@@ -185,21 +190,25 @@ mod tests {
         for number in 0..5_000 {
             resources.push(Element::new("nonsense").with("id", format!("n{number}")));
         }
-        let (first, again, kept) = twice(Command::modify("resources", resources).or_create());
+        let (first, retried, cache_bytes) =
+            apply_twice(Command::modify("resources", resources).or_create());
         assert_eq!(first.outcome.exit(), CrmExit::CONFIG, "{first:?}");
-        assert_eq!(again.outcome.exit(), first.outcome.exit());
-        let start = |answer: &WriteResponse| {
-            let message = answer.outcome.message().expect("refused");
+        assert_eq!(retried.outcome.exit(), first.outcome.exit());
+        let start = |response: &WriteResponse| {
+            let message = response.outcome.message().expect("refused");
             message.chars().take(200).collect::<String>()
         };
-        assert_eq!(start(&again), start(&first));
-        assert!(kept < 2 * MAX_RESPONSE_BYTES, "{kept} bytes are remembered");
+        assert_eq!(start(&retried), start(&first));
+        assert!(
+            cache_bytes < 2 * MAX_RESPONSE_BYTES,
+            "{cache_bytes} bytes are remembered"
+        );
     }
 
     #[test]
     fn short_rejections_are_cached_in_full() {
-        let there = Element::new("nodes");
-        let (first, again, _) = twice(Command::create("configuration", there));
-        assert_eq!(first, again);
+        let duplicate = Element::new("nodes");
+        let (first, retried, _) = apply_twice(Command::create("configuration", duplicate));
+        assert_eq!(first, retried);
     }
 }

@@ -9,7 +9,7 @@ use crate::clock::Mono;
 /// Shared handle to the disk progress.
 #[derive(Clone)]
 pub(crate) struct DiskProgress {
-    now: Arc<watch::Sender<DiskState>>,
+    state: Arc<watch::Sender<DiskState>>,
 }
 
 #[derive(Default)]
@@ -25,76 +25,76 @@ struct DiskState {
 impl DiskProgress {
     /// Creates a tracker with entries durable up to this index.
     pub(super) fn new(durable: Option<u64>) -> Self {
-        let now = DiskState {
+        let state = DiskState {
             durable,
             ..DiskState::default()
         };
         Self {
-            now: Arc::new(watch::Sender::new(now)),
+            state: Arc::new(watch::Sender::new(state)),
         }
     }
 
     /// Returns the index of the last durable entry.
     pub(crate) fn durable_index(&self) -> Option<u64> {
-        self.now.borrow().durable
+        self.state.borrow().durable
     }
 
     /// Waits until the entry with this index is durable.
     pub(crate) async fn wait_until_durable(&self, index: u64) {
-        let mut now = self.now.subscribe();
+        let mut state = self.state.subscribe();
         // The sender lives as long as `self`.
-        let _ = now.wait_for(|now| now.durable >= Some(index)).await;
+        let _ = state.wait_for(|state| state.durable >= Some(index)).await;
     }
 
     /// Returns how long writes have been pending without progress, in milliseconds.
     pub(crate) fn stalled_ms(&self, now: Mono) -> u64 {
-        self.now.borrow().busy_since.map_or(0, |at| now.since(at))
+        self.state.borrow().busy_since.map_or(0, |at| now.since(at))
     }
 
     /// Returns the error of a failed write that was reported to openraft as successful.
     pub(super) fn failure(&self) -> Option<String> {
-        self.now.borrow().failed.clone()
+        self.state.borrow().failed.clone()
     }
 
     /// Waits for the failure of a write that was reported to openraft as successful. openraft's
     /// next append is then rejected.
     pub(crate) async fn wait_for_failure(&self) {
-        let mut now = self.now.subscribe();
-        let _ = now.wait_for(|now| now.failed.is_some()).await;
+        let mut state = self.state.subscribe();
+        let _ = state.wait_for(|state| state.failed.is_some()).await;
     }
 
     /// Records the start of a write, without waking any watchers.
     pub(super) fn record_write_start(&self) {
-        self.now.send_if_modified(|now| {
-            now.busy_since.get_or_insert(Mono::now());
+        self.state.send_if_modified(|state| {
+            state.busy_since.get_or_insert(Mono::now());
             false
         });
     }
 
     /// Records that entries up to `last` are durable. `newest` is the last entry submitted.
     pub(super) fn record_durable(&self, last: u64, newest: Option<u64>) {
-        self.now.send_modify(|now| {
-            now.durable = now.durable.max(Some(last));
-            now.busy_since = (now.durable < newest).then(Mono::now);
+        self.state.send_modify(|state| {
+            state.durable = state.durable.max(Some(last));
+            state.busy_since = (state.durable < newest).then(Mono::now);
         });
     }
 
     /// Records the failure of a write that was reported to openraft as successful.
     pub(super) fn record_unreported_failure(&self, why: String) {
-        self.now.send_modify(|now| now.failed = Some(why));
+        self.state.send_modify(|state| state.failed = Some(why));
     }
 
     /// Records that the log was written by another path and now ends at this index.
     pub(super) fn record_log_end(&self, index: u64) {
-        self.now.send_modify(|now| now.durable = Some(index));
+        self.state.send_modify(|state| state.durable = Some(index));
     }
 
     /// Records a truncation from this index on. All earlier pending writes have reported their
     /// result.
     pub(super) fn record_truncation(&self, index: u64) {
-        self.now.send_modify(|now| {
-            now.durable = now.durable.min(index.checked_sub(1));
-            now.busy_since = None;
+        self.state.send_modify(|state| {
+            state.durable = state.durable.min(index.checked_sub(1));
+            state.busy_since = None;
         });
     }
 }

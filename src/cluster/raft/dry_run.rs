@@ -13,7 +13,7 @@ impl State {
         let mut state = self.clone();
         let write = ClientWrite::cluster(Uuid::nil(), 1, change.clone());
         let (next, term) = (self.index + 1, self.term);
-        let (answer, _) = apply(&mut state, &mut Dedup::default(), next, term, write);
-        answer.outcome
+        let (response, _) = apply(&mut state, &mut Dedup::default(), next, term, write);
+        response.outcome
     }
 }

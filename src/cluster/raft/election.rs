@@ -23,11 +23,11 @@ pub(crate) struct ElectionInput {
     /// Whether this node is a voter.
     pub(crate) voter: bool,
     /// Whether there is only one voter.
-    pub(crate) alone: bool,
+    pub(crate) sole_voter: bool,
     /// Number of voters ordered before this node, excluding the leader.
     pub(crate) rank: u64,
     /// When a leader was last heard, or a pre-vote was last granted to another node.
-    pub(crate) heard: Mono,
+    pub(crate) last_contact: Mono,
     /// Time until which this node neither leads nor campaigns.
     pub(crate) resigned_until: Mono,
 }
@@ -38,7 +38,7 @@ pub(crate) enum ElectionAction {
     /// Send heartbeats, and step again at this time.
     Heartbeat(Mono),
     /// Run a pre-vote.
-    Ask,
+    PreVote,
     /// Start an election without a pre-vote.
     Elect,
     /// Wait until this time.
@@ -50,39 +50,39 @@ pub(crate) enum ElectionAction {
 pub(crate) struct ElectionTimers {
     timing: Timing,
     /// Time of the last pre-vote or election.
-    tried: Option<Mono>,
+    last_attempt: Option<Mono>,
     /// Attempt counter, mixed into the jitter so that two candidates do not stay in lockstep.
     attempts: u64,
     seed: u64,
-    beat: Mono,
+    next_heartbeat: Mono,
     /// Number of terms that this node started recently, and when that number last changed.
-    stood: (u64, Mono),
+    recent_campaigns: (u64, Mono),
 }
 
 impl ElectionTimers {
     pub(crate) fn new(timing: Timing, seed: u64) -> Self {
         Self {
             timing,
-            tried: None,
+            last_attempt: None,
             attempts: 0,
             seed,
-            beat: Mono::default(),
-            stood: (0, Mono::default()),
+            next_heartbeat: Mono::default(),
+            recent_campaigns: (0, Mono::default()),
         }
     }
 
     /// Records that this node is starting a new term.
     pub(crate) fn record_campaign(&mut self, now: Mono) {
-        self.stood = (self.stood.0 + 1, now);
+        self.recent_campaigns = (self.recent_campaigns.0 + 1, now);
     }
 
     /// Returns the backoff factor for timeouts.
     fn backoff_factor(&mut self, now: Mono) -> u64 {
-        let (count, since) = self.stood;
+        let (count, since) = self.recent_campaigns;
         if count > 0 && now.since(since) >= BACKOFF_DECAY_PERIODS * self.timing.lease_ms {
-            self.stood = (count - 1, now);
+            self.recent_campaigns = (count - 1, now);
         }
-        match self.stood.0 {
+        match self.recent_campaigns.0 {
             0..=ELECTIONS_BEFORE_BACKOFF => 1,
             4..=5 => 2,
             _ => 4,
@@ -90,44 +90,49 @@ impl ElectionTimers {
     }
 
     /// Returns the next step at `now`.
-    pub(crate) fn step(&mut self, now: Mono, view: ElectionInput) -> ElectionAction {
-        if view.leading {
-            (self.tried, self.attempts) = (None, 0);
-            if now < view.resigned_until {
-                return ElectionAction::Wait(view.resigned_until);
+    pub(crate) fn step(&mut self, now: Mono, input: ElectionInput) -> ElectionAction {
+        if input.leading {
+            (self.last_attempt, self.attempts) = (None, 0);
+            if now < input.resigned_until {
+                return ElectionAction::Wait(input.resigned_until);
             }
-            if now < self.beat {
-                return ElectionAction::Wait(self.beat);
+            if now < self.next_heartbeat {
+                return ElectionAction::Wait(self.next_heartbeat);
             }
-            self.beat = now.plus(self.timing.heartbeat_ms);
-            return ElectionAction::Heartbeat(self.beat);
+            self.next_heartbeat = now.plus(self.timing.heartbeat_ms);
+            return ElectionAction::Heartbeat(self.next_heartbeat);
         }
-        if !view.voter {
+        if !input.voter {
             return ElectionAction::Wait(now.plus(self.timing.election_ms));
         }
-        if now < view.resigned_until {
-            return ElectionAction::Wait(view.resigned_until);
+        if now < input.resigned_until {
+            return ElectionAction::Wait(input.resigned_until);
         }
-        if self.tried.is_some_and(|tried| tried < view.heard) {
-            (self.tried, self.attempts) = (None, 0);
+        if self
+            .last_attempt
+            .is_some_and(|last_attempt| last_attempt < input.last_contact)
+        {
+            (self.last_attempt, self.attempts) = (None, 0);
         }
-        let patience = self.backoff_factor(now);
-        let due = match self.tried {
-            None if view.alone => now,
-            None => view
-                .heard
-                .plus(self.timing.election_ms * patience + view.rank * self.timing.stagger_ms),
-            Some(tried) => tried.plus((self.timing.lease_ms + self.jitter_ms()) * patience),
+        let backoff = self.backoff_factor(now);
+        let due = match self.last_attempt {
+            None if input.sole_voter => now,
+            None => input
+                .last_contact
+                .plus(self.timing.election_ms * backoff + input.rank * self.timing.stagger_ms),
+            Some(last_attempt) => {
+                last_attempt.plus((self.timing.lease_ms + self.jitter_ms()) * backoff)
+            }
         };
         if now < due {
             return ElectionAction::Wait(due);
         }
-        self.tried = Some(now);
+        self.last_attempt = Some(now);
         self.attempts += 1;
-        if view.alone {
+        if input.sole_voter {
             ElectionAction::Elect
         } else {
-            ElectionAction::Ask
+            ElectionAction::PreVote
         }
     }
 
@@ -145,31 +150,31 @@ impl ElectionTimers {
 pub(crate) fn should_grant_pre_vote(
     timing: &Timing,
     now: Mono,
-    view: ElectionInput,
+    input: ElectionInput,
     acked: Option<Mono>,
-    promised: Option<Mono>,
-    theirs: (u64, u64),
-    mine: (u64, u64),
+    last_grant: Option<Mono>,
+    candidate_log: (u64, u64),
+    own_log: (u64, u64),
 ) -> bool {
     let fresh = |at: Mono| now.since(at) < timing.lease_ms;
-    let led = if view.leading {
-        acked.is_some_and(fresh) && now >= view.resigned_until
+    let has_leader = if input.leading {
+        acked.is_some_and(fresh) && now >= input.resigned_until
     } else {
-        fresh(view.heard)
+        fresh(input.last_contact)
     };
-    !led && !promised.is_some_and(fresh) && theirs >= mine
+    !has_leader && !last_grant.is_some_and(fresh) && candidate_log >= own_log
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const VIEW: ElectionInput = ElectionInput {
+    const INPUT: ElectionInput = ElectionInput {
         leading: false,
         voter: true,
-        alone: false,
+        sole_voter: false,
         rank: 1,
-        heard: Mono(1000),
+        last_contact: Mono(1000),
         resigned_until: Mono(0),
     };
 
@@ -177,17 +182,17 @@ mod tests {
     fn election_timeout_starts_pre_vote_with_jittered_retries() {
         let mut election = ElectionTimers::new(Timing::default(), 7);
         assert_eq!(
-            election.step(Mono(1100), VIEW),
+            election.step(Mono(1100), INPUT),
             ElectionAction::Wait(Mono(1410))
         );
-        assert_eq!(election.step(Mono(1410), VIEW), ElectionAction::Ask);
-        let ElectionAction::Wait(again) = election.step(Mono(1411), VIEW) else {
+        assert_eq!(election.step(Mono(1410), INPUT), ElectionAction::PreVote);
+        let ElectionAction::Wait(again) = election.step(Mono(1411), INPUT) else {
             panic!("asks again at once");
         };
         assert!((1710..1860).contains(&again.0), "{again:?}");
         let heard = ElectionInput {
-            heard: Mono(1500),
-            ..VIEW
+            last_contact: Mono(1500),
+            ..INPUT
         };
         assert_eq!(
             election.step(again, heard),
@@ -199,13 +204,13 @@ mod tests {
     fn repeated_elections_back_off_until_stable() {
         let timing = Timing::default();
         let mut election = ElectionTimers::new(timing, 7);
-        let patience = |election: &mut ElectionTimers, heard: Mono| {
-            let view = ElectionInput {
-                heard,
+        let timeout_ms = |election: &mut ElectionTimers, heard: Mono| {
+            let input = ElectionInput {
+                last_contact: heard,
                 rank: 0,
-                ..VIEW
+                ..INPUT
             };
-            match election.step(heard, view) {
+            match election.step(heard, input) {
                 ElectionAction::Wait(due) => due.since(heard),
                 step => panic!("{step:?}"),
             }
@@ -213,7 +218,7 @@ mod tests {
         let mut waits = Vec::new();
         let mut now = Mono(100_000);
         for _ in 0..7 {
-            waits.push(patience(&mut election, now));
+            waits.push(timeout_ms(&mut election, now));
             now = now.plus(2_000);
             election.record_campaign(now);
             now = now.plus(1);
@@ -222,9 +227,9 @@ mod tests {
         assert_eq!(waits, [once, once, once, once, twice, twice, 2 * twice]);
         for _ in 0..7 {
             now = now.plus(30_000);
-            patience(&mut election, now);
+            timeout_ms(&mut election, now);
         }
-        assert_eq!(patience(&mut election, now), once);
+        assert_eq!(timeout_ms(&mut election, now), once);
     }
 
     #[test]
@@ -232,7 +237,7 @@ mod tests {
         let mut election = ElectionTimers::new(Timing::default(), 7);
         let leading = ElectionInput {
             leading: true,
-            ..VIEW
+            ..INPUT
         };
         let next = Mono(2000).plus(Timing::default().heartbeat_ms);
         assert_eq!(
@@ -253,48 +258,48 @@ mod tests {
         );
         let learner = ElectionInput {
             voter: false,
-            ..VIEW
+            ..INPUT
         };
         assert!(matches!(
             election.step(Mono(9000), learner),
             ElectionAction::Wait(_)
         ));
-        let alone = ElectionInput {
-            alone: true,
-            ..VIEW
+        let sole_voter = ElectionInput {
+            sole_voter: true,
+            ..INPUT
         };
-        assert_eq!(election.step(Mono(9000), alone), ElectionAction::Elect);
+        assert_eq!(election.step(Mono(9000), sole_voter), ElectionAction::Elect);
     }
 
     #[test]
     fn denies_pre_vote_with_a_live_leader_or_a_shorter_log() {
         let timing = Timing::default();
-        let ask = |now, view, acked, theirs| {
+        let grants = |now, input, acked, candidate_log| {
             should_grant_pre_vote(
                 &timing,
                 Mono(now),
-                view,
+                input,
                 acked,
                 Some(Mono(600)),
-                theirs,
+                candidate_log,
                 (3, 9),
             )
         };
-        assert!(!ask(1200, VIEW, None, (3, 9)));
-        assert!(ask(1301, VIEW, None, (3, 9)));
-        assert!(!ask(1301, VIEW, None, (3, 8)));
-        assert!(ask(1301, VIEW, None, (4, 1)));
+        assert!(!grants(1200, INPUT, None, (3, 9)));
+        assert!(grants(1301, INPUT, None, (3, 9)));
+        assert!(!grants(1301, INPUT, None, (3, 8)));
+        assert!(grants(1301, INPUT, None, (4, 1)));
         let leading = ElectionInput {
             leading: true,
-            ..VIEW
+            ..INPUT
         };
         let silent = ElectionInput {
-            heard: Mono(0),
-            ..VIEW
+            last_contact: Mono(0),
+            ..INPUT
         };
-        assert!(!ask(899, silent, None, (3, 9)), "promised at 600");
-        assert!(ask(900, silent, None, (3, 9)));
-        assert!(!ask(9000, leading, Some(Mono(8900)), (3, 9)));
-        assert!(ask(9000, leading, Some(Mono(8000)), (3, 9)));
+        assert!(!grants(899, silent, None, (3, 9)), "promised at 600");
+        assert!(grants(900, silent, None, (3, 9)));
+        assert!(!grants(9000, leading, Some(Mono(8900)), (3, 9)));
+        assert!(grants(9000, leading, Some(Mono(8000)), (3, 9)));
     }
 }

@@ -84,11 +84,11 @@ pub struct Raft {
 pub(super) struct Inner {
     pub(super) me: NodeId,
     pub(super) config: Config,
-    pub(super) cores: InstanceSlot,
+    pub(super) instances: InstanceSlot,
     pub(super) two_node: TwoNode,
     /// The ungated transport, for two-node protocol messages while Raft traffic is blocked.
-    pub(super) wire: Arc<dyn Transport>,
-    pub(super) lines: ConnectionFactory,
+    pub(super) ungated_transport: Arc<dyn Transport>,
+    pub(super) connections: ConnectionFactory,
     pub(super) log: Log,
     pub(super) machine: Machine,
     pub(super) state: watch::Receiver<Arc<State>>,
@@ -99,17 +99,17 @@ pub(super) struct Inner {
     pub(super) seq: AtomicU64,
     pub(super) batch: mpsc::Sender<QueuedWrite>,
     /// When a leader was last heard.
-    pub(super) heard: AtomicU64,
+    pub(super) leader_contact_ms: AtomicU64,
     /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
-    pub(super) promised: Mutex<Option<(NodeId, Mono)>>,
+    pub(super) last_vote_grant: Mutex<Option<(NodeId, Mono)>>,
     pub(super) acks: Acks,
     pub(super) resigned_until: AtomicU64,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) spoken: ReportedLevels,
+    pub(super) reported_levels: ReportedLevels,
     /// Why this node's log contradicts the leader's, once that has been detected.
     pub(super) diverged: OnceLock<String>,
     /// Whether a rejected snapshot has already been logged.
-    refused_snapshot: AtomicBool,
+    snapshot_rejection_logged: AtomicBool,
 }
 
 pub(super) struct QueuedWrite {
@@ -120,7 +120,7 @@ pub(super) struct QueuedWrite {
 
 /// Result of submitting a write to this node as leader.
 pub(super) enum SubmitResult {
-    Answered(WriteResponse),
+    Applied(WriteResponse),
     /// The write was not accepted. Carries a hint at the current leader, if known.
     NotLeader(Option<NodeId>),
     /// The write was accepted, but leadership was then lost. It may still be applied.
@@ -142,32 +142,32 @@ impl Raft {
             tokio::task::spawn_blocking(move || Store::open_with_contents(&dir, Some(&identity)));
         let (store, contents) = opened.await.map_err(|e| Error::Stopped(e.to_string()))??;
         let mut log = Log::new(store.clone(), &contents);
-        let contents_proof = contents.peer_dead.clone();
+        let stored_proof = contents.peer_dead.clone();
         let machine = Machine::new(store.clone(), contents)?;
         log.downgrade_leader_vote(me).await?;
 
-        let (two_node, todo) = TwoNode::new(contents_proof);
-        let wire = transport;
-        let transport: Arc<dyn Transport> = Arc::new(two_node.gated_transport(&wire));
-        let lines = ConnectionFactory {
+        let (two_node, effect_queue) = TwoNode::new(stored_proof);
+        let ungated_transport = transport;
+        let transport: Arc<dyn Transport> = Arc::new(two_node.gated_transport(&ungated_transport));
+        let connections = ConnectionFactory {
             transport: Arc::clone(&transport),
             acks: Acks::default(),
             log: log.clone(),
-            patience_ms: config.timing.lease_ms,
+            max_disk_stall_ms: config.timing.lease_ms,
         };
-        let acks = lines.acks.clone();
+        let acks = connections.acks.clone();
         let core = RaftInstance::new(
             me,
             Arc::new(openraft_config(&config)?),
-            lines.clone(),
+            connections.clone(),
             log.clone(),
             machine.clone(),
         )
         .await
         .map_err(|e| Error::Stopped(e.to_string()))?;
         if identity.founder && !check_initialized(&core).await? {
-            let alone = BTreeMap::from([(me, EmptyNode {})]);
-            core.initialize(alone)
+            let voters = BTreeMap::from([(me, EmptyNode {})]);
+            core.initialize(voters)
                 .await
                 .map_err(|e| Error::Stopped(e.to_string()))?;
         }
@@ -176,10 +176,10 @@ impl Raft {
         let inner = Arc::new(Inner {
             me,
             config,
-            cores: InstanceSlot::new(core),
+            instances: InstanceSlot::new(core),
             two_node,
-            wire,
-            lines,
+            ungated_transport,
+            connections,
             log,
             state: machine.state(),
             machine,
@@ -189,19 +189,22 @@ impl Raft {
             client: Uuid::new_v4(),
             seq: AtomicU64::new(0),
             batch,
-            heard: AtomicU64::new(Mono::now().0),
-            promised: Mutex::new(None),
+            leader_contact_ms: AtomicU64::new(Mono::now().0),
+            last_vote_grant: Mutex::new(None),
             acks,
             resigned_until: AtomicU64::new(0),
             stop: watch::Sender::new(false),
-            spoken: ReportedLevels::default(),
+            reported_levels: ReportedLevels::default(),
             diverged: OnceLock::new(),
-            refused_snapshot: AtomicBool::new(false),
+            snapshot_rejection_logged: AtomicBool::new(false),
         });
         let raft = Self { inner };
         raft.inner.update_transport_members();
         raft.inner.update_voting_status();
-        tokio::spawn(super::two_node_driver::run(Arc::clone(&raft.inner), todo));
+        tokio::spawn(super::two_node_driver::run(
+            Arc::clone(&raft.inner),
+            effect_queue,
+        ));
         tokio::spawn(Arc::clone(&raft.inner).run_batcher(queue));
         tokio::spawn(super::tasks::run(Arc::clone(&raft.inner)));
         tokio::spawn(super::tasks::stop_on_disk_failure(Arc::clone(&raft.inner)));
@@ -277,17 +280,17 @@ impl Raft {
         if bytes > MAX_WRITE_BYTES {
             return Err(Error::TooLarge(bytes, MAX_WRITE_BYTES));
         }
-        let patience =
+        let attempt_timeout =
             LEADER_ATTEMPT_TIMEOUT + Duration::from_millis(bytes as u64 / MIN_BYTES_PER_MS);
         let mut leadership = inner.leadership.subscribe();
-        let mut perhaps = false;
+        let mut maybe_applied = false;
         let mut hint = None;
         loop {
             let leader = hint.take().or_else(|| inner.leader());
             let attempt = async {
                 match leader {
                     Some(leader) if leader == inner.me => inner.submit(write.clone(), bytes).await,
-                    Some(leader) => inner.forward(leader, &write, &mut perhaps).await,
+                    Some(leader) => inner.forward(leader, &write, &mut maybe_applied).await,
                     None => std::future::pending().await,
                 }
             };
@@ -296,27 +299,27 @@ impl Raft {
             leadership.borrow_and_update();
             let end = match leader {
                 Some(leader) if leader == inner.me => deadline,
-                _ => deadline.min(Instant::now() + patience),
+                _ => deadline.min(Instant::now() + attempt_timeout),
             };
-            let tried = tokio::select! {
-                tried = timeout_at(end, attempt) => tried.ok(),
+            let result = tokio::select! {
+                result = timeout_at(end, attempt) => result.ok(),
                 () = wait_for_new_leader(&mut leadership, leader) => None,
             };
-            match tried {
-                Some(SubmitResult::Answered(answer)) => return Ok(answer),
+            match result {
+                Some(SubmitResult::Applied(response)) => return Ok(response),
                 Some(SubmitResult::NotLeader(other)) => {
                     hint = other.filter(|id| Some(*id) != leader)
                 }
-                Some(SubmitResult::Lost) => perhaps = true,
+                Some(SubmitResult::Lost) => maybe_applied = true,
                 Some(SubmitResult::Stopped(why)) if leader == Some(inner.me) => {
                     return Err(Error::Stopped(why));
                 }
                 Some(SubmitResult::Stopped(_)) => {}
-                None => perhaps |= leader.is_some(),
+                None => maybe_applied |= leader.is_some(),
             }
             if Instant::now() >= deadline {
                 let waited = inner.config.timing.write_deadline_ms;
-                return Err(if perhaps {
+                return Err(if maybe_applied {
                     Error::Unknown(waited)
                 } else {
                     Error::NoLeader(waited)
@@ -343,8 +346,11 @@ impl Raft {
                 match leader {
                     Some(leader) if leader == inner.me => inner.read_index().await,
                     Some(leader) => {
-                        let (transport, form) = (inner.transport.as_ref(), inner.log.encoding());
-                        match send_request(transport, form, leader, &Message::Barrier, &[]).await {
+                        let (transport, encoding) =
+                            (inner.transport.as_ref(), inner.log.encoding());
+                        match send_request(transport, encoding, leader, &Message::Barrier, &[])
+                            .await
+                        {
                             Ok(Reply::Barrier(index)) => Some(index),
                             _ => None,
                         }
@@ -354,8 +360,8 @@ impl Raft {
             };
             leadership.borrow_and_update();
             let index = tokio::select! {
-                tried = timeout_at(deadline.min(Instant::now() + LEADER_ATTEMPT_TIMEOUT), attempt) => {
-                    tried.ok().flatten()
+                result = timeout_at(deadline.min(Instant::now() + LEADER_ATTEMPT_TIMEOUT), attempt) => {
+                    result.ok().flatten()
                 }
                 () = wait_for_new_leader(&mut leadership, leader) => None,
             };
@@ -418,9 +424,9 @@ impl Raft {
     pub fn voters_and_place(&self) -> (Vec<std::collections::BTreeSet<NodeId>>, (u64, u64)) {
         let metrics = self.inner.core().metrics().borrow().clone();
         let stored = &metrics.membership_config;
-        let place = stored.log_id().as_ref();
-        let place = place.map_or((0, 0), |id| (super::type_config::term_of(id), id.index));
-        (stored.membership().get_joint_config().clone(), place)
+        let position = stored.log_id().as_ref();
+        let position = position.map_or((0, 0), |id| (super::type_config::term_of(id), id.index));
+        (stored.membership().get_joint_config().clone(), position)
     }
 
     /// Returns the time since a majority last acknowledged this leader, or `None` if this node is
@@ -433,7 +439,7 @@ impl Raft {
 
     /// Returns when this node last heard from the leader.
     pub fn leader_heard(&self) -> Mono {
-        Mono(self.inner.heard.load(Ordering::Relaxed))
+        Mono(self.inner.leader_contact_ms.load(Ordering::Relaxed))
     }
 
     /// Returns whether this node has been removed from the cluster, according to its local state.
@@ -453,12 +459,12 @@ impl Raft {
     /// Handles a message sent by a peer's [`Transport::raft`] and returns the reply. `from` is the
     /// node that the peer's certificate identifies.
     pub async fn receive(&self, from: NodeId, bytes: &[u8]) -> Vec<u8> {
-        let (reply, form) = match decode::<Message>(bytes) {
-            Ok((message, raw, form)) => {
+        let (reply, encoding) = match decode::<Message>(bytes) {
+            Ok((message, raw, encoding)) => {
                 let size = bytes.len();
                 (
                     self.inner.handle_message(from, message, raw, size).await,
-                    form,
+                    encoding,
                 )
             }
             Err(why) => {
@@ -467,18 +473,18 @@ impl Raft {
             }
         };
         // Reply in the encoding of the request, which the sender must support.
-        encode(form, &reply, &[])
+        encode(encoding, &reply, &[])
     }
 
     /// Waits until Raft stops on a fatal error, and returns the reason.
     pub fn stopped(&self) -> impl Future<Output = String> + Send + use<> {
         let inner = Arc::clone(&self.inner);
         async move {
-            let (mut core, mut number) = (inner.core(), inner.cores.generation());
+            let (mut core, mut generation) = (inner.core(), inner.instances.generation());
             loop {
                 let why = wait_until_stopped(&core).await;
-                match inner.cores.wait_for_successor(number).await {
-                    Some((next, at)) => (core, number) = (next, at),
+                match inner.instances.wait_for_successor(generation).await {
+                    Some((next, at)) => (core, generation) = (next, at),
                     None => return inner.diverged.get().cloned().unwrap_or(why),
                 }
             }
@@ -553,9 +559,9 @@ async fn check_initialized(core: &RaftInstance) -> Result<bool, Error> {
 
 /// Waits until a node other than `leader` is the leader.
 async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, leader: Option<NodeId>) {
-    let elsewhere = |now: &Leadership| now.leader.is_some() && now.leader != leader;
+    let is_new_leader = |now: &Leadership| now.leader.is_some() && now.leader != leader;
     // The result holds a lock, so drop it immediately.
-    let gone = leadership.wait_for(elsewhere).await.is_err();
+    let gone = leadership.wait_for(is_new_leader).await.is_err();
     if gone {
         std::future::pending::<()>().await;
     }
@@ -581,7 +587,7 @@ impl Inner {
     }
 
     pub(super) fn core(&self) -> RaftInstance {
-        self.cores.get()
+        self.instances.get()
     }
 
     fn deadline(&self) -> Instant {
@@ -594,7 +600,7 @@ impl Inner {
 
     /// Submits a write to the local openraft instance.
     pub(super) async fn submit(&self, write: ClientWrite, bytes: usize) -> SubmitResult {
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         if self
             .batch
             .send(QueuedWrite { write, bytes, done })
@@ -603,10 +609,15 @@ impl Inner {
         {
             return SubmitResult::Stopped("the daemon is stopping".into());
         }
-        answer.await.unwrap_or(SubmitResult::Lost)
+        response.await.unwrap_or(SubmitResult::Lost)
     }
 
-    async fn forward(&self, to: NodeId, write: &ClientWrite, perhaps: &mut bool) -> SubmitResult {
+    async fn forward(
+        &self,
+        to: NodeId,
+        write: &ClientWrite,
+        maybe_applied: &mut bool,
+    ) -> SubmitResult {
         let message = Message::Write(write.clone());
         match send_request(
             self.transport.as_ref(),
@@ -617,12 +628,12 @@ impl Inner {
         )
         .await
         {
-            Ok(Reply::Written(answer)) => SubmitResult::Answered(answer),
+            Ok(Reply::Written(response)) => SubmitResult::Applied(response),
             Ok(Reply::NotLeader(hint)) => SubmitResult::NotLeader(hint),
             Ok(_) => SubmitResult::Lost,
             Err(TransportError::Unreachable { .. }) => SubmitResult::NotLeader(None),
             Err(TransportError::Lost { .. }) => {
-                *perhaps = true;
+                *maybe_applied = true;
                 SubmitResult::Lost
             }
         }
@@ -643,13 +654,13 @@ impl Inner {
             let fits = batch_len(waiting.iter().map(|w| w.bytes));
             let (writes, done): (Vec<_>, Vec<_>) =
                 waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
-            let leads = self.core().metrics().borrow().state == ServerState::Leader;
-            if !leads {
+            let is_leader = self.core().metrics().borrow().state == ServerState::Leader;
+            if !is_leader {
                 let hint = self.leader().filter(|id| *id != self.me);
                 respond_to_all(done, || SubmitResult::NotLeader(hint));
                 continue;
             }
-            let number = self.cores.generation();
+            let generation = self.instances.generation();
             let core = self.core();
             let began = Instant::now();
             let written = tokio::select! {
@@ -659,15 +670,15 @@ impl Inner {
             match written {
                 Ok(response) => {
                     counts::COMMIT.took(began.elapsed());
-                    for (answer, done) in response.data.0.into_iter().zip(done) {
-                        let _ = done.send(SubmitResult::Answered(answer));
+                    for (write_response, done) in response.data.0.into_iter().zip(done) {
+                        let _ = done.send(SubmitResult::Applied(write_response));
                     }
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
                     respond_to_all(done, || SubmitResult::Lost);
                 }
                 // Raft was restarted; the entry may or may not be in the log.
-                Err(_) if self.cores.generation() != number => {
+                Err(_) if self.instances.generation() != generation => {
                     respond_to_all(done, || SubmitResult::Lost);
                 }
                 Err(e) => {
@@ -692,9 +703,10 @@ impl Inner {
         raw: &[u8],
         size: usize,
     ) -> Reply {
-        let claims = |vote: &super::type_config::Vote| vote.leader_id.voted_for == Some(from);
+        let is_from_sender =
+            |vote: &super::type_config::Vote| vote.leader_id.voted_for == Some(from);
         if !self.two_node.is_raft_enabled()
-            && !matches!(message, Message::Hello(_) | Message::Speaks(_))
+            && !matches!(message, Message::Hello(_) | Message::SupportedLevel(_))
         {
             return Reply::Refused(format!(
                 "node {} is waiting for its peer and rejects Raft messages until then",
@@ -706,11 +718,11 @@ impl Inner {
         }
         match message {
             Message::Hello(hello) => self.handle_hello(from, hello),
-            Message::Speaks(level) => {
-                self.spoken.record(from, level);
-                Reply::Speaks(Level::OURS)
+            Message::SupportedLevel(level) => {
+                self.reported_levels.record(from, level);
+                Reply::SupportedLevel(Level::OURS)
             }
-            Message::Append(rpc) if claims(&rpc.vote) => {
+            Message::Append(rpc) if is_from_sender(&rpc.vote) => {
                 let ids = rpc.entries.iter().map(|entry| entry.log_id);
                 if let Err(why) = self.check_divergence(&rpc.vote, ids.chain(rpc.prev_log_id)) {
                     return Reply::Refused(why);
@@ -722,7 +734,7 @@ impl Inner {
                 }
                 Reply::Append(reply)
             }
-            Message::Vote(mut rpc) if claims(&rpc.vote) => {
+            Message::Vote(mut rpc) if is_from_sender(&rpc.vote) => {
                 rpc.last_log_id = self.credited_log(rpc.last_log_id).await;
                 let reply = self.core().vote(rpc).await;
                 if matches!(&reply, Ok(response) if response.vote_granted) {
@@ -730,14 +742,14 @@ impl Inner {
                 }
                 Reply::Vote(reply)
             }
-            Message::Snapshot(vote, meta) if claims(&vote) => {
+            Message::Snapshot(vote, meta) if is_from_sender(&vote) => {
                 if let Err(why) = self.check_divergence(&vote, meta.last_log_id) {
                     return Reply::Refused(why);
                 }
                 self.record_leader_contact();
                 // Check first: openraft purges the log for a snapshot before it is validated.
                 if let Err(why) = super::snapshot::check_format(raw) {
-                    if !self.refused_snapshot.swap(true, Ordering::Relaxed) {
+                    if !self.snapshot_rejection_logged.swap(true, Ordering::Relaxed) {
                         tracing::error!("rejected the snapshot from node {from}: {why}");
                     }
                     return Reply::Refused(format!(
@@ -761,16 +773,16 @@ impl Inner {
             Message::Append(_) | Message::Vote(_) | Message::Snapshot(..) => {
                 Reply::Refused(format!("node {from} sent a message with another node's id"))
             }
-            Message::WouldVote(mut question) => {
-                question.last = self.credited_log(question.last).await;
-                Reply::WouldVote(self.handle_pre_vote(from, &question))
+            Message::PreVote(mut request) => {
+                request.last = self.credited_log(request.last).await;
+                Reply::PreVote(self.handle_pre_vote(from, &request))
             }
             Message::Write(write) => {
                 if size > MAX_WRITE_BYTES + FORWARD_OVERHEAD_BYTES {
                     return Reply::Refused(Error::TooLarge(size, MAX_WRITE_BYTES).to_string());
                 }
                 match self.submit(write, size).await {
-                    SubmitResult::Answered(answer) => Reply::Written(answer),
+                    SubmitResult::Applied(write_response) => Reply::Written(write_response),
                     SubmitResult::NotLeader(hint) => Reply::NotLeader(hint),
                     SubmitResult::Lost => Reply::Refused("leadership was lost".into()),
                     SubmitResult::Stopped(why) => Reply::Refused(why),
@@ -780,16 +792,17 @@ impl Inner {
                 Some(index) => Reply::Barrier(index),
                 None => Reply::NotLeader(self.leader().filter(|id| *id != self.me)),
             },
-            Message::TakeOver => {
+            Message::TransferLeadership => {
                 let inner = Arc::clone(self);
                 tokio::spawn(async move { inner.accept_leadership_transfer().await });
-                Reply::TakingOver
+                Reply::TransferAccepted
             }
         }
     }
 
     pub(super) fn record_leader_contact(&self) {
-        self.heard.fetch_max(Mono::now().0, Ordering::Relaxed);
+        self.leader_contact_ms
+            .fetch_max(Mono::now().0, Ordering::Relaxed);
     }
 }
 
@@ -805,11 +818,11 @@ fn batch_len(sizes: impl Iterator<Item = usize>) -> usize {
 
 fn respond_to_all(
     done: Vec<oneshot::Sender<SubmitResult>>,
-    mut answer: impl FnMut() -> SubmitResult,
+    mut response: impl FnMut() -> SubmitResult,
 ) {
     for done in done {
         // The writer may no longer be waiting.
-        let _ = done.send(answer());
+        let _ = done.send(response());
     }
 }
 

@@ -76,8 +76,8 @@ impl History {
 
     /// Returns the latest change that added or modified this object.
     pub fn newest_about(&self, id: &str) -> Option<&Arc<HistoryEntry>> {
-        let about = |entry: &&Arc<HistoryEntry>| entry.objects.iter().any(|it| it.id == id);
-        self.entries.iter().rev().find(about)
+        let affects = |entry: &&Arc<HistoryEntry>| entry.objects.iter().any(|it| it.id == id);
+        self.entries.iter().rev().find(affects)
     }
 
     /// Returns the number of the latest change, or 0 if there is none.
@@ -166,8 +166,8 @@ mod tests {
             long.comment = "ä".repeat(MAX_COMMENT_CHARS + 1);
             history.add(long);
         }
-        let kept = history.entries().filter(|entry| entry.patch.is_some());
-        assert_eq!(kept.count(), MAX_TOTAL_PATCH_BYTES / MAX_PATCH_BYTES);
+        let with_patch = history.entries().filter(|entry| entry.patch.is_some());
+        assert_eq!(with_patch.count(), MAX_TOTAL_PATCH_BYTES / MAX_PATCH_BYTES);
         let newest = history.get(history.newest()).expect("just added");
         assert_eq!(newest.comment.chars().count(), MAX_COMMENT_CHARS);
     }

@@ -12,14 +12,14 @@ use super::type_config::RaftInstance;
 pub(super) struct InstanceSlot {
     core: Mutex<RaftInstance>,
     /// Generation number: even while an instance runs, odd during a restart.
-    number: watch::Sender<u64>,
+    generation: watch::Sender<u64>,
 }
 
 impl InstanceSlot {
     pub(super) fn new(core: RaftInstance) -> Self {
         Self {
             core: Mutex::new(core),
-            number: watch::Sender::new(0),
+            generation: watch::Sender::new(0),
         }
     }
 
@@ -31,30 +31,34 @@ impl InstanceSlot {
 
     /// Returns the generation number; odd during a restart.
     pub(super) fn generation(&self) -> u64 {
-        *self.number.borrow()
+        *self.generation.borrow()
     }
 
     /// Marks the start of a restart, before the current instance is stopped.
     pub(super) fn begin_restart(&self) {
-        self.number.send_modify(|number| *number |= 1);
+        self.generation.send_modify(|generation| *generation |= 1);
     }
 
     /// Completes a restart with the new instance. `None` means that there is no replacement.
     pub(super) fn finish_restart(&self, core: Option<RaftInstance>) {
         if let Some(core) = core {
             *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;
-            self.number.send_modify(|number| *number += 1);
+            self.generation.send_modify(|generation| *generation += 1);
         } else {
             // Callers waiting for a successor see the old, stopped instance.
-            self.number.send_modify(|number| *number -= 1);
+            self.generation.send_modify(|generation| *generation -= 1);
         }
     }
 
     /// Waits for the successor of the stopped instance with this generation number, if there is
     /// one.
-    pub(super) async fn wait_for_successor(&self, ended: u64) -> Option<(RaftInstance, u64)> {
-        let mut number = self.number.subscribe();
-        let now = number.wait_for(|now| now % 2 == 0).await.ok().map(|n| *n)?;
-        (now > ended).then(|| (self.get(), now))
+    pub(super) async fn wait_for_successor(&self, stopped: u64) -> Option<(RaftInstance, u64)> {
+        let mut generation = self.generation.subscribe();
+        let now = generation
+            .wait_for(|now| now % 2 == 0)
+            .await
+            .ok()
+            .map(|n| *n)?;
+        (now > stopped).then(|| (self.get(), now))
     }
 }

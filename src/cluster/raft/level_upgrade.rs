@@ -76,7 +76,7 @@ impl Inner {
     fn level_of(&self, id: NodeId) -> Option<Level> {
         match id == self.me {
             true => Some(Level::OURS),
-            false => self.spoken.get(id),
+            false => self.reported_levels.get(id),
         }
     }
 
@@ -84,21 +84,31 @@ impl Inner {
     /// level.
     async fn poll_levels(&self, state: &State) {
         let wait = Duration::from_millis(self.config.timing.lease_ms);
-        let mut answers = JoinSet::new();
+        let mut polls = JoinSet::new();
         for id in state.members.keys().copied().filter(|id| *id != self.me) {
-            let wire = Arc::clone(&self.wire);
-            answers.spawn(async move {
+            let ungated_transport = Arc::clone(&self.ungated_transport);
+            polls.spawn(async move {
                 // Use JSON, which every release supports.
-                let question = Message::Speaks(Level::OURS);
-                let asked = send_request(wire.as_ref(), RecordEncoding::Json, id, &question, &[]);
-                (id, tokio::time::timeout(wait, asked).await)
+                let request = Message::SupportedLevel(Level::OURS);
+                let reply = send_request(
+                    ungated_transport.as_ref(),
+                    RecordEncoding::Json,
+                    id,
+                    &request,
+                    &[],
+                );
+                (id, tokio::time::timeout(wait, reply).await)
             });
         }
-        while let Some(answer) = answers.join_next().await {
-            match answer {
-                Ok((id, Ok(Ok(Reply::Speaks(level))))) => self.spoken.record(id, level),
+        while let Some(result) = polls.join_next().await {
+            match result {
+                Ok((id, Ok(Ok(Reply::SupportedLevel(level))))) => {
+                    self.reported_levels.record(id, level)
+                }
                 // A release that rejects the request predates levels.
-                Ok((id, Ok(Ok(Reply::Refused(_))))) => self.spoken.record(id, Level::FIRST),
+                Ok((id, Ok(Ok(Reply::Refused(_))))) => {
+                    self.reported_levels.record(id, Level::FIRST)
+                }
                 _ => {}
             }
         }
@@ -110,7 +120,7 @@ impl Inner {
             .submit(ClientWrite::cluster(client, seq, change), 0)
             .await;
         match written {
-            SubmitResult::Answered(WriteResponse {
+            SubmitResult::Applied(WriteResponse {
                 outcome: Outcome::Done(_),
                 ..
             }) => tracing::info!(
@@ -118,9 +128,9 @@ impl Inner {
                  longer join",
                 self.state.borrow().level()
             ),
-            SubmitResult::Answered(answer) => tracing::info!(
+            SubmitResult::Applied(result) => tracing::info!(
                 "cluster level not raised: {}",
-                answer.outcome.message().unwrap_or_default()
+                result.outcome.message().unwrap_or_default()
             ),
             // Leadership was lost; the new leader will retry.
             _ => {}

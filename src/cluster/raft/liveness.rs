@@ -27,9 +27,9 @@ impl Raft {
             return true;
         }
         // Every release replies to this, if only with an error, and in every two-node phase.
-        let probe = Message::Speaks(Level::OURS);
+        let probe = Message::SupportedLevel(Level::OURS);
         let reply = send_request(
-            self.inner.wire.as_ref(),
+            self.inner.ungated_transport.as_ref(),
             RecordEncoding::Json,
             id,
             &probe,

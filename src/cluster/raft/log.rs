@@ -38,7 +38,7 @@ pub(crate) struct Log {
     /// The highest term that this node knows or may be about to vote in.
     highest_term: Arc<AtomicU64>,
     /// Term and index of the latest membership entry in the log; zeros if unknown.
-    newest_voters: Arc<Mutex<(u64, u64)>>,
+    membership_position: Arc<Mutex<(u64, u64)>>,
     disk: DiskProgress,
 }
 
@@ -53,7 +53,7 @@ struct Shared {
     sizes: BTreeMap<u64, usize>,
     /// Index of the latest membership entry, and whether each of its majorities needs a node other
     /// than the leader. `None` if unknown, which only costs latency.
-    seats: Option<(u64, bool)>,
+    latest_membership: Option<(u64, bool)>,
 }
 
 impl Log {
@@ -63,7 +63,7 @@ impl Log {
             vote: contents.vote,
             purged: contents.purged,
             last: contents.last,
-            seats: contents.seats,
+            latest_membership: contents.latest_membership,
             sizes: contents.sizes.clone(),
             ..Shared::default()
         };
@@ -72,7 +72,7 @@ impl Log {
             store,
             shared: Arc::new(Mutex::new(shared)),
             highest_term: Arc::new(AtomicU64::new(term)),
-            newest_voters: Arc::default(),
+            membership_position: Arc::default(),
             disk,
         }
     }
@@ -86,7 +86,7 @@ impl Log {
     /// Returns the term and index of the latest membership entry, updated before the entry is
     /// durable or acknowledged.
     pub(crate) fn latest_membership_position(&self) -> Arc<Mutex<(u64, u64)>> {
-        Arc::clone(&self.newest_voters)
+        Arc::clone(&self.membership_position)
     }
 
     /// Returns the encoding that this node uses on disk and on the wire.
@@ -159,7 +159,7 @@ impl Log {
         };
         let vote = Vote::new(term, me);
         let content = self.store.encoding().encode_value(&entry);
-        let write = Write::Alone {
+        let write = Write::SoleVoter {
             vote,
             index: log_id.index,
             entry: content.clone(),
@@ -182,7 +182,7 @@ impl Log {
 impl Shared {
     fn put(&mut self, entry: Entry, bytes: usize) {
         self.last = Some(entry.log_id);
-        self.seats = membership_needs_peers(&entry).or(self.seats);
+        self.latest_membership = membership_needs_peers(&entry).or(self.latest_membership);
         self.cached_bytes += bytes;
         self.sizes.insert(entry.log_id.index, bytes);
         if let Some((_, old)) = self.cache.insert(entry.log_id.index, (entry, bytes)) {
@@ -193,15 +193,15 @@ impl Shared {
     /// Returns whether the entries just added were written by this node as leader and cannot commit
     /// without another node.
     fn needs_peer_ack(&self, me: NodeId, from: u64) -> bool {
-        let leads = |vote: &Vote| {
+        let is_leader = |vote: &Vote| {
             let term = self.last.map(|last| last.leader_id.term);
             vote.committed
                 && vote.leader_id.voted_for == Some(me)
                 && term == Some(vote.leader_id.term)
         };
         // The quorum for a membership change is left to openraft.
-        let apart = |(at, others): (u64, bool)| others && at < from;
-        self.vote.as_ref().is_some_and(leads) && self.seats.is_some_and(apart)
+        let needs_peers = |(at, others): (u64, bool)| others && at < from;
+        self.vote.as_ref().is_some_and(is_leader) && self.latest_membership.is_some_and(needs_peers)
     }
 
     /// Evicts the oldest cached entries that are already on disk.
@@ -219,7 +219,7 @@ impl Shared {
     }
 
     fn drop_from(&mut self, index: u64) {
-        self.seats = self.seats.filter(|(at, _)| *at < index);
+        self.latest_membership = self.latest_membership.filter(|(at, _)| *at < index);
         self.sizes.retain(|at, _| *at < index);
         for (_, bytes) in self.cache.split_off(&index).into_values() {
             self.cached_bytes -= bytes;
@@ -371,15 +371,18 @@ impl RaftLogStorage<TypeConfig> for Log {
             let why = format!("an earlier write has failed: {why}");
             return Err(storage_error(ErrorSubject::Logs, ErrorVerb::Write, &why));
         }
-        let (mut records, form) = (Vec::new(), self.store.encoding());
+        let (mut records, encoding) = (Vec::new(), self.store.encoding());
         {
             let mut shared = self.shared();
             for entry in entries {
                 if let openraft::EntryPayload::Membership(_) = entry.payload {
-                    let place = (entry.log_id.leader_id.term, entry.log_id.index);
-                    *self.newest_voters.lock().expect("no panic while held") = place;
+                    let position = (entry.log_id.leader_id.term, entry.log_id.index);
+                    *self
+                        .membership_position
+                        .lock()
+                        .expect("no panic while held") = position;
                 }
-                let content = form.encode_value(&entry);
+                let content = encoding.encode_value(&entry);
                 let index = entry.log_id.index;
                 shared.put(entry, content.len());
                 records.push((index, content));
@@ -390,10 +393,10 @@ impl RaftLogStorage<TypeConfig> for Log {
             return Ok(());
         };
         let (first, last) = (first.0, last.0);
-        let at_once = self
+        let immediate = self
             .shared()
             .needs_peer_ack(self.store.identity().node, first);
-        let (at_once, later) = match at_once {
+        let (immediate, deferred) = match immediate {
             true => (Some(callback), None),
             false => (None, Some(callback)),
         };
@@ -407,18 +410,20 @@ impl RaftLogStorage<TypeConfig> for Log {
                     let newest = shared.last.map(|last| last.index);
                     match &result {
                         Ok(()) => disk.record_durable(last, newest),
-                        Err(e) if later.is_none() => disk.record_unreported_failure(e.to_string()),
+                        Err(e) if deferred.is_none() => {
+                            disk.record_unreported_failure(e.to_string())
+                        }
                         Err(_) => {}
                     }
                     shared.evict_durable(disk.durable_index());
                 }
-                if let Some(callback) = later {
+                if let Some(callback) = deferred {
                     let result = result.map_err(|e| std::io::Error::other(e.to_string()));
                     callback.log_io_completed(result);
                 }
             }),
         );
-        if let Some(callback) = at_once {
+        if let Some(callback) = immediate {
             callback.log_io_completed(Ok(()));
         }
         Ok(())
@@ -441,7 +446,10 @@ impl RaftLogStorage<TypeConfig> for Log {
         {
             let mut shared = self.shared();
             shared.drop_from(log_id.index);
-            let mut newest = self.newest_voters.lock().expect("no panic while held");
+            let mut newest = self
+                .membership_position
+                .lock()
+                .expect("no panic while held");
             if newest.1 >= log_id.index {
                 *newest = (0, 0);
             }
@@ -460,7 +468,7 @@ impl RaftLogStorage<TypeConfig> for Log {
             // A snapshot replaced the entries. It holds the membership, which is not looked up
             // there.
             if Some(log_id.index) > shared.last.map(|last| last.index) {
-                shared.seats = None;
+                shared.latest_membership = None;
             }
             shared.purged = shared.purged.max(Some(log_id));
             shared.last = shared.last.max(Some(log_id));

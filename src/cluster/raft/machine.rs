@@ -180,7 +180,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 ));
             }
             let (index, term) = (id.index, Term(term_of(&id)));
-            let mut answers = Vec::new();
+            let mut write_responses = Vec::new();
             shared.applied = Some(id);
             shared.state.index = index;
             shared.state.term = term;
@@ -205,8 +205,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     run_blocking(|| {
                         for write in request.0 {
                             let (state, dedup) = (&mut shared.state, &mut shared.dedup);
-                            let (answer, change) = state::apply(state, dedup, index, term, write);
-                            answers.push(answer);
+                            let (response, change) = state::apply(state, dedup, index, term, write);
+                            write_responses.push(response);
                             if change.is_some() {
                                 self.publish(&shared.state, change);
                             }
@@ -218,7 +218,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 self.store.upgrade_encoding();
             }
             self.publish(&shared.state, None);
-            responses.push(Response(answers));
+            responses.push(Response(write_responses));
         }
         Ok(responses)
     }
@@ -303,13 +303,13 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
             (state.clone(), dedup.clone(), *applied, membership.clone())
         };
         let data = Arc::new(run_blocking(|| snapshot::save(&state, &dedup)));
-        let place = applied.map_or("empty".into(), |id| {
+        let snapshot_id = applied.map_or("empty".into(), |id| {
             format!("{}-{}", term_of(&id), id.index)
         });
         let meta = SnapshotMeta {
             last_log_id: applied,
             last_membership: membership,
-            snapshot_id: place,
+            snapshot_id,
         };
         let write = Write::Snapshot(meta.clone(), Arc::clone(&data));
         let written = self.store.write_wait(write).await;

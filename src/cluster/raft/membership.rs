@@ -31,32 +31,32 @@ pub(crate) fn next_step(
     members: &BTreeMap<NodeId, Member>,
     nodes: &BTreeSet<NodeId>,
     voters: &[BTreeSet<NodeId>],
-    close: impl Fn(NodeId) -> bool,
+    is_caught_up: impl Fn(NodeId) -> bool,
 ) -> Option<MembershipStep> {
-    let now: BTreeSet<NodeId> = voters.last().cloned().unwrap_or_default();
+    let current: BTreeSet<NodeId> = voters.last().cloned().unwrap_or_default();
     let votes = |id: &NodeId| members.get(id).is_some_and(|member| member.role.votes());
     let wanted: BTreeSet<NodeId> = nodes
         .iter()
-        .filter(|id| votes(id) && (now.contains(id) || close(**id)))
+        .filter(|id| votes(id) && (current.contains(id) || is_caught_up(**id)))
         .copied()
         .collect();
     // This applies during and after a joint configuration too: a node can be elected during its own
     // demotion.
-    if !wanted.contains(&me) && !wanted.is_disjoint(&now) {
+    if !wanted.contains(&me) && !wanted.is_disjoint(&current) {
         return Some(MembershipStep::HandOver);
     }
     if let Some(id) = members.keys().find(|id| !nodes.contains(id)) {
         return Some(MembershipStep::Add(*id));
     }
-    if !wanted.is_empty() && (wanted != now || voters.len() > 1) {
+    if !wanted.is_empty() && (wanted != current || voters.len() > 1) {
         return Some(MembershipStep::Voters(wanted));
     }
-    let gone: BTreeSet<NodeId> = nodes
+    let removed: BTreeSet<NodeId> = nodes
         .iter()
         .filter(|id| !members.contains_key(id))
         .copied()
         .collect();
-    (!gone.is_empty() && !gone.contains(&me)).then_some(MembershipStep::Drop(gone))
+    (!removed.is_empty() && !removed.contains(&me)).then_some(MembershipStep::Drop(removed))
 }
 
 /// Returns the next step, based on openraft's metrics.
@@ -64,19 +64,25 @@ pub(crate) fn plan_step(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
     metrics: &Metrics,
-    answers: impl Fn(NodeId) -> bool,
+    is_responsive: impl Fn(NodeId) -> bool,
 ) -> Option<MembershipStep> {
     let membership = metrics.membership_config.membership();
     let nodes: BTreeSet<NodeId> = membership.nodes().map(|(id, _)| *id).collect();
     let last = metrics.last_log_index.unwrap_or(0);
-    let close = |id: NodeId| {
+    let is_caught_up = |id: NodeId| {
         let matched = metrics.replication.as_ref().and_then(|all| all.get(&id));
         let near = matched
             .and_then(|at| at.as_ref())
             .is_some_and(|at| at.index + MAX_PROMOTION_LAG >= last);
-        near && answers(id)
+        near && is_responsive(id)
     };
-    next_step(me, members, &nodes, membership.get_joint_config(), close)
+    next_step(
+        me,
+        members,
+        &nodes,
+        membership.get_joint_config(),
+        is_caught_up,
+    )
 }
 
 /// Executes a step. The caller handles `HandOver`.
@@ -103,8 +109,8 @@ mod tests {
     use super::*;
 
     fn members(text: &str) -> BTreeMap<NodeId, Member> {
-        let member = |word: &str| {
-            let (id, role) = word.split_once(':').expect("ID:ROLE");
+        let member = |spec: &str| {
+            let (id, role) = spec.split_once(':').expect("ID:ROLE");
             let id = id.parse().expect("a number");
             let role = role.parse::<MemberRole>().expect("a role");
             let member = Member {
@@ -128,11 +134,11 @@ mod tests {
     #[test]
     fn reconciles_voters_one_step_at_a_time() {
         let wanted = members("1:voter 2:voter 3:learner 4:witness");
-        let step = |nodes: &str, voters: &[&str], close: &str| {
+        let step = |nodes: &str, voters: &[&str], is_caught_up: &str| {
             let voters: Vec<_> = voters.iter().map(|v| ids(v)).collect();
-            let close = ids(close);
+            let is_caught_up = ids(is_caught_up);
             next_step(NodeId(1), &wanted, &ids(nodes), &voters, |id| {
-                close.contains(&id)
+                is_caught_up.contains(&id)
             })
         };
         assert_eq!(step("1", &["1"], ""), Some(MembershipStep::Add(NodeId(2))));

@@ -21,7 +21,7 @@ use openraft::{AnyError, EmptyNode, OptionalSend};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::task::JoinHandle;
 
-use super::codec::{self, Numbered, RecordEncoding};
+use super::codec::{self, Protobuf, RecordEncoding};
 use super::log::Log;
 use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
@@ -50,19 +50,22 @@ pub(crate) enum Message {
     /// Installs a snapshot. The snapshot data follows the message.
     Snapshot(Vote, SnapshotMeta),
     /// Pre-vote request. Changes no Raft state.
-    WouldVote(PreVoteRequest),
+    #[serde(rename = "WouldVote")]
+    PreVote(PreVoteRequest),
     /// A write forwarded to the leader.
     Write(ClientWrite),
     /// Requests the current read index from the leader.
     Barrier,
     /// Leadership transfer: the recipient should start an election, as the leader is stopping its
     /// heartbeats.
-    TakeOver,
+    #[serde(rename = "TakeOver")]
+    TransferLeadership,
     /// State exchange between two nodes without a witness.
     Hello(Hello),
     /// Announces the sender's highest supported level and requests the recipient's. Releases that
     /// predate levels reply with an error.
-    Speaks(Level),
+    #[serde(rename = "Speaks")]
+    SupportedLevel(Level),
 }
 
 /// Pre-vote request. It keeps a node that only lost its own connection from disrupting the cluster.
@@ -78,28 +81,31 @@ pub(crate) enum Reply {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
     Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
     Snapshot(Result<SnapshotResponse<NodeId>, Fatal<NodeId>>),
-    WouldVote(bool),
+    #[serde(rename = "WouldVote")]
+    PreVote(bool),
     Written(WriteResponse),
     Barrier(u64),
     /// The request was not executed and never will be. Retry with the given leader, if any.
     NotLeader(Option<NodeId>),
-    TakingOver,
+    #[serde(rename = "TakingOver")]
+    TransferAccepted,
     Hello(Hello),
-    Speaks(Level),
+    #[serde(rename = "Speaks")]
+    SupportedLevel(Level),
     /// The message could not be decoded or was not allowed.
     Refused(String),
 }
 
 /// Encodes a message, followed by `raw`.
-pub(crate) fn encode<T: Serialize + Numbered>(
-    form: RecordEncoding,
+pub(crate) fn encode<T: Serialize + Protobuf>(
+    encoding: RecordEncoding,
     message: &T,
     raw: &[u8],
 ) -> Vec<u8> {
-    let content = form.encode_value(message);
+    let content = encoding.encode_value(message);
     let mut bytes = Vec::with_capacity(8 + content.len() + raw.len());
     let length = u32::try_from(content.len()).expect("writes are bounded far below 4 GiB");
-    if form == RecordEncoding::Numbered {
+    if encoding == RecordEncoding::Protobuf {
         bytes.extend_from_slice(&0_u32.to_le_bytes());
     }
     bytes.extend_from_slice(&length.to_le_bytes());
@@ -111,7 +117,7 @@ pub(crate) fn encode<T: Serialize + Numbered>(
 /// Decodes a message. Also returns the trailing bytes and the sender's encoding.
 pub(crate) fn decode<T>(bytes: &[u8]) -> Result<(T, &[u8], RecordEncoding), String>
 where
-    T: DeserializeOwned + Numbered,
+    T: DeserializeOwned + Protobuf,
 {
     let (length, rest) = read_length_prefix(bytes)?;
     if length > 0 {
@@ -121,7 +127,7 @@ where
     }
     let (length, rest) = self::read_length_prefix(rest)?;
     let (content, raw) = split_payload(rest, length)?;
-    Ok((codec::decode(content)?, raw, RecordEncoding::Numbered))
+    Ok((codec::decode(content)?, raw, RecordEncoding::Protobuf))
 }
 
 fn read_length_prefix(bytes: &[u8]) -> Result<(u32, &[u8]), String> {
@@ -137,12 +143,12 @@ fn split_payload(bytes: &[u8], length: u32) -> Result<(&[u8], &[u8]), String> {
 /// Sends a request to one node and decodes the reply.
 pub(crate) async fn send_request(
     transport: &dyn Transport,
-    form: RecordEncoding,
+    encoding: RecordEncoding,
     to: NodeId,
     message: &Message,
     raw: &[u8],
 ) -> Result<Reply, TransportError> {
-    send_encoded(transport, to, encode(form, message, raw)).await
+    send_encoded(transport, to, encode(encoding, message, raw)).await
 }
 
 async fn send_encoded(
@@ -150,8 +156,8 @@ async fn send_encoded(
     to: NodeId,
     message: Vec<u8>,
 ) -> Result<Reply, TransportError> {
-    let answer = transport.raft(to, message).await?;
-    match decode(&answer) {
+    let response = transport.raft(to, message).await?;
+    match decode(&response) {
         Ok((reply, ..)) => Ok(reply),
         Err(why) => Err(TransportError::Lost { to, why }),
     }
@@ -165,15 +171,15 @@ pub(crate) struct Acks {
 }
 
 impl Acks {
-    fn record(&self, node: NodeId, term: u64, asked: Mono) {
+    fn record(&self, node: NodeId, term: u64, sent_at: Mono) {
         let mut nodes = self.nodes.lock().expect("no panic while held");
-        nodes.insert(node, (term, asked));
+        nodes.insert(node, (term, sent_at));
     }
 
     /// Returns the send time of the last request that this node acknowledged.
     pub(crate) fn last_ack(&self, node: NodeId) -> Option<Mono> {
         let nodes = self.nodes.lock().expect("no panic while held");
-        nodes.get(&node).map(|(_, asked)| *asked)
+        nodes.get(&node).map(|(_, sent_at)| *sent_at)
     }
 
     /// Returns the latest time at which a majority of these voters acknowledged `me` in this term.
@@ -187,30 +193,30 @@ impl Acks {
         let nodes = self.nodes.lock().expect("no panic while held");
         let asked = |id: &NodeId| match nodes.get(id) {
             _ if *id == me => Some(now),
-            Some((seen, asked)) if *seen == term => Some(*asked),
+            Some((ack_term, asked)) if *ack_term == term => Some(*asked),
             _ => None,
         };
-        let heard = joint.iter().map(|voters| {
+        let ack_time = joint.iter().map(|voters| {
             let mut times: Vec<Option<Mono>> = voters.iter().map(asked).collect();
             times.sort_unstable_by(|a, b| b.cmp(a));
             times.get(voters.len() / 2).copied().flatten()
         });
-        heard.min().flatten()
+        ack_time.min().flatten()
     }
 }
 
 /// A large append request in flight.
 struct LargeAppend {
     vote: Vote,
-    before: Option<LogId>,
+    prev_log_id: Option<LogId>,
     last: Option<LogId>,
-    asked: Mono,
-    answer: JoinHandle<Result<Reply, TransportError>>,
+    sent_at: Mono,
+    task: JoinHandle<Result<Reply, TransportError>>,
 }
 
 impl Drop for LargeAppend {
     fn drop(&mut self) {
-        self.answer.abort();
+        self.task.abort();
     }
 }
 
@@ -218,7 +224,7 @@ impl LargeAppend {
     /// Returns whether `rpc` contains all the entries in flight, and possibly more.
     fn is_part_of(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == rpc.vote
-            && self.before == rpc.prev_log_id
+            && self.prev_log_id == rpc.prev_log_id
             && rpc
                 .entries
                 .iter()
@@ -233,7 +239,7 @@ pub(crate) struct ConnectionFactory {
     pub(crate) acks: Acks,
     pub(crate) log: Log,
     /// Duration of a disk stall after which a leader stops sending, in milliseconds.
-    pub(crate) patience_ms: u64,
+    pub(crate) max_disk_stall_ms: u64,
 }
 
 /// The connection to one node.
@@ -242,11 +248,11 @@ pub(crate) struct PeerConnection {
     transport: Arc<dyn Transport>,
     acks: Acks,
     log: Log,
-    patience_ms: u64,
+    max_disk_stall_ms: u64,
     /// The large request in flight, kept when openraft times out and retries.
-    long: Option<LargeAppend>,
+    large: Option<LargeAppend>,
     /// The latest entry that the follower has acknowledged.
-    has: Option<LogId>,
+    matched: Option<LogId>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
@@ -259,9 +265,9 @@ impl RaftNetworkFactory<TypeConfig> for ConnectionFactory {
             transport,
             acks: self.acks.clone(),
             log: self.log.clone(),
-            patience_ms: self.patience_ms,
-            long: None,
-            has: None,
+            max_disk_stall_ms: self.max_disk_stall_ms,
+            large: None,
+            matched: None,
         }
     }
 }
@@ -270,8 +276,8 @@ type RpcError<E = openraft::error::Infallible> = RPCError<NodeId, EmptyNode, Raf
 
 impl PeerConnection {
     async fn request(&self, message: &Message, raw: &[u8]) -> Result<Reply, TransportError> {
-        let form = self.log.encoding();
-        send_request(self.transport.as_ref(), form, self.to, message, raw).await
+        let encoding = self.log.encoding();
+        send_request(self.transport.as_ref(), encoding, self.to, message, raw).await
     }
 
     /// Waits for the reply to the large request, and sends heartbeats in parallel so that the
@@ -282,35 +288,40 @@ impl PeerConnection {
             to: self.to,
             why: why.to_owned(),
         });
-        let Some(long) = &mut self.long else {
+        let Some(large) = &mut self.large else {
             return (Mono::now(), None, Err(lost("no request is in flight")));
         };
-        let beats = async {
+        let heartbeats = async {
             loop {
                 tokio::time::sleep(LARGE_APPEND_HEARTBEAT_INTERVAL).await;
-                let beat = Message::Append(AppendEntriesRequest {
-                    vote: long.vote,
+                let heartbeat = Message::Append(AppendEntriesRequest {
+                    vote: large.vote,
                     prev_log_id: None,
                     entries: Vec::new(),
                     leader_commit: None,
                 });
-                let asked = Mono::now();
-                let reply =
-                    send_request(self.transport.as_ref(), self.log.encoding(), to, &beat, &[])
-                        .await;
+                let sent_at = Mono::now();
+                let reply = send_request(
+                    self.transport.as_ref(),
+                    self.log.encoding(),
+                    to,
+                    &heartbeat,
+                    &[],
+                )
+                .await;
                 if let Ok(Reply::Append(Ok(AppendEntriesResponse::Success))) = reply {
-                    self.acks.record(to, long.vote.leader_id.term, asked);
+                    self.acks.record(to, large.vote.leader_id.term, sent_at);
                 }
             }
         };
         let reply = tokio::select! {
-            ended = &mut long.answer => ended,
-            () = beats => return (long.asked, None, Err(lost("heartbeats ended"))),
+            ended = &mut large.task => ended,
+            () = heartbeats => return (large.sent_at, None, Err(lost("heartbeats ended"))),
         };
-        let (asked, last) = (long.asked, long.last);
-        self.long = None;
+        let (sent_at, last) = (large.sent_at, large.last);
+        self.large = None;
         let reply = reply.unwrap_or_else(|e| Err(lost(&e.to_string())));
-        (asked, last, reply)
+        (sent_at, last, reply)
     }
 
     /// Tracks the follower's progress. A follower that lacks an entry it acknowledged was restored
@@ -319,12 +330,12 @@ impl PeerConnection {
         &mut self,
         response: &AppendEntriesResponse<NodeId>,
         sent: Option<LogId>,
-        asked: Option<LogId>,
+        prev_log_id: Option<LogId>,
     ) {
         match response {
-            AppendEntriesResponse::Success => self.has = self.has.max(sent),
-            AppendEntriesResponse::PartialSuccess(upto) => self.has = self.has.max(*upto),
-            AppendEntriesResponse::Conflict if asked <= self.has => {
+            AppendEntriesResponse::Success => self.matched = self.matched.max(sent),
+            AppendEntriesResponse::PartialSuccess(upto) => self.matched = self.matched.max(*upto),
+            AppendEntriesResponse::Conflict if prev_log_id <= self.matched => {
                 tracing::error!(
                     "node {} is missing log entries that it had acknowledged: its disk was rolled \
                      back, for example by restoring a VM snapshot. The entries are being resent, \
@@ -333,7 +344,7 @@ impl PeerConnection {
                      join the node again instead",
                     self.to
                 );
-                self.has = None;
+                self.matched = None;
             }
             AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => {}
         }
@@ -364,37 +375,37 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         // Stop sending while the disk is stalled, so that another node can lead.
         let busy_ms = self.log.disk_progress().stalled_ms(Mono::now());
-        if busy_ms > self.patience_ms {
+        if busy_ms > self.max_disk_stall_ms {
             let why = format!(
                 "replication is suspended: this node's disk has been stalled for {busy_ms} ms"
             );
             return Err(Unreachable::new(&AnyError::error(why)).into());
         }
-        let (vote, before) = (rpc.vote, rpc.prev_log_id);
+        let (vote, prev_log_id) = (rpc.vote, rpc.prev_log_id);
         let wanted = rpc.entries.last().map(|entry| entry.log_id);
         // Heartbeats bypass the request in flight.
-        let beat = rpc.entries.is_empty();
-        if !beat {
-            self.long = self.long.take().filter(|long| long.is_part_of(&rpc));
+        let is_heartbeat = rpc.entries.is_empty();
+        if !is_heartbeat {
+            self.large = self.large.take().filter(|large| large.is_part_of(&rpc));
         }
-        let (asked, last, reply) = if !beat && self.long.is_some() {
+        let (sent_at, last, reply) = if !is_heartbeat && self.large.is_some() {
             self.await_large_append().await
         } else {
-            let asked = Mono::now();
+            let sent_at = Mono::now();
             let bytes = encode(self.log.encoding(), &Message::Append(rpc), &[]);
             if bytes.len() < LARGE_MESSAGE_BYTES {
                 let reply = send_encoded(self.transport.as_ref(), self.to, bytes).await;
-                (asked, wanted, reply)
+                (sent_at, wanted, reply)
             } else {
                 let (transport, to) = (Arc::clone(&self.transport), self.to);
-                self.long = Some(LargeAppend {
+                self.large = Some(LargeAppend {
                     vote,
-                    before,
+                    prev_log_id,
                     last: wanted,
-                    asked,
-                    answer: tokio::spawn(async move {
-                        send_encoded(transport.as_ref(), to, bytes).await
-                    }),
+                    sent_at,
+                    task: tokio::spawn(
+                        async move { send_encoded(transport.as_ref(), to, bytes).await },
+                    ),
                 });
                 self.await_large_append().await
             }
@@ -402,14 +413,14 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         match reply {
             Ok(Reply::Append(Ok(response))) => {
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.acks.record(self.to, vote.leader_id.term, asked);
+                    self.acks.record(self.to, vote.leader_id.term, sent_at);
                 }
-                self.track_follower_progress(&response, last.or(before), before);
+                self.track_follower_progress(&response, last.or(prev_log_id), prev_log_id);
                 // A follower's acknowledgement counts only once the entry is on the leader's disk
                 // too (`log.rs`).
                 if let AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) =
                     response
-                    && let Some(last) = last.or(before)
+                    && let Some(last) = last.or(prev_log_id)
                 {
                     self.log
                         .disk_progress()
@@ -466,7 +477,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             Ok(Ok(other)) => Err(self.unexpected_reply(&other).into()),
             Ok(Err(e @ TransportError::Unreachable { .. })) => Err(Unreachable::new(&e).into()),
             Ok(Err(e)) => Err(NetworkError::new(&e).into()),
-            Err(late) => Err(NetworkError::new(&late).into()),
+            Err(elapsed) => Err(NetworkError::new(&elapsed).into()),
         }
     }
 
@@ -498,24 +509,24 @@ mod tests {
     fn majority_ack_time_is_that_of_its_slowest_member() {
         let acks = Acks::default();
         let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect::<BTreeSet<_>>();
-        let heard =
+        let ack_time =
             |joint: &[BTreeSet<NodeId>]| acks.majority_ack_time(NodeId(1), 4, joint, Mono(100));
-        assert_eq!(heard(&[ids(&[1])]), Some(Mono(100)), "alone");
-        assert_eq!(heard(&[ids(&[1, 2, 3])]), None);
+        assert_eq!(ack_time(&[ids(&[1])]), Some(Mono(100)), "alone");
+        assert_eq!(ack_time(&[ids(&[1, 2, 3])]), None);
         acks.record(NodeId(2), 4, Mono(60));
         acks.record(NodeId(3), 3, Mono(90));
         assert_eq!(
-            heard(&[ids(&[1, 2, 3])]),
+            ack_time(&[ids(&[1, 2, 3])]),
             Some(Mono(60)),
             "3 is of an older term"
         );
         acks.record(NodeId(3), 4, Mono(80));
-        assert_eq!(heard(&[ids(&[1, 2, 3])]), Some(Mono(80)));
+        assert_eq!(ack_time(&[ids(&[1, 2, 3])]), Some(Mono(80)));
         assert_eq!(
-            heard(&[ids(&[1, 2, 3]), ids(&[1, 2])]),
+            ack_time(&[ids(&[1, 2, 3]), ids(&[1, 2])]),
             Some(Mono(60)),
             "both of a change"
         );
-        assert_eq!(heard(&[ids(&[1, 2, 3, 4, 5])]), Some(Mono(60)));
+        assert_eq!(ack_time(&[ids(&[1, 2, 3, 4, 5])]), Some(Mono(60)));
     }
 }

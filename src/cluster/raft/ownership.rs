@@ -73,8 +73,8 @@ mod tests {
     }
 
     fn run(state: &mut State, write: ClientWrite) -> CrmExit {
-        let (answer, _) = apply(state, &mut Dedup::default(), 1, Term(1), write);
-        answer.outcome.exit()
+        let (response, _) = apply(state, &mut Dedup::default(), 1, Term(1), write);
+        response.outcome.exit()
     }
 
     fn write(command: Command) -> ClientWrite {

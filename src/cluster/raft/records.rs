@@ -14,7 +14,7 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Numbered, RecordEncoding};
+use super::codec::{self, Protobuf, RecordEncoding};
 use super::store::{Contents, Identity, Write, corruption_error, disk_error};
 use super::two_node::TwoNodeRecord;
 use super::type_config::{Entry, LogId, SnapshotMeta, Vote, membership_needs_peers};
@@ -41,8 +41,8 @@ pub(super) struct Commit<'a> {
     pub(super) writes: &'a [Write],
     pub(super) committed: Option<&'a LogId>,
     /// The encoding to write, and whether this commit upgrades the store to it.
-    pub(super) form: RecordEncoding,
-    pub(super) raises: bool,
+    pub(super) encoding: RecordEncoding,
+    pub(super) upgrades_encoding: bool,
 }
 
 impl Commit<'_> {
@@ -56,7 +56,7 @@ impl Commit<'_> {
         {
             let mut meta = txn.open_table(META_TABLE)?;
             let mut log = txn.open_table(LOG_TABLE)?;
-            if self.raises {
+            if self.upgrades_encoding {
                 meta.insert(DOWNGRADE_NOTICE_KEY, [].as_slice())?;
                 for (name, content) in reencode_as_protobuf(&meta)? {
                     meta.insert(name, seal(name, &content).as_slice())?;
@@ -66,18 +66,18 @@ impl Commit<'_> {
                 meta.insert(name, seal(name, &content).as_slice())?;
                 Ok(())
             };
-            let form = self.form;
+            let encoding = self.encoding;
             if let Some(identity) = identity {
-                put("identity", form.encode_value(identity))?;
+                put("identity", encoding.encode_value(identity))?;
                 txn.open_table(SNAPSHOT_TABLE)?;
             }
             put("commit", self.number.to_string().into_bytes())?;
             if let Some(committed) = self.committed {
-                put("committed", form.encode_value(committed))?;
+                put("committed", encoding.encode_value(committed))?;
             }
             for write in self.writes {
                 match write {
-                    Write::Vote(vote) => put("vote", form.encode_value(vote))?,
+                    Write::Vote(vote) => put("vote", encoding.encode_value(vote))?,
                     Write::Append(entries) => {
                         for (index, content) in entries {
                             log.insert(*index, seal(&entry_label(*index), content).as_slice())?;
@@ -86,28 +86,31 @@ impl Commit<'_> {
                     Write::Truncate(from) => log.retain_in(*from.., |_, _| false)?,
                     Write::Purge(upto) => {
                         log.retain_in(..=upto.index, |_, _| false)?;
-                        put("purged", form.encode_value(upto))?;
+                        put("purged", encoding.encode_value(upto))?;
                     }
-                    Write::Snapshot(about, data) => {
+                    Write::Snapshot(snapshot_meta, data) => {
                         let mut table = txn.open_table(SNAPSHOT_TABLE)?;
                         table.retain(|_, _| false)?;
-                        for (number, piece) in data.chunks(SNAPSHOT_CHUNK_BYTES).enumerate() {
+                        for (number, chunk) in data.chunks(SNAPSHOT_CHUNK_BYTES).enumerate() {
                             let number = number as u64;
-                            table.insert(number, seal(&chunk_label(number), piece).as_slice())?;
+                            table.insert(number, seal(&chunk_label(number), chunk).as_slice())?;
                         }
-                        put("snapshot", form.encode_value(&(about.clone(), data.len())))?;
+                        put(
+                            "snapshot",
+                            encoding.encode_value(&(snapshot_meta.clone(), data.len())),
+                        )?;
                     }
                     Write::Committed => {}
-                    Write::Proof(proof) => put("peer-dead", form.encode_value(proof))?,
-                    Write::Alone {
+                    Write::Proof(proof) => put("peer-dead", encoding.encode_value(proof))?,
+                    Write::SoleVoter {
                         vote,
                         index,
                         entry,
                         proof,
                     } => {
-                        put("vote", form.encode_value(vote))?;
+                        put("vote", encoding.encode_value(vote))?;
                         log.insert(*index, seal(&entry_label(*index), entry).as_slice())?;
-                        put("peer-dead", form.encode_value(proof))?;
+                        put("peer-dead", encoding.encode_value(proof))?;
                     }
                 }
             }
@@ -122,7 +125,7 @@ fn reencode_as_protobuf(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Vec<(&'static str, Vec<u8>)>, redb::Error> {
     type Rewrite = fn(&[u8]) -> Result<Vec<u8>, String>;
-    fn rewrite<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<Vec<u8>, String> {
+    fn rewrite<T: DeserializeOwned + Protobuf>(content: &[u8]) -> Result<Vec<u8>, String> {
         codec::decode_any::<T>(content).map(|value| codec::encode(&value))
     }
     let records: [(&'static str, Rewrite); 6] = [
@@ -133,9 +136,9 @@ fn reencode_as_protobuf(
         ("snapshot", rewrite::<(SnapshotMeta, usize)>),
         ("peer-dead", rewrite::<TwoNodeRecord>),
     ];
-    let mut anew = vec![(
+    let mut reencoded = vec![(
         "head",
-        codec::encode_format_header(RecordEncoding::Numbered.format_number()),
+        codec::encode_format_header(RecordEncoding::Protobuf.format_number()),
     )];
     for (name, rewrite) in records {
         let Some(value) = meta.get(name)? else {
@@ -143,17 +146,17 @@ fn reencode_as_protobuf(
         };
         let content = unseal(name, value.value()).and_then(rewrite);
         let content = content.map_err(|why| redb::Error::Corrupted(format!("`{name}`: {why}")))?;
-        anew.push((name, content));
+        reencoded.push((name, content));
     }
-    Ok(anew)
+    Ok(reencoded)
 }
 
 /// A loaded store: its identity, latest commit number, encoding and contents.
 pub(super) struct LoadedStore {
     pub(super) db: Database,
     pub(super) identity: Identity,
-    pub(super) at: u64,
-    pub(super) form: RecordEncoding,
+    pub(super) commit_number: u64,
+    pub(super) encoding: RecordEncoding,
     pub(super) contents: Contents,
 }
 
@@ -174,7 +177,7 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
         .set_cache_size(CACHE_BYTES)
         .open(path)
         .map_err(|e| classify_read_error(path, &e.into()))?;
-    let form = read_encoding(path, &db)?;
+    let encoding = read_encoding(path, &db)?;
     match db.check_integrity() {
         Ok(true) => {}
         Ok(false) => {
@@ -202,7 +205,7 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
     }
     let identity = decode_meta_field(path, &meta, "identity")?
         .ok_or_else(|| corruption_error(path, "record `identity`", "it is missing"))?;
-    let at = meta
+    let commit_number = meta
         .get("commit")
         .and_then(|number| std::str::from_utf8(number).ok()?.parse().ok())
         .ok_or_else(|| corruption_error(path, "record `commit`", "it is missing"))?;
@@ -232,31 +235,31 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
         let entry = decode_entry(path, index, value.value())?;
         contents.last = Some(entry.log_id);
         contents.sizes.insert(index, value.value().len());
-        contents.seats = membership_needs_peers(&entry).or(contents.seats);
+        contents.latest_membership = membership_needs_peers(&entry).or(contents.latest_membership);
         let first = contents.log.map_or(index, |(first, _)| first);
         contents.log = Some((first, index));
         next = Some(index + 1);
     }
 
     let table = txn.open_table(SNAPSHOT_TABLE).map_err(|e| fail(e.into()))?;
-    let about: Option<(SnapshotMeta, usize)> = decode_meta_field(path, &meta, "snapshot")?;
-    if let Some((about, bytes)) = about {
+    let snapshot_meta: Option<(SnapshotMeta, usize)> = decode_meta_field(path, &meta, "snapshot")?;
+    if let Some((snapshot_meta, bytes)) = snapshot_meta {
         let mut data = Vec::with_capacity(bytes);
         for item in table.iter().map_err(|e| fail(e.into()))? {
             let (key, value) = item.map_err(|e| fail(e.into()))?;
             let name = chunk_label(key.value());
-            let piece = unseal(&name, value.value())
+            let chunk = unseal(&name, value.value())
                 .map_err(|detail| corruption_error(path, &name, &detail))?;
-            data.extend_from_slice(piece);
+            data.extend_from_slice(chunk);
         }
         if data.len() != bytes {
             let detail = format!("only {} of {bytes} bytes are present", data.len());
             return Err(corruption_error(path, "the snapshot", &detail));
         }
-        contents.snapshot = Some((about, data));
+        contents.snapshot = Some((snapshot_meta, data));
     }
     let covered = contents.snapshot.as_ref();
-    if contents.purged > covered.and_then(|(about, _)| about.last_log_id) {
+    if contents.purged > covered.and_then(|(snapshot_meta, _)| snapshot_meta.last_log_id) {
         // Earlier releases purged the log before storing the snapshot that replaced it.
         let detail =
             "the log was purged up to that entry, but the snapshot replacing it was never written";
@@ -271,8 +274,8 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
     Ok(LoadedStore {
         db,
         identity,
-        at,
-        form,
+        commit_number,
+        encoding,
         contents,
     })
 }
@@ -288,16 +291,16 @@ fn read_encoding(path: &Path, db: &Database) -> Result<RecordEncoding, Error> {
     let content = unseal("head", head.value()).and_then(codec::peek_format_number);
     let format = content.map_err(|detail| corruption_error(path, "record `head`", &detail))?;
     RecordEncoding::from_format_number(format).ok_or_else(|| {
-        let known = RecordEncoding::Numbered.format_number();
+        let supported = RecordEncoding::Protobuf.format_number();
         newer_format_error(
             path,
             "it",
-            &format!("format {format}, this release supports {known}"),
+            &format!("format {format}, this release supports {supported}"),
         )
     })
 }
 
-fn decode_meta_field<T: DeserializeOwned + Numbered>(
+fn decode_meta_field<T: DeserializeOwned + Protobuf>(
     path: &Path,
     meta: &BTreeMap<String, Vec<u8>>,
     name: &str,
@@ -376,11 +379,11 @@ const REDB_FORMAT_VERSION: u8 = 3;
 /// digest, so a single flipped bit would make the file look newer; both copies must therefore
 /// agree.
 fn unsupported_redb_version(path: &Path) -> Option<u8> {
-    const PLACES: [u64; 2] = [64, 192];
+    const OFFSETS: [u64; 2] = [64, 192];
     let file = File::open(path).ok()?;
-    let [first, second] = PLACES.map(|place| {
+    let [first, second] = OFFSETS.map(|offset| {
         let mut byte = [0];
-        file.read_exact_at(&mut byte, place).ok().map(|()| byte[0])
+        file.read_exact_at(&mut byte, offset).ok().map(|()| byte[0])
     });
     first.filter(|version| first == second && *version != REDB_FORMAT_VERSION && *version != 0)
 }
@@ -399,7 +402,7 @@ fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
 
 /// Marks the log as purged up to this index, without a snapshot.
 #[cfg(test)]
-pub(super) fn cut_without_snapshot(dir: &Path, index: u64) {
+pub(super) fn purge_without_snapshot(dir: &Path, index: u64) {
     let upto = openraft::testing::log_id::<crate::terms::NodeId>(1, crate::terms::NodeId(0), index);
     put_for_tests(
         dir,
@@ -410,7 +413,7 @@ pub(super) fn cut_without_snapshot(dir: &Path, index: u64) {
 
 /// Gives the store an unknown future format.
 #[cfg(test)]
-pub(super) fn raise_beyond(dir: &Path) {
+pub(super) fn set_future_format(dir: &Path) {
     put_for_tests(dir, "identity", b"something else");
     put_for_tests(dir, "head", &codec::encode_format_header(9));
 }

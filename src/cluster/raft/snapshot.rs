@@ -2,7 +2,7 @@
 //! behind.
 //!
 //! A level 1 cluster writes JSON, which all its members can read; from level 2 on it writes
-//! protobuf (`numbered`). Both start with a format number, which is read first.
+//! protobuf (`codec/`). Both start with a format number, which is read first.
 
 use std::sync::Arc;
 
@@ -61,9 +61,9 @@ pub(crate) enum SnapshotReadError {
 
 /// Serializes the whole state for a snapshot.
 pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
-    let numbered = state.level() >= Level::NUMBERED;
+    let uses_protobuf = state.level() >= Level::NUMBERED;
     let saved = SnapshotState {
-        format: if numbered { 2 } else { 1 },
+        format: if uses_protobuf { 2 } else { 1 },
         name: state.name.clone(),
         uuid: state.uuid,
         cib: compact(state.cib.root()),
@@ -82,7 +82,7 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
         authorities: state.authorities.to_vec(),
         level: state.level(),
     };
-    let content = match numbered {
+    let content = match uses_protobuf {
         true => codec::encode(&saved),
         false => serde_json::to_vec(&saved).expect("our types have only string map keys"),
     };

@@ -83,21 +83,21 @@ pub(crate) fn apply(
 ) -> (WriteResponse, Option<Change>) {
     state.index = index;
     state.term = term;
-    if let Some(answer) = dedup.cached_response(&write) {
-        return (answer, None);
+    if let Some(response) = dedup.cached_response(&write) {
+        return (response, None);
     }
     let before = state.cib.clone();
     let members = Arc::clone(&state.members);
-    let late = write.term.filter(|meant| *meant != term);
+    let stale_term = write.term.filter(|write_term| *write_term != term);
     let rollback =
         (!ownership::is_trusted(&write) && state.tracks_ownership()).then(|| state.clone());
     let (mut outcome, mut patch) = match &write.body {
         // The leader of an earlier term may have missed later writes, so its write may be stale.
         // // rules/safety S7
-        _ if let Some(meant) = late
+        _ if let Some(write_term) = stale_term
             && !seeded(Bug::OldTermWrites) =>
         {
-            let message = format!("it was meant for term {meant}, and this is term {term}");
+            let message = format!("it was meant for term {write_term}, and this is term {term}");
             (rejected_outcome(CrmExit::OLD, message), None)
         }
         WriteBody::Cib(command) => apply_cib(state, command),
@@ -112,18 +112,18 @@ pub(crate) fn apply(
             None,
         );
     }
-    let answer = WriteResponse { index, outcome };
-    dedup.cache_response(&write, &answer);
+    let response = WriteResponse { index, outcome };
+    dedup.cache_response(&write, &response);
     let change = Change {
         index,
         before,
         after: state.cib.clone(),
         patch: patch.map(Arc::new),
         write: Some(Arc::new(write)),
-        outcome: Some(answer.outcome.clone()),
+        outcome: Some(response.outcome.clone()),
         members_changed: !Arc::ptr_eq(&members, &state.members),
     };
-    (answer, Some(change))
+    (response, Some(change))
 }
 
 fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<Patch>) {
@@ -300,11 +300,11 @@ fn resolve_unconfirmed(
     for command in trial.rollback_commands(&state.cib) {
         // Skip ACLs: the author was allowed to make this change, and the user who rolls it back
         // need not be.
-        let unbound = Origin {
+        let without_user = Origin {
             user: String::new(),
             ..origin.clone()
         };
-        last = apply_cib_as(state, &command.from(unbound).at(now_s), origin);
+        last = apply_cib_as(state, &command.from(without_user).at(now_s), origin);
         if matches!(last.0, Outcome::Done(_)) {
             break;
         }

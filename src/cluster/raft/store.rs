@@ -70,7 +70,7 @@ pub(crate) struct Contents {
     /// The size of each entry in bytes, by index.
     pub(crate) sizes: BTreeMap<u64, usize>,
     /// The latest membership, if it is in the log (`types::seats`).
-    pub(crate) seats: Option<(u64, bool)>,
+    pub(crate) latest_membership: Option<(u64, bool)>,
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,
     /// Proof of the peer's death from the last time this node became, or was about to become, the
     /// sole voter.
@@ -91,7 +91,7 @@ pub(crate) enum Write {
     /// Persists the proof of the peer's death before acting on it (`two_node`).
     Proof(TwoNodeRecord),
     /// Makes this node the sole voter, writing the vote, entry and proof atomically.
-    Alone {
+    SoleVoter {
         vote: Vote,
         index: u64,
         entry: Vec<u8>,
@@ -117,11 +117,11 @@ struct Inner {
     /// The commit index, persisted with the next commit. Losing it only delays startup.
     committed: Arc<Mutex<Option<LogId>>>,
     /// Whether records are encoded as protobuf, now or from the next commit on.
-    numbered: Arc<AtomicBool>,
+    uses_protobuf: Arc<AtomicBool>,
     /// Why the snapshot that the log is waiting for will not arrive.
-    refused: Arc<Mutex<Option<Error>>>,
+    snapshot_rejection: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
-    health: Arc<tests::Health>,
+    faults: Arc<tests::DiskFaults>,
 }
 
 impl std::fmt::Debug for Store {
@@ -161,8 +161,8 @@ impl Store {
             number: 1,
             writes: &[],
             committed: None,
-            form: RecordEncoding::Json,
-            raises: false,
+            encoding: RecordEncoding::Json,
+            upgrades_encoding: false,
         };
         let written = first.write(&db, Some(&identity));
         written.map_err(|e| disk_error("write to", &path, &e))?;
@@ -177,26 +177,26 @@ impl Store {
     /// Opens the files and verifies every record.
     ///
     /// # Errors
-    /// Names the corrupt file and record, or the owner of the data if it is not `wanted`.
-    pub fn open(dir: &Path, wanted: Option<&Identity>) -> Result<Self, Error> {
-        Self::open_with_contents(dir, wanted).map(|(store, _)| store)
+    /// Names the corrupt file and record, or the owner of the data if it is not `expected`.
+    pub fn open(dir: &Path, expected: Option<&Identity>) -> Result<Self, Error> {
+        Self::open_with_contents(dir, expected).map(|(store, _)| store)
     }
 
     pub(crate) fn open_with_contents(
         dir: &Path,
-        wanted: Option<&Identity>,
+        expected: Option<&Identity>,
     ) -> Result<(Self, Contents), Error> {
         let path = dir.join(DATABASE_FILE);
         if !path.exists() {
-            return Err(missing_store_error(&path, wanted));
+            return Err(missing_store_error(&path, expected));
         }
         // A corrupt file can trip redb's assertions, so a panic here means corruption.
         let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(&path)));
         let LoadedStore {
             db,
             identity,
-            at,
-            form,
+            commit_number,
+            encoding,
             contents,
         } = match opened {
             Ok(loaded) => loaded?,
@@ -208,46 +208,46 @@ impl Store {
                 ));
             }
         };
-        if let Some(wanted) = wanted
-            && *wanted != identity
+        if let Some(expected) = expected
+            && *expected != identity
         {
-            return Err(identity_mismatch_error(&path, &identity, wanted));
+            return Err(identity_mismatch_error(&path, &identity, expected));
         }
         let tail = open_tail(dir)?;
-        if let Some(seen) = read_tail(&tail)
-            && seen.incarnation == identity.incarnation
-            && seen.commit > at
+        if let Some(recorded) = read_tail(&tail)
+            && recorded.incarnation == identity.incarnation
+            && recorded.commit > commit_number
         {
-            let lost = format!("{} is known to have been written", seen.commit);
+            let lost = format!("{} is known to have been written", recorded.commit);
             return Err(corruption_error(
                 &path,
-                &format!("commit {at} as the newest"),
+                &format!("commit {commit_number} as the newest"),
                 &lost,
             ));
         }
 
         let db = Arc::new(db);
         let committed = Arc::new(Mutex::new(contents.committed));
-        let numbered = Arc::new(AtomicBool::new(form == RecordEncoding::Numbered));
-        let refused = Arc::new(Mutex::new(None));
+        let uses_protobuf = Arc::new(AtomicBool::new(encoding == RecordEncoding::Protobuf));
+        let snapshot_rejection = Arc::new(Mutex::new(None));
         let covered = contents.snapshot.as_ref();
-        let covered = covered.and_then(|(about, _)| about.last_log_id);
+        let covered = covered.and_then(|(meta, _)| meta.last_log_id);
         let (jobs, queue) = mpsc::channel();
         #[cfg(test)]
-        let health = Arc::<tests::Health>::default();
+        let faults = Arc::<tests::DiskFaults>::default();
         let writer = Writer {
             db: Arc::clone(&db),
             path: path.clone(),
             incarnation: identity.incarnation,
-            at,
+            commit_number,
             tail,
             committed: Arc::clone(&committed),
-            form,
-            numbered: Arc::clone(&numbered),
-            order: WriteSequencer::new(covered, contents.last.map(|id| id.index)),
-            refused: Arc::clone(&refused),
+            encoding,
+            uses_protobuf: Arc::clone(&uses_protobuf),
+            sequencer: WriteSequencer::new(covered, contents.last.map(|id| id.index)),
+            snapshot_rejection: Arc::clone(&snapshot_rejection),
             #[cfg(test)]
-            health: Arc::clone(&health),
+            faults: Arc::clone(&faults),
         };
         let thread = std::thread::Builder::new()
             .name("raft-store".into())
@@ -260,10 +260,10 @@ impl Store {
             jobs: Mutex::new(Some(jobs)),
             writer: Mutex::new(Some(thread)),
             committed,
-            numbered,
-            refused,
+            uses_protobuf,
+            snapshot_rejection,
             #[cfg(test)]
-            health,
+            faults,
         };
         let inner = Arc::new(inner);
         Ok((Self { inner }, contents))
@@ -300,8 +300,8 @@ impl Store {
 
     /// Returns the encoding of new records.
     pub(crate) fn encoding(&self) -> RecordEncoding {
-        match self.inner.numbered.load(Ordering::SeqCst) {
-            true => RecordEncoding::Numbered,
+        match self.inner.uses_protobuf.load(Ordering::SeqCst) {
+            true => RecordEncoding::Protobuf,
             false => RecordEncoding::Json,
         }
     }
@@ -309,7 +309,7 @@ impl Store {
     /// Upgrades the store to protobuf with the next commit, once the cluster level allows it. This
     /// cannot be undone.
     pub(crate) fn upgrade_encoding(&self) {
-        if !self.inner.numbered.swap(true, Ordering::SeqCst) {
+        if !self.inner.uses_protobuf.swap(true, Ordering::SeqCst) {
             self.write(Write::Committed, Box::new(|_| {}));
         }
     }
@@ -317,9 +317,13 @@ impl Store {
     /// Reports that the snapshot for which the log was purged was rejected, which fails the writes
     /// that follow it.
     pub(crate) fn reject_snapshot(&self, why: &str) {
-        let mut refused = self.inner.refused.lock().expect("no panic while held");
-        *refused = Some(Error::Stopped(why.to_owned()));
-        drop(refused);
+        let mut snapshot_rejection = self
+            .inner
+            .snapshot_rejection
+            .lock()
+            .expect("no panic while held");
+        *snapshot_rejection = Some(Error::Stopped(why.to_owned()));
+        drop(snapshot_rejection);
         self.write(Write::Committed, Box::new(|_| {}));
     }
 
@@ -377,36 +381,41 @@ struct Writer {
     db: Arc<Database>,
     path: PathBuf,
     incarnation: Uuid,
-    at: u64,
+    commit_number: u64,
     tail: File,
     committed: Arc<Mutex<Option<LogId>>>,
     /// The current on-disk encoding.
-    form: RecordEncoding,
-    numbered: Arc<AtomicBool>,
-    order: WriteSequencer,
-    refused: Arc<Mutex<Option<Error>>>,
+    encoding: RecordEncoding,
+    uses_protobuf: Arc<AtomicBool>,
+    sequencer: WriteSequencer,
+    snapshot_rejection: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
-    health: Arc<tests::Health>,
+    faults: Arc<tests::DiskFaults>,
 }
 
 impl Writer {
     fn run(mut self, queue: &mpsc::Receiver<(Write, WriteCallback)>) {
         let mut broken: Option<Error> = None;
         while let Ok((first, done)) = queue.recv() {
-            let mut sorted = Vec::new();
-            self.order.submit(first, done, &mut sorted);
-            while sorted.len() < MAX_GROUP_COMMIT_WRITES
+            let mut ready = Vec::new();
+            self.sequencer.submit(first, done, &mut ready);
+            while ready.len() < MAX_GROUP_COMMIT_WRITES
                 && let Ok((write, done)) = queue.try_recv()
             {
-                self.order.submit(write, done, &mut sorted);
+                self.sequencer.submit(write, done, &mut ready);
             }
-            if let Some(error) = self.refused.lock().expect("no panic while held").take() {
-                self.order.fail_deferred(&error);
+            if let Some(error) = self
+                .snapshot_rejection
+                .lock()
+                .expect("no panic while held")
+                .take()
+            {
+                self.sequencer.fail_deferred(&error);
             }
-            if sorted.is_empty() {
+            if ready.is_empty() {
                 continue;
             }
-            let (writes, waiting): (Vec<_>, Vec<_>) = sorted.into_iter().unzip();
+            let (writes, waiting): (Vec<_>, Vec<_>) = ready.into_iter().unzip();
             // After a failed write the disk contents are unknown, so never write again.
             let result = match &broken {
                 Some(error) => Err(error.clone()),
@@ -416,7 +425,7 @@ impl Writer {
                 && broken.is_none()
             {
                 tracing::error!("{error}: this node can no longer participate in the cluster");
-                self.order.fail_deferred(error);
+                self.sequencer.fail_deferred(error);
                 broken = Some(error.clone());
             }
             for done in waiting {
@@ -424,27 +433,27 @@ impl Writer {
             }
         }
         let closed = Error::Stopped("its store is closed".into());
-        self.order.fail_deferred(&closed);
+        self.sequencer.fail_deferred(&closed);
     }
 
     fn commit(&mut self, writes: &[Write]) -> Result<(), Error> {
         #[cfg(test)]
-        self.health
+        self.faults
             .wait_or_fail()
             .map_err(|e| disk_error("write to", &self.path, &e))?;
         let committed = *self.committed.lock().expect("no panic while held");
         // Entries are encoded when appended, so the store is upgraded no later than its first
         // protobuf entry.
-        let form = match self.numbered.load(Ordering::SeqCst) {
-            true => RecordEncoding::Numbered,
+        let encoding = match self.uses_protobuf.load(Ordering::SeqCst) {
+            true => RecordEncoding::Protobuf,
             false => RecordEncoding::Json,
         };
         let commit = Commit {
-            number: self.at + 1,
+            number: self.commit_number + 1,
             writes,
             committed: committed.as_ref(),
-            form,
-            raises: form != self.form,
+            encoding,
+            upgrades_encoding: encoding != self.encoding,
         };
         let write = || commit.write(&self.db, None);
         let began_us = clock::boot_us();
@@ -460,10 +469,10 @@ impl Writer {
         }
         let took_us = clock::boot_us().saturating_sub(began_us);
         counts::DISK_SYNC.took(Duration::from_micros(took_us));
-        (self.at, self.form) = (self.at + 1, form);
+        (self.commit_number, self.encoding) = (self.commit_number + 1, encoding);
         // The tail file only helps at the next start; a full disk must not stop a node whose log
         // was written.
-        if let Err(e) = write_tail(&self.tail, self.incarnation, self.at) {
+        if let Err(e) = write_tail(&self.tail, self.incarnation, self.commit_number) {
             tracing::warn!("failed to write {TAIL_FILE}: {e}");
         }
         Ok(())
@@ -502,13 +511,13 @@ fn read_tail(file: &File) -> Option<Tail> {
     serde_json::from_slice(unseal("tail", &bytes).ok()?).ok()
 }
 
-fn missing_store_error(path: &Path, wanted: Option<&Identity>) -> Error {
-    match wanted {
+fn missing_store_error(path: &Path, expected: Option<&Identity>) -> Error {
+    match expected {
         None => Error::NotJoined,
-        Some(wanted) => Error::Foreign {
+        Some(expected) => Error::Foreign {
             path: path.display().to_string(),
             found: "no node (the file is missing)".into(),
-            wanted: wanted.to_string(),
+            wanted: expected.to_string(),
             cure: RECOVERY_HINT.into(),
         },
     }
@@ -517,9 +526,9 @@ fn missing_store_error(path: &Path, wanted: Option<&Identity>) -> Error {
 const RECOVERY_HINT: &str =
     "remove this node from the cluster, move its data directory aside and join again";
 
-fn identity_mismatch_error(path: &Path, found: &Identity, wanted: &Identity) -> Error {
+fn identity_mismatch_error(path: &Path, found: &Identity, expected: &Identity) -> Error {
     let incarnation = |identity: &Identity| {
-        if found.cluster == wanted.cluster && found.node == wanted.node {
+        if found.cluster == expected.cluster && found.node == expected.node {
             format!("{identity}, incarnation {}", identity.incarnation)
         } else {
             identity.to_string()
@@ -528,7 +537,7 @@ fn identity_mismatch_error(path: &Path, found: &Identity, wanted: &Identity) -> 
     Error::Foreign {
         path: path.display().to_string(),
         found: incarnation(found),
-        wanted: incarnation(wanted),
+        wanted: incarnation(expected),
         cure: format!("give this node its own directory, or {RECOVERY_HINT}"),
     }
 }
@@ -560,12 +569,12 @@ pub(super) mod tests {
     use super::Store;
 
     #[derive(Default)]
-    pub(in super::super) struct Health {
+    pub(in super::super) struct DiskFaults {
         pub(in super::super) hangs: AtomicBool,
         pub(in super::super) fails: AtomicBool,
     }
 
-    impl Health {
+    impl DiskFaults {
         pub(super) fn wait_or_fail(&self) -> io::Result<()> {
             while self.hangs.load(Ordering::SeqCst) {
                 std::thread::sleep(Duration::from_millis(1));
@@ -578,8 +587,8 @@ pub(super) mod tests {
     }
 
     impl Store {
-        pub(in super::super) fn health(&self) -> &Health {
-            &self.inner.health
+        pub(in super::super) fn faults(&self) -> &DiskFaults {
+            &self.inner.faults
         }
     }
 }

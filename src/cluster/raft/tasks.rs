@@ -24,11 +24,11 @@ const RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs heartbeats and elections and publishes leadership, until Raft stops.
 pub(super) async fn run(inner: Arc<Inner>) {
-    let (mut metrics, mut number) = (inner.core().metrics(), inner.cores.generation());
+    let (mut metrics, mut generation) = (inner.core().metrics(), inner.instances.generation());
     let mut stop = inner.stop.subscribe();
     let seed = u64::from(inner.me.0) ^ inner.client.as_u64_pair().0;
     let mut election = ElectionTimers::new(inner.config.timing, seed);
-    let mut founding = false;
+    let mut bootstrapping = false;
     loop {
         let now = Mono::now();
         inner.update_voting_status();
@@ -50,7 +50,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 inner.campaign().await;
                 now.plus(inner.config.timing.heartbeat_ms)
             }
-            ElectionAction::Ask => {
+            ElectionAction::PreVote => {
                 if inner.run_pre_vote().await {
                     election.record_campaign(Mono::now());
                     inner.campaign().await;
@@ -58,9 +58,9 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 now.plus(inner.config.timing.heartbeat_ms)
             }
         };
-        if !founding && inner.leadership.borrow().mine && inner.state.borrow().uuid.is_none() {
-            founding = inner.config.identity.founder;
-            if founding {
+        if !bootstrapping && inner.leadership.borrow().mine && inner.state.borrow().uuid.is_none() {
+            bootstrapping = inner.config.identity.founder;
+            if bootstrapping {
                 tokio::spawn(Arc::clone(&inner).bootstrap());
             }
         }
@@ -76,10 +76,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
         };
         if ended {
             inner.leadership.send_modify(|now| now.mine = false);
-            let Some((core, next)) = inner.cores.wait_for_successor(number).await else {
+            let Some((core, next)) = inner.instances.wait_for_successor(generation).await else {
                 return;
             };
-            (metrics, number) = (core.metrics(), next);
+            (metrics, generation) = (core.metrics(), next);
         }
     }
 }
@@ -104,25 +104,25 @@ pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
 /// for one lease period stops sending (`network.rs`), so another node takes over.
 pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
-    let patience_ms = inner.config.timing.lease_ms;
+    let max_stall_ms = inner.config.timing.lease_ms;
     let mut hung_ms = 0;
     loop {
         let busy_ms = inner.log.disk_progress().stalled_ms(Mono::now());
-        if busy_ms > patience_ms && hung_ms == 0 {
+        if busy_ms > max_stall_ms && hung_ms == 0 {
             tracing::error!(
                 "a disk write in {} has been stalled for {busy_ms} ms: until it completes, this \
                  node cannot lead or acknowledge log entries; check dmesg",
                 inner.config.dir.display()
             );
-        } else if busy_ms <= patience_ms && hung_ms > 0 {
+        } else if busy_ms <= max_stall_ms && hung_ms > 0 {
             tracing::warn!("the disk has recovered after stalling for at least {hung_ms} ms");
             hung_ms = 0;
         }
-        if busy_ms > patience_ms {
+        if busy_ms > max_stall_ms {
             hung_ms = busy_ms;
         }
         tokio::select! {
-            () = sleep(Duration::from_millis(patience_ms)) => {}
+            () = sleep(Duration::from_millis(max_stall_ms)) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
     }
@@ -134,13 +134,14 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
     let mut state = inner.machine.state();
     let mut leadership = inner.leadership.subscribe();
     let mut stop = inner.stop.subscribe();
-    let mut known = state.borrow_and_update().members.clone();
+    let mut known_members = state.borrow_and_update().members.clone();
     loop {
         let mut busy = false;
         if leadership.borrow_and_update().mine && inner.two_node.is_raft_enabled() {
-            let answers = |id| inner.has_responded_recently(id);
-            let plan = membership::plan_step(inner.me, &known, &inner.metrics(), answers);
-            if !known.is_empty()
+            let is_responsive = |id| inner.has_responded_recently(id);
+            let plan =
+                membership::plan_step(inner.me, &known_members, &inner.metrics(), is_responsive);
+            if !known_members.is_empty()
                 && let Some(step) = plan
             {
                 busy = true;
@@ -153,7 +154,7 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
                     tracing::warn!("failed to change voters, will try again: {e}");
                 }
             }
-            busy |= inner.has_pending_voter_change(&known);
+            busy |= inner.has_pending_voter_change(&known_members);
         }
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },
@@ -162,9 +163,9 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
             _ = stop.wait_for(|stop| *stop) => return,
         }
         let members = state.borrow_and_update().members.clone();
-        if !Arc::ptr_eq(&members, &known) {
-            known = members;
-            inner.transport.members(&known);
+        if !Arc::ptr_eq(&members, &known_members) {
+            known_members = members;
+            inner.transport.members(&known_members);
         }
     }
 }
@@ -188,9 +189,9 @@ impl Inner {
         ElectionInput {
             leading: metrics.state == ServerState::Leader,
             voter: voters.contains(&self.me),
-            alone: voters.len() == 1,
+            sole_voter: voters.len() == 1,
             rank: voters.iter().filter(before).count() as u64,
-            heard: Mono(self.heard.load(Ordering::Relaxed)).max(
+            last_contact: Mono(self.leader_contact_ms.load(Ordering::Relaxed)).max(
                 self.last_pre_vote_grant(|to| to != self.me)
                     .unwrap_or_default(),
             ),
@@ -199,13 +200,13 @@ impl Inner {
     }
 
     pub(super) fn record_pre_vote_grant(&self, to: NodeId) {
-        *self.promised.lock().expect("no panic while held") = Some((to, Mono::now()));
+        *self.last_vote_grant.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
 
     /// Returns when this node last granted a pre-vote, if the recipient matches `to`.
     fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
-        let promised = *self.promised.lock().expect("no panic while held");
-        promised.filter(|(id, _)| to(*id)).map(|(_, at)| at)
+        let last_grant = *self.last_vote_grant.lock().expect("no panic while held");
+        last_grant.filter(|(id, _)| to(*id)).map(|(_, at)| at)
     }
 
     /// Returns when a majority last acknowledged this node, if it is the leader.
@@ -233,12 +234,12 @@ impl Inner {
     /// are then applied locally.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
-        let view = self.is_leader_overdue(&metrics);
+        let is_overdue = self.is_leader_overdue(&metrics);
         let now = Leadership {
             term: Term(metrics.current_term),
             leader: metrics
                 .current_leader
-                .filter(|id| (*id == self.me || !view) && self.two_node.is_raft_enabled()),
+                .filter(|id| (*id == self.me || !is_overdue) && self.two_node.is_raft_enabled()),
             mine: self.two_node.is_raft_enabled() && self.is_established_leader(&metrics),
         };
         self.leadership.send_if_modified(|old| {
@@ -251,21 +252,21 @@ impl Inner {
     /// Returns whether no leader has been heard for much longer than the election timeout.
     fn is_leader_overdue(&self, metrics: &Metrics) -> bool {
         let timing = self.config.timing;
-        let heard = Mono(self.heard.load(Ordering::Relaxed));
+        let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
         let voters = metrics.membership_config.membership().voter_ids().count() as u64;
-        Mono::now().since(heard) > timing.election_ms + (voters + 2) * timing.stagger_ms
+        Mono::now().since(last_contact) > timing.election_ms + (voters + 2) * timing.stagger_ms
     }
 
     fn is_established_leader(&self, metrics: &Metrics) -> bool {
         let own_term = metrics.last_applied.as_ref().map(term_of) == Some(metrics.current_term);
         let timing = self.config.timing;
-        let patience = timing.lease_ms + 2 * timing.election_ms;
-        let heard = |at: Mono| Mono::now().since(at) < patience;
+        let ack_timeout_ms = timing.lease_ms + 2 * timing.election_ms;
+        let is_recent = |at: Mono| Mono::now().since(at) < ack_timeout_ms;
         metrics.state == ServerState::Leader
             && metrics.current_leader == Some(self.me)
             && metrics.running_state.is_ok()
             && own_term
-            && self.majority_ack_time_in(metrics).is_some_and(heard)
+            && self.majority_ack_time_in(metrics).is_some_and(is_recent)
             && Mono::now() >= Mono(self.resigned_until.load(Ordering::Relaxed))
     }
 
@@ -292,70 +293,75 @@ impl Inner {
     async fn run_pre_vote(&self) -> bool {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
-        let question = PreVoteRequest {
+        let request = PreVoteRequest {
             term: metrics.current_term,
             last: self.log.last(),
         };
         let wait = Duration::from_millis(self.config.timing.lease_ms);
-        let mut answers = JoinSet::new();
-        let mut agreed = BTreeSet::from([self.me]);
-        let enough = |agreed: &BTreeSet<NodeId>| {
+        let mut pre_votes = JoinSet::new();
+        let mut granted_by = BTreeSet::from([self.me]);
+        let is_majority = |granted_by: &BTreeSet<NodeId>| {
             let joint = membership.get_joint_config();
             joint
                 .iter()
-                .all(|voters| voters.intersection(agreed).count() > voters.len() / 2)
+                .all(|voters| voters.intersection(granted_by).count() > voters.len() / 2)
         };
         for id in membership.voter_ids().filter(|id| *id != self.me) {
-            let (transport, form) = (Arc::clone(&self.transport), self.log.encoding());
-            let message = Message::WouldVote(question.clone());
-            answers.spawn(async move {
-                let asked = send_request(transport.as_ref(), form, id, &message, &[]);
-                let yes = matches!(timeout(wait, asked).await, Ok(Ok(Reply::WouldVote(true))));
-                (id, yes)
+            let (transport, encoding) = (Arc::clone(&self.transport), self.log.encoding());
+            let message = Message::PreVote(request.clone());
+            pre_votes.spawn(async move {
+                let reply = send_request(transport.as_ref(), encoding, id, &message, &[]);
+                let granted = matches!(timeout(wait, reply).await, Ok(Ok(Reply::PreVote(true))));
+                (id, granted)
             });
         }
-        while let Some(answer) = answers.join_next().await {
-            if let Ok((id, true)) = answer {
-                agreed.insert(id);
+        while let Some(result) = pre_votes.join_next().await {
+            if let Ok((id, true)) = result {
+                granted_by.insert(id);
             }
-            if enough(&agreed) {
+            if is_majority(&granted_by) {
                 return true;
             }
         }
         tracing::debug!(
-            "pre-vote for node {} got no majority; granted by {agreed:?}",
+            "pre-vote for node {} got no majority; granted by {granted_by:?}",
             self.me
         );
         false
     }
 
-    pub(super) fn handle_pre_vote(&self, from: NodeId, question: &PreVoteRequest) -> bool {
-        let place = |id: super::type_config::LogId| (term_of(&id), id.index);
-        let theirs = question.last.map_or((0, 0), place);
-        let mine = self.log.last().map_or((0, 0), place);
+    pub(super) fn handle_pre_vote(&self, from: NodeId, request: &PreVoteRequest) -> bool {
+        let position = |id: super::type_config::LogId| (term_of(&id), id.index);
+        let candidate_log = request.last.map_or((0, 0), position);
+        let own_log = self.log.last().map_or((0, 0), position);
         let (timing, now) = (self.config.timing, Mono::now());
-        let promised = self.last_pre_vote_grant(|to| to != from);
-        let yes = should_grant_pre_vote(
+        let last_grant = self.last_pre_vote_grant(|to| to != from);
+        let granted = should_grant_pre_vote(
             &timing,
             now,
             self.election_input(),
             self.majority_ack_time(),
-            promised,
-            theirs,
-            mine,
+            last_grant,
+            candidate_log,
+            own_log,
         );
-        if yes {
+        if granted {
             self.record_pre_vote_grant(from);
         }
-        yes
+        granted
     }
 
     /// Handles a leadership transfer to this node. The old leader has stopped sending heartbeats.
     pub(super) async fn accept_leadership_transfer(&self) {
         let timing = self.config.timing;
-        let heard = Mono(self.heard.load(Ordering::Relaxed));
+        let last_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
         // No node votes for another candidate before the old leader's lease expires.
-        sleep(heard.plus(timing.lease_ms + 10).wait_from(Mono::now())).await;
+        sleep(
+            last_contact
+                .plus(timing.lease_ms + 10)
+                .wait_from(Mono::now()),
+        )
+        .await;
         for _ in 0..10 {
             if self.run_pre_vote().await {
                 self.campaign().await;
@@ -382,15 +388,15 @@ impl Inner {
         let resigned = Mono::now().plus(TRANSFER_TIMEOUT_MS);
         self.resigned_until.store(resigned.0, Ordering::Relaxed);
         self.publish_leadership();
-        let asked = send_request(
+        let reply = send_request(
             self.transport.as_ref(),
             self.log.encoding(),
             to,
-            &Message::TakeOver,
+            &Message::TransferLeadership,
             &[],
         )
         .await;
-        if !matches!(asked, Ok(Reply::TakingOver)) {
+        if !matches!(reply, Ok(Reply::TransferAccepted)) {
             self.resigned_until.store(0, Ordering::Relaxed);
             return Err(Error::Refused(format!("node {to} is not responding")));
         }

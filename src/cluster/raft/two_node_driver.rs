@@ -56,27 +56,27 @@ pub struct PeerLoss {
 
 /// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
-    inside: Mutex<TwoNodeState>,
+    protocol: Mutex<TwoNodeState>,
     gate: Arc<AtomicBool>,
     /// When the peer last responded to a request.
-    answered: AtomicU64,
+    last_response: AtomicU64,
     /// How long the peer may be unresponsive before it is fenced.
     loss_timeout_ms: AtomicU64,
     effects: mpsc::UnboundedSender<Effect>,
-    wants: mpsc::UnboundedSender<TwoNodeRequest>,
-    wanted: Mutex<Option<mpsc::UnboundedReceiver<TwoNodeRequest>>>,
+    request_sender: mpsc::UnboundedSender<TwoNodeRequest>,
+    request_receiver: Mutex<Option<mpsc::UnboundedReceiver<TwoNodeRequest>>>,
 }
 
 struct TwoNodeState {
     machine: Machine,
     peer: Option<NodeId>,
     /// The peer and mode that have been persisted, and so are known after a crash.
-    noted: (Option<NodeId>, bool),
+    persisted: (Option<NodeId>, bool),
     /// This node's voting status according to the log, whether or not two-node mode is on.
-    seat: (VotingStatus, LogPosition),
+    voting_status: (VotingStatus, LogPosition),
     peers_term: u64,
     /// Whether the peer was the leader when it was last heard.
-    led: bool,
+    peer_was_leader: bool,
     failed: Option<(Mono, String)>,
     proof: Option<PeerDownProof>,
     /// Number of proofs written so far.
@@ -93,29 +93,29 @@ impl TwoNode {
                 record.proof
             );
         }
-        let (effects, todo) = mpsc::unbounded_channel();
-        let (wants, wanted) = mpsc::unbounded_channel();
-        let inside = TwoNodeState {
+        let (effects, effect_queue) = mpsc::unbounded_channel();
+        let (request_sender, request_receiver) = mpsc::unbounded_channel();
+        let protocol = TwoNodeState {
             machine: Machine::new(rand::random()),
             peer: None,
-            noted: (None, false),
-            seat: (VotingStatus::Other, LogPosition::default()),
+            persisted: (None, false),
+            voting_status: (VotingStatus::Other, LogPosition::default()),
             peers_term: 0,
-            led: false,
+            peer_was_leader: false,
             failed: None,
             proof: None,
             losses: 0,
         };
-        let it = Self {
-            inside: Mutex::new(inside),
+        let two_node = Self {
+            protocol: Mutex::new(protocol),
             gate: Arc::new(AtomicBool::new(true)),
-            answered: AtomicU64::new(Mono::now().0),
+            last_response: AtomicU64::new(Mono::now().0),
             loss_timeout_ms: AtomicU64::new(INITIAL_LOSS_TIMEOUT_MS),
             effects,
-            wants,
-            wanted: Mutex::new(Some(wanted)),
+            request_sender,
+            request_receiver: Mutex::new(Some(request_receiver)),
         };
-        (it, todo)
+        (two_node, effect_queue)
     }
 
     /// Returns whether Raft may send messages, campaign and lead.
@@ -129,30 +129,31 @@ impl TwoNode {
     }
 
     /// Returns a transport that blocks all Raft traffic while the gate is closed.
-    pub(super) fn gated_transport(&self, wire: &Arc<dyn Transport>) -> GatedTransport {
+    pub(super) fn gated_transport(&self, ungated_transport: &Arc<dyn Transport>) -> GatedTransport {
         GatedTransport {
-            wire: Arc::clone(wire),
+            ungated_transport: Arc::clone(ungated_transport),
             gate: Arc::clone(&self.gate),
         }
     }
 
     fn lock_state(&self) -> MutexGuard<'_, TwoNodeState> {
-        self.inside.lock().unwrap_or_else(PoisonError::into_inner)
+        self.protocol.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Steps the state machine, and updates the gate before the lock is released.
-    fn step(&self, inside: &mut TwoNodeState, event: Event) -> Result<(), String> {
-        let before = inside.machine.phase();
+    fn step(&self, protocol: &mut TwoNodeState, event: Event) -> Result<(), String> {
+        let before = protocol.machine.phase();
         let mut effects = Vec::new();
-        let result = inside.machine.step(event, &mut effects);
+        let result = protocol.machine.step(event, &mut effects);
         self.gate
-            .store(inside.machine.is_raft_enabled(), Ordering::SeqCst);
-        let now = inside.machine.phase();
+            .store(protocol.machine.is_raft_enabled(), Ordering::SeqCst);
+        let now = protocol.machine.phase();
         if now != before {
             tracing::info!("two nodes: {before:?} -> {now:?}");
         }
         if now == Phase::Together && before != Phase::Fencing {
-            self.answered.fetch_max(Mono::now().0, Ordering::Relaxed);
+            self.last_response
+                .fetch_max(Mono::now().0, Ordering::Relaxed);
         }
         for effect in effects {
             // The task that executes effects lives as long as Raft.
@@ -164,21 +165,21 @@ impl TwoNode {
 
 /// See [`TwoNode::gated_transport`].
 pub(super) struct GatedTransport {
-    wire: Arc<dyn Transport>,
+    ungated_transport: Arc<dyn Transport>,
     gate: Arc<AtomicBool>,
 }
 
 #[async_trait::async_trait]
 impl Transport for GatedTransport {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
-        let shut = || TransportError::Unreachable {
+        let blocked = || TransportError::Unreachable {
             to,
             why: "this node is waiting for its peer".into(),
         };
         if !self.gate.load(Ordering::SeqCst) {
-            return Err(shut());
+            return Err(blocked());
         }
-        let answer = self.wire.raft(to, message).await;
+        let response = self.ungated_transport.raft(to, message).await;
         // Discard a response that arrives after the gate was closed.
         if !self.gate.load(Ordering::SeqCst) {
             return Err(TransportError::Lost {
@@ -186,19 +187,22 @@ impl Transport for GatedTransport {
                 why: "this node is waiting for its peer".into(),
             });
         }
-        answer
+        response
     }
 
     fn members(&self, members: &BTreeMap<NodeId, Member>) {
-        self.wire.members(members);
+        self.ungated_transport.members(members);
     }
 }
 
 impl Raft {
     /// Returns the receiver of this module's requests to the daemon. Can be taken only once.
     pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<TwoNodeRequest>> {
-        let wanted = &self.inner.two_node.wanted;
-        wanted.lock().unwrap_or_else(PoisonError::into_inner).take()
+        let request_receiver = &self.inner.two_node.request_receiver;
+        request_receiver
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
     }
 
     /// Sets how long the peer may be unresponsive in two-node mode before it is fenced (default 5
@@ -228,26 +232,26 @@ impl Raft {
         };
         let result = result.map(proof);
         let two_node = &self.inner.two_node;
-        let mut inside = two_node.lock_state();
-        inside.failed = result.as_ref().err().map(|why| (Mono::now(), why.clone()));
+        let mut protocol = two_node.lock_state();
+        protocol.failed = result.as_ref().err().map(|why| (Mono::now(), why.clone()));
         // This event is never rejected.
-        let _ = two_node.step(&mut inside, Event::Fenced { number, result });
+        let _ = two_node.step(&mut protocol, Event::Fenced { number, result });
     }
 
     /// Handles an operator's confirmation that the peer is off and did not continue alone.
     ///
     /// # Errors
     /// Why the confirmation does not apply, and what to do instead.
-    pub fn peer_is_off(&self, peer: NodeId, who: &str) -> Result<(), String> {
+    pub fn peer_is_off(&self, peer: NodeId, user: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
-        let mut inside = two_node.lock_state();
-        if inside.peer != Some(peer) {
+        let mut protocol = two_node.lock_state();
+        if protocol.peer != Some(peer) {
             return Err(
                 "manual confirmation applies only to a cluster of two voters in two-node mode"
                     .into(),
             );
         }
-        two_node.step(&mut inside, Event::Confirmed(who.into()))
+        two_node.step(&mut protocol, Event::Confirmed(user.into()))
     }
 
     /// Tells the peer that this node is shutting down, so that it need not be fenced. Call this
@@ -255,10 +259,10 @@ impl Raft {
     pub async fn leave(&self) {
         let inner = &self.inner;
         let peer = {
-            let mut inside = inner.two_node.lock_state();
-            let _ = inner.two_node.step(&mut inside, Event::Leave);
-            match inside.machine.phase() {
-                Phase::Leaving => inside.peer,
+            let mut protocol = inner.two_node.lock_state();
+            let _ = inner.two_node.step(&mut protocol, Event::Leave);
+            match protocol.machine.phase() {
+                Phase::Leaving => protocol.peer,
                 _ => None,
             }
         };
@@ -270,44 +274,44 @@ impl Raft {
     /// Returns the two-node status, or `None` if two-node mode is off.
     pub fn two_node(&self) -> Option<TwoNodeStatus> {
         let two_node = &self.inner.two_node;
-        let inside = two_node.lock_state();
-        let phase = inside.machine.phase();
-        let answered = Mono(two_node.answered.load(Ordering::Relaxed));
+        let protocol = two_node.lock_state();
+        let phase = protocol.machine.phase();
+        let last_response = Mono(two_node.last_response.load(Ordering::Relaxed));
         (phase != Phase::Off).then(|| TwoNodeStatus {
             phase,
-            peer: inside.peer.unwrap_or(self.inner.me),
-            silent_ms: Mono::now().since(answered),
-            failure: inside.failed.as_ref().map(|(_, why)| why.clone()),
-            proof: inside.proof.as_ref().map(ToString::to_string),
+            peer: protocol.peer.unwrap_or(self.inner.me),
+            silent_ms: Mono::now().since(last_response),
+            failure: protocol.failed.as_ref().map(|(_, why)| why.clone()),
+            proof: protocol.proof.as_ref().map(ToString::to_string),
         })
     }
 
     /// Returns the lost peer and the proof of its death while this node is alone. Returns `None`
     /// once a new incarnation of the peer is heard.
     pub fn lost_peer(&self) -> Option<PeerLoss> {
-        let inside = self.inner.two_node.lock_state();
-        let proof = inside.proof.as_ref()?;
-        let alone = inside.machine.phase() == Phase::Alone;
+        let protocol = self.inner.two_node.lock_state();
+        let proof = protocol.proof.as_ref()?;
+        let alone = protocol.machine.phase() == Phase::Alone;
         alone.then_some(())?;
         Some(PeerLoss {
-            number: inside.losses,
-            peer: inside.peer?,
+            number: protocol.losses,
+            peer: protocol.peer?,
             by: proof.actor().to_owned(),
         })
     }
 }
 
 /// Executes the state machine's effects, and feeds it the peer's state.
-pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Effect>) {
+pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedReceiver<Effect>) {
     let mut stop = inner.stop.subscribe();
-    let beat = inner.config.timing.heartbeat_ms;
-    let mut tick = tokio::time::interval(Duration::from_millis(beat));
+    let interval_ms = inner.config.timing.heartbeat_ms;
+    let mut tick = tokio::time::interval(Duration::from_millis(interval_ms));
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let asking = Arc::new(AtomicBool::new(false));
+    let is_polling = Arc::new(AtomicBool::new(false));
     let mut last = Mono::now();
     loop {
         let effect = tokio::select! {
-            effect = todo.recv() => match effect {
+            effect = effect_queue.recv() => match effect {
                 Some(effect) => Some(effect),
                 None => return,
             },
@@ -327,7 +331,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut todo: mpsc::UnboundedReceiver<Eff
         } else {
             0
         };
-        inner.poll_peer(now, stalled_ms, &asking);
+        inner.poll_peer(now, stalled_ms, &is_polling);
     }
 }
 
@@ -345,7 +349,7 @@ impl Inner {
 
     /// Derives this node's voting status from the log, and passes any change to the state machine.
     pub(super) fn update_voting_status(&self) {
-        if self.cores.generation() % 2 == 1 {
+        if self.instances.generation() % 2 == 1 {
             return;
         }
         let metrics = self.metrics();
@@ -359,7 +363,7 @@ impl Inner {
             _ => None,
         };
         let stored = &metrics.membership_config;
-        let place = stored
+        let position = stored
             .log_id()
             .map_or(LogPosition::default(), |id| LogPosition {
                 term: term_of(&id),
@@ -369,7 +373,7 @@ impl Inner {
         if voters.is_empty() {
             return; // A newly started openraft instance has no metrics yet.
         }
-        let seat = match peer {
+        let voting_status = match peer {
             None => VotingStatus::Other,
             Some(peer) if voters.iter().any(|id| *id != self.me && *id != peer) => {
                 VotingStatus::Other
@@ -381,57 +385,64 @@ impl Inner {
                 (false, false) => VotingStatus::Other,
             },
         };
-        let mut inside = self.two_node.lock_state();
+        let mut protocol = self.two_node.lock_state();
         let now = match state.two_node {
-            true => (seat, place),
-            false => (VotingStatus::Other, place),
+            true => (voting_status, position),
+            false => (VotingStatus::Other, position),
         };
-        let known = (inside.seat, inside.machine.phase() == Phase::Off);
-        inside.peer = peer;
-        if std::mem::replace(&mut inside.noted, (peer, state.two_node)) != inside.noted {
+        let previous = (
+            protocol.voting_status,
+            protocol.machine.phase() == Phase::Off,
+        );
+        protocol.peer = peer;
+        if std::mem::replace(&mut protocol.persisted, (peer, state.two_node)) != protocol.persisted
+        {
             // The commit index is persisted only with the next write, which may never come. Persist
             // it now, so that a node that restarts alone knows which peer to wait for.
             self.store.write(Write::Committed, Box::new(|_| {}));
         }
-        inside.seat = (seat, place);
-        if known == ((seat, place), now.0 == VotingStatus::Other) {
+        protocol.voting_status = (voting_status, position);
+        if previous == ((voting_status, position), now.0 == VotingStatus::Other) {
             return;
         }
         // This event is never rejected.
-        let _ = self.two_node.step(&mut inside, Event::Seated(now.0, now.1));
+        let _ = self
+            .two_node
+            .step(&mut protocol, Event::Seated(now.0, now.1));
     }
 
     /// Returns whether this node responded recently. An unresponsive peer is not made a voter,
     /// since every write would then wait for it.
     pub(super) fn has_responded_recently(&self, id: NodeId) -> bool {
-        let inside = self.two_node.lock_state();
-        let answered = Mono(self.two_node.answered.load(Ordering::Relaxed));
-        inside.machine.phase() == Phase::Off
-            || inside.peer != Some(id)
-            || Mono::now().since(answered) < RECENT_RESPONSE_MS
+        let protocol = self.two_node.lock_state();
+        let last_response = Mono(self.two_node.last_response.load(Ordering::Relaxed));
+        protocol.machine.phase() == Phase::Off
+            || protocol.peer != Some(id)
+            || Mono::now().since(last_response) < RECENT_RESPONSE_MS
     }
 
-    fn own_hello(&self, inside: &TwoNodeState) -> Hello {
+    fn own_hello(&self, protocol: &TwoNodeState) -> Hello {
         let term = self.log.highest_term().load(Ordering::SeqCst);
-        let hello = inside.machine.hello(term);
-        let written = self.log.disk_progress().durable_index() >= Some(inside.seat.1.index);
-        if inside.machine.phase() != Phase::Off {
+        let hello = protocol.machine.hello(term);
+        let written =
+            self.log.disk_progress().durable_index() >= Some(protocol.voting_status.1.index);
+        if protocol.machine.phase() != Phase::Off {
             return match written {
                 true => hello,
                 false => hello.before_durable(),
             };
         }
         // The peer may learn that two-node mode is on before this node does.
-        let (seat, place) = inside.seat;
-        let says = match seat {
+        let (voting_status, position) = protocol.voting_status;
+        let state = match voting_status {
             VotingStatus::Other => ReportedState::Other,
             VotingStatus::Both => ReportedState::Both,
             VotingStatus::Sole => ReportedState::Sole,
             VotingStatus::Outside => ReportedState::Outside,
         };
         Hello {
-            says,
-            place,
+            state,
+            membership_position: position,
             ..hello
         }
     }
@@ -439,81 +450,91 @@ impl Inner {
     /// Handles the peer's request for this node's state.
     pub(super) fn handle_hello(&self, from: NodeId, hello: Hello) -> Reply {
         self.update_voting_status();
-        let mut inside = self.two_node.lock_state();
-        if inside.peer == Some(from) {
-            self.record_peer_hello(&mut inside, Event::Asked(hello), hello);
+        let mut protocol = self.two_node.lock_state();
+        if protocol.peer == Some(from) {
+            self.record_peer_hello(&mut protocol, Event::Asked(hello), hello);
         }
-        Reply::Hello(self.own_hello(&inside))
+        Reply::Hello(self.own_hello(&protocol))
     }
 
-    fn record_peer_hello(&self, inside: &mut TwoNodeState, event: Event, hello: Hello) {
-        inside.peers_term = inside.peers_term.max(hello.term);
-        let dead = inside.machine.peer_incarnation();
-        let _ = self.two_node.step(inside, event);
-        if inside.machine.phase() == Phase::Alone && inside.machine.peer_incarnation() != dead {
-            inside.proof = None;
+    fn record_peer_hello(&self, protocol: &mut TwoNodeState, event: Event, hello: Hello) {
+        protocol.peers_term = protocol.peers_term.max(hello.term);
+        let incarnation = protocol.machine.peer_incarnation();
+        let _ = self.two_node.step(protocol, event);
+        if protocol.machine.phase() == Phase::Alone
+            && protocol.machine.peer_incarnation() != incarnation
+        {
+            protocol.proof = None;
         }
     }
 
     /// Requests the peer's state. Returns false if there is no response.
     async fn send_hello(&self, peer: NodeId) -> bool {
-        let question = self.own_hello(&self.two_node.lock_state());
-        let message = Message::Hello(question);
-        let Ok(Reply::Hello(hello)) =
-            send_request(self.wire.as_ref(), self.log.encoding(), peer, &message, &[]).await
+        let request = self.own_hello(&self.two_node.lock_state());
+        let message = Message::Hello(request);
+        let Ok(Reply::Hello(hello)) = send_request(
+            self.ungated_transport.as_ref(),
+            self.log.encoding(),
+            peer,
+            &message,
+            &[],
+        )
+        .await
         else {
             return false;
         };
         self.update_voting_status();
-        let mut inside = self.two_node.lock_state();
+        let mut protocol = self.two_node.lock_state();
         self.two_node
-            .answered
+            .last_response
             .fetch_max(Mono::now().0, Ordering::Relaxed);
-        self.record_peer_hello(&mut inside, Event::Answered(hello), hello);
+        self.record_peer_hello(&mut protocol, Event::Answered(hello), hello);
         true
     }
 
     /// Polls the peer and checks the loss timeout.
-    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64, asking: &Arc<AtomicBool>) {
+    fn poll_peer(self: &Arc<Self>, now: Mono, stalled_ms: u64, is_polling: &Arc<AtomicBool>) {
         self.update_voting_status();
-        let mut inside = self.two_node.lock_state();
-        let (Some(peer), false) = (inside.peer, inside.machine.phase() == Phase::Off) else {
+        let mut protocol = self.two_node.lock_state();
+        let (Some(peer), false) = (protocol.peer, protocol.machine.phase() == Phase::Off) else {
             return;
         };
-        if !asking.swap(true, Ordering::AcqRel) {
-            let (inner, asking) = (Arc::clone(self), Arc::clone(asking));
+        if !is_polling.swap(true, Ordering::AcqRel) {
+            let (inner, is_polling) = (Arc::clone(self), Arc::clone(is_polling));
             tokio::spawn(async move {
                 let limit = Duration::from_millis(inner.config.timing.lease_ms);
                 // Ignore failures: the loss timeout is measured from the last response.
                 let _ = tokio::time::timeout(limit, inner.send_hello(peer)).await;
-                asking.store(false, Ordering::Release);
+                is_polling.store(false, Ordering::Release);
             });
         }
         let metrics = self.metrics();
-        let heard = [
-            Some(Mono(self.two_node.answered.load(Ordering::Relaxed))),
+        let last_contact = [
+            Some(Mono(self.two_node.last_response.load(Ordering::Relaxed))),
             self.acks.last_ack(peer),
             (metrics.current_leader == Some(peer))
-                .then(|| Mono(self.heard.load(Ordering::Relaxed))),
+                .then(|| Mono(self.leader_contact_ms.load(Ordering::Relaxed))),
         ];
-        let mut heard = heard.into_iter().flatten().max().unwrap_or_default();
+        let mut last_contact = last_contact.into_iter().flatten().max().unwrap_or_default();
         if stalled_ms > 0 {
-            heard = heard.plus(stalled_ms).min(now);
-            self.two_node.answered.fetch_max(heard.0, Ordering::Relaxed);
+            last_contact = last_contact.plus(stalled_ms).min(now);
+            self.two_node
+                .last_response
+                .fetch_max(last_contact.0, Ordering::Relaxed);
         }
-        if now.since(heard) < self.peer_timeout_ms() {
-            inside.led = metrics.current_leader == Some(peer);
-            if inside.machine.phase() == Phase::Together {
-                inside.failed = None;
+        if now.since(last_contact) < self.peer_timeout_ms() {
+            protocol.peer_was_leader = metrics.current_leader == Some(peer);
+            if protocol.machine.phase() == Phase::Together {
+                protocol.failed = None;
             }
             return;
         }
-        let waits = inside
+        let retry_at = protocol
             .failed
             .as_ref()
             .map(|(at, _)| at.plus(FENCING_RETRY_DELAY_MS));
-        if waits.is_none_or(|until| now >= until) {
-            let _ = self.two_node.step(&mut inside, Event::Silent);
+        if retry_at.is_none_or(|until| now >= until) {
+            let _ = self.two_node.step(&mut protocol, Event::Silent);
         }
     }
 
@@ -522,24 +543,24 @@ impl Inner {
             Effect::Say(text) => tracing::warn!("two nodes: {text}"),
             Effect::Fence(number) => {
                 let (peer, led) = {
-                    let inside = self.two_node.lock_state();
-                    (inside.peer, inside.led)
+                    let protocol = self.two_node.lock_state();
+                    (protocol.peer, protocol.peer_was_leader)
                 };
                 let Some(peer) = peer else { return };
                 tracing::warn!("node {peer} is not responding; requesting fencing");
-                let _ = self
-                    .two_node
-                    .wants
-                    .send(TwoNodeRequest::Fence { number, peer, led });
+                let _ =
+                    self.two_node
+                        .request_sender
+                        .send(TwoNodeRequest::Fence { number, peer, led });
             }
             Effect::WriteProof(proof) => {
                 let record = self.build_two_node_record(&proof, false);
                 match self.store.write_wait(Write::Proof(record)).await {
                     Ok(()) => {
-                        let mut inside = self.two_node.lock_state();
-                        inside.proof = Some(proof);
-                        inside.losses += 1;
-                        let _ = self.two_node.step(&mut inside, Event::ProofWritten);
+                        let mut protocol = self.two_node.lock_state();
+                        protocol.proof = Some(proof);
+                        protocol.losses += 1;
+                        let _ = self.two_node.step(&mut protocol, Event::ProofWritten);
                     }
                     Err(e) => {
                         tracing::error!("failed to persist the proof that the peer is down: {e}")
@@ -549,7 +570,7 @@ impl Inner {
             Effect::GoOnAlone => {
                 if let Err(e) = self.continue_alone().await {
                     tracing::error!("failed to continue as the sole voter: {e}");
-                    self.cores.finish_restart(None);
+                    self.instances.finish_restart(None);
                 }
             }
         }
@@ -567,13 +588,13 @@ impl Inner {
     /// Stops openraft, persists the decision to continue alone, and restarts openraft.
     async fn continue_alone(self: &Arc<Self>) -> Result<(), Error> {
         let (peers_term, proof) = {
-            let inside = self.two_node.lock_state();
-            (inside.peers_term, inside.proof.clone())
+            let protocol = self.two_node.lock_state();
+            (protocol.peers_term, protocol.proof.clone())
         };
         let Some(proof) = proof else {
             return Err(Error::Refused("no proof that the peer is down".into()));
         };
-        self.cores.begin_restart();
+        self.instances.begin_restart();
         let old = self.core();
         if let Err(e) = old.shutdown().await {
             tracing::warn!("raft did not stop cleanly: {e}");
@@ -589,14 +610,14 @@ impl Inner {
             .collect();
         let membership = openraft::Membership::new(vec![BTreeSet::from([self.me])], nodes);
         let record = self.build_two_node_record(&proof, true);
-        let place = self
+        let position = self
             .log
             .force_sole_voter(membership, self.me, peers_term, record)
             .await?;
         let core = RaftInstance::new(
             self.me,
             Arc::new(openraft_config(&self.config)?),
-            self.lines.clone(),
+            self.connections.clone(),
             self.log.clone(),
             self.machine.clone_for_restart(),
         )
@@ -604,10 +625,10 @@ impl Inner {
         .map_err(|e| Error::Stopped(e.to_string()))?;
         tracing::warn!(
             "this node is the sole voter as of entry {} in term {}",
-            place.index,
-            term_of(&place)
+            position.index,
+            term_of(&position)
         );
-        self.cores.finish_restart(Some(core));
+        self.instances.finish_restart(Some(core));
         self.update_voting_status();
         Ok(())
     }

@@ -20,27 +20,27 @@ pub struct ObservedMember {
 }
 
 /// Returns the next role change, if any, to replace a voter that has been unresponsive for longer
-/// than `patience_ms`.
-pub fn spare(members: &[ObservedMember], patience_ms: u64) -> Option<(NodeId, MemberRole)> {
+/// than `timeout_ms`.
+pub fn spare(members: &[ObservedMember], timeout_ms: u64) -> Option<(NodeId, MemberRole)> {
     let voters: Vec<&ObservedMember> = members.iter().filter(|m| m.role.votes()).collect();
     // Two voters are handled by the two-node rules.
     if voters.len() < 3 {
         return None;
     }
-    let gone = |m: &&&ObservedMember| m.silent_ms > patience_ms;
+    let is_lost = |m: &&&ObservedMember| m.silent_ms > timeout_ms;
     let lost = voters.iter().filter(|m| m.role == MemberRole::Voter);
-    let lost = lost.filter(gone).max_by_key(|m| (m.silent_ms, m.id))?;
+    let lost = lost.filter(is_lost).max_by_key(|m| (m.silent_ms, m.id))?;
     if voters.len().is_multiple_of(2) {
         return Some((lost.id, MemberRole::Learner));
     }
-    let crowd = |domain: &Option<String>| {
-        let shares = |m: &&&ObservedMember| domain.is_some() && m.domain == *domain && !gone(m);
+    let voters_in = |domain: &Option<String>| {
+        let shares = |m: &&&ObservedMember| domain.is_some() && m.domain == *domain && !is_lost(m);
         voters.iter().filter(shares).count()
     };
     members
         .iter()
         .filter(|m| m.role == MemberRole::Learner && m.silent_ms == 0)
-        .min_by_key(|m| (crowd(&m.domain), m.id))
+        .min_by_key(|m| (voters_in(&m.domain), m.id))
         .map(|m| (m.id, MemberRole::Voter))
 }
 
@@ -50,8 +50,8 @@ mod tests {
 
     /// Returns the next change for members given as `ID:ROLE:DOMAIN:SILENT`.
     fn next(text: &str) -> Option<(u32, MemberRole)> {
-        let member = |word: &str| {
-            let mut parts = word.split(':');
+        let member = |spec: &str| {
+            let mut parts = spec.split(':');
             let mut part = || parts.next().expect("four parts");
             ObservedMember {
                 id: part().parse().expect("a number"),

@@ -22,11 +22,11 @@ pub(super) struct WriteSequencer {
     /// The last entry of the log.
     last: Option<u64>,
     /// Pending purge: the log is purged up to this entry once a snapshot covers it.
-    cut: Option<LogId>,
+    pending_purge: Option<LogId>,
     /// Writes that must wait for the pending purge.
     waiting: Vec<(Write, WriteCallback)>,
     /// Set if the expected snapshot will not arrive.
-    refused: Option<Error>,
+    rejection: Option<Error>,
 }
 
 impl WriteSequencer {
@@ -38,50 +38,53 @@ impl WriteSequencer {
         }
     }
 
-    /// Appends the writes that may proceed to `now`, in order. A deferred write's `done` is called
+    /// Appends the writes that may proceed to `ready`, in order. A deferred write's `done` is called
     /// once it has been written.
     pub(super) fn submit(
         &mut self,
         write: Write,
         done: WriteCallback,
-        now: &mut Vec<(Write, WriteCallback)>,
+        ready: &mut Vec<(Write, WriteCallback)>,
     ) {
         match &write {
-            Write::Snapshot(about, _) => {
+            Write::Snapshot(meta, _) => {
                 // A snapshot that was being built must not replace a newer one received meanwhile.
-                if about.last_log_id < self.snapshot {
-                    now.push((Write::Committed, done));
+                if meta.last_log_id < self.snapshot {
+                    ready.push((Write::Committed, done));
                     return;
                 }
-                self.snapshot = about.last_log_id;
-                self.refused = None;
-                now.push((write, done));
-                self.purge_if_covered(now);
+                self.snapshot = meta.last_log_id;
+                self.rejection = None;
+                ready.push((write, done));
+                self.purge_if_covered(ready);
             }
             Write::Purge(upto) => {
                 // Recording the purge is all that openraft needs.
-                self.cut = self.cut.max(Some(*upto));
-                now.push((Write::Committed, done));
-                self.purge_if_covered(now);
+                self.pending_purge = self.pending_purge.max(Some(*upto));
+                ready.push((Write::Committed, done));
+                self.purge_if_covered(ready);
             }
-            Write::Append(_) | Write::Truncate(_) | Write::Alone { .. } => {
-                self.submit_log_write(write, done, now)
+            Write::Append(_) | Write::Truncate(_) | Write::SoleVoter { .. } => {
+                self.submit_log_write(write, done, ready)
             }
             Write::Vote(_) | Write::Committed | Write::Proof(_) => {
-                now.push((write, done));
+                ready.push((write, done));
             }
         }
     }
 
-    fn purge_if_covered(&mut self, now: &mut Vec<(Write, WriteCallback)>) {
-        let Some(upto) = self.cut.filter(|upto| Some(*upto) <= self.snapshot) else {
+    fn purge_if_covered(&mut self, ready: &mut Vec<(Write, WriteCallback)>) {
+        let Some(upto) = self
+            .pending_purge
+            .filter(|upto| Some(*upto) <= self.snapshot)
+        else {
             return;
         };
-        self.cut = None;
+        self.pending_purge = None;
         self.last = self.last.max(Some(upto.index));
-        now.push((Write::Purge(upto), Box::new(|_| {})));
+        ready.push((Write::Purge(upto), Box::new(|_| {})));
         for (write, done) in std::mem::take(&mut self.waiting) {
-            self.submit_log_write(write, done, now);
+            self.submit_log_write(write, done, ready);
         }
     }
 
@@ -89,23 +92,23 @@ impl WriteSequencer {
         &mut self,
         write: Write,
         done: WriteCallback,
-        now: &mut Vec<(Write, WriteCallback)>,
+        ready: &mut Vec<(Write, WriteCallback)>,
     ) {
         let (first, last) = match &write {
             Write::Append(entries) => {
                 let index = |entry: Option<&(u64, Vec<u8>)>| entry.map(|(index, _)| *index);
                 (index(entries.first()), index(entries.last()))
             }
-            Write::Alone { index, .. } => (Some(*index), Some(*index)),
+            Write::SoleVoter { index, .. } => (Some(*index), Some(*index)),
             Write::Truncate(from) => (None, from.checked_sub(1)),
             _ => (None, self.last),
         };
         let next = self.last.map_or(0, |last| last + 1);
-        let gap = self.cut.is_some() && first.is_some_and(|first| first > next);
+        let gap = self.pending_purge.is_some() && first.is_some_and(|first| first > next);
         if !gap && self.waiting.is_empty() {
             self.last = last;
-            now.push((write, done));
-        } else if let Some(error) = &self.refused {
+            ready.push((write, done));
+        } else if let Some(error) = &self.rejection {
             done(Err(error.clone()));
         } else {
             self.waiting.push((write, done));
@@ -118,7 +121,7 @@ impl WriteSequencer {
         for (_, done) in std::mem::take(&mut self.waiting) {
             done(Err(error.clone()));
         }
-        self.refused = Some(error.clone());
+        self.rejection = Some(error.clone());
     }
 }
 
@@ -137,11 +140,11 @@ mod tests {
     }
 
     fn snapshot(index: u64) -> Write {
-        let about = SnapshotMeta {
+        let meta = SnapshotMeta {
             last_log_id: Some(id(index)),
             ..SnapshotMeta::default()
         };
-        Write::Snapshot(about, Arc::default())
+        Write::Snapshot(meta, Arc::default())
     }
 
     fn append(index: u64) -> Write {
@@ -149,57 +152,68 @@ mod tests {
     }
 
     /// Describes the disk writes that this write releases.
-    fn sorted(order: &mut WriteSequencer, write: Write) -> String {
-        let mut now = Vec::new();
-        order.submit(write, Box::new(|_| {}), &mut now);
+    fn released_writes(sequencer: &mut WriteSequencer, write: Write) -> String {
+        let mut ready = Vec::new();
+        sequencer.submit(write, Box::new(|_| {}), &mut ready);
         let name = |(write, _): &(Write, WriteCallback)| match write {
             Write::Append(entries) => format!("add {}", entries[0].0),
             Write::Truncate(from) => format!("drop {from}"),
             Write::Purge(upto) => format!("cut {}", upto.index),
-            Write::Snapshot(about, _) => {
-                format!("snapshot {}", about.last_log_id.map_or(0, |id| id.index))
+            Write::Snapshot(meta, _) => {
+                format!("snapshot {}", meta.last_log_id.map_or(0, |id| id.index))
             }
             _ => "-".into(),
         };
-        now.iter().map(name).collect::<Vec<_>>().join(", ")
+        ready.iter().map(name).collect::<Vec<_>>().join(", ")
     }
 
     #[test]
     fn log_is_purged_only_together_with_the_snapshot() {
-        let mut order = WriteSequencer::new(Some(id(40)), Some(60));
-        assert_eq!(sorted(&mut order, Write::Purge(id(100))), "-");
-        assert_eq!(sorted(&mut order, append(101)), "", "it would leave a gap");
-        assert_eq!(sorted(&mut order, Write::Truncate(101)), "", "in order");
+        let mut sequencer = WriteSequencer::new(Some(id(40)), Some(60));
+        assert_eq!(released_writes(&mut sequencer, Write::Purge(id(100))), "-");
         assert_eq!(
-            sorted(&mut order, snapshot(100)),
+            released_writes(&mut sequencer, append(101)),
+            "",
+            "it would leave a gap"
+        );
+        assert_eq!(
+            released_writes(&mut sequencer, Write::Truncate(101)),
+            "",
+            "in order"
+        );
+        assert_eq!(
+            released_writes(&mut sequencer, snapshot(100)),
             "snapshot 100, cut 100, add 101, drop 101"
         );
-        assert_eq!(sorted(&mut order, append(101)), "add 101");
-        assert_eq!(sorted(&mut order, Write::Purge(id(90))), "-, cut 90");
+        assert_eq!(released_writes(&mut sequencer, append(101)), "add 101");
+        assert_eq!(
+            released_writes(&mut sequencer, Write::Purge(id(90))),
+            "-, cut 90"
+        );
     }
 
     #[test]
     fn older_snapshot_is_ignored() {
-        let mut order = WriteSequencer::new(Some(id(40)), Some(60));
-        assert_eq!(sorted(&mut order, snapshot(30)), "-");
-        assert_eq!(sorted(&mut order, snapshot(50)), "snapshot 50");
+        let mut sequencer = WriteSequencer::new(Some(id(40)), Some(60));
+        assert_eq!(released_writes(&mut sequencer, snapshot(30)), "-");
+        assert_eq!(released_writes(&mut sequencer, snapshot(50)), "snapshot 50");
     }
 
     #[test]
     fn deferred_writes_fail_when_the_snapshot_is_rejected() {
-        let mut order = WriteSequencer::new(None, Some(5));
-        sorted(&mut order, Write::Purge(id(100)));
-        let heard = Arc::new(Mutex::new(Vec::new()));
-        let listen = || -> WriteCallback {
-            let heard = Arc::clone(&heard);
-            Box::new(move |result| heard.lock().expect("ok").push(result.is_err()))
+        let mut sequencer = WriteSequencer::new(None, Some(5));
+        released_writes(&mut sequencer, Write::Purge(id(100)));
+        let failures = Arc::new(Mutex::new(Vec::new()));
+        let callback = || -> WriteCallback {
+            let failures = Arc::clone(&failures);
+            Box::new(move |result| failures.lock().expect("ok").push(result.is_err()))
         };
-        order.submit(append(101), listen(), &mut Vec::new());
-        order.fail_deferred(&Error::Stopped("refused".into()));
-        order.submit(append(102), listen(), &mut Vec::new());
-        assert_eq!(*heard.lock().expect("ok"), [true, true]);
+        sequencer.submit(append(101), callback(), &mut Vec::new());
+        sequencer.fail_deferred(&Error::Stopped("refused".into()));
+        sequencer.submit(append(102), callback(), &mut Vec::new());
+        assert_eq!(*failures.lock().expect("ok"), [true, true]);
         assert_eq!(
-            sorted(&mut order, append(6)),
+            released_writes(&mut sequencer, append(6)),
             "add 6",
             "what fits is written"
         );

@@ -43,11 +43,11 @@ pub async fn serve(
 ) -> Result<ListenerHandle, Error> {
     let listener = bind(socket).map_err(|e| super::node::file_error("listen on", socket, &e))?;
     let (stop, mut stopped) = watch::channel(false);
-    let door = AdminGrpcService {
+    let grpc_service = AdminGrpcService {
         service,
         admin_group: admin_group.into(),
     };
-    let door = AdminServer::new(door)
+    let grpc_service = AdminServer::new(grpc_service)
         .max_decoding_message_size(MAX_ADMIN_REQUEST_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     tokio::spawn(async move {
@@ -57,7 +57,7 @@ pub async fn serve(
         };
         let served = Server::builder()
             .concurrency_limit_per_connection(MAX_CONCURRENT_REQUESTS)
-            .add_service(door)
+            .add_service(grpc_service)
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), end)
             .await;
         if let Err(e) = served {
@@ -72,8 +72,8 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
         std::fs::create_dir_all(dir)?;
     }
     // A socket without a listener is left over from a killed daemon.
-    if let Ok(there) = std::fs::symlink_metadata(socket) {
-        if !there.file_type().is_socket() {
+    if let Ok(metadata) = std::fs::symlink_metadata(socket) {
+        if !metadata.file_type().is_socket() {
             return Err(std::io::Error::other("the path exists and is not a socket"));
         }
         if std::os::unix::net::UnixStream::connect(socket).is_ok() {
@@ -108,29 +108,29 @@ impl AdminGrpcService {
         });
         let caller = caller.await;
         let mut caller = caller.map_err(|e| AdminRejection::Status(e.to_string()))?;
-        let mut wanted: AdminRequest = convert::decode_frame(request.get_ref())
+        let mut decoded: AdminRequest = convert::decode_frame(request.get_ref())
             .map_err(|e| AdminRejection::Status(e.message().into()))?;
-        if let Some(behalf) =
-            ImpersonatedRequest::decode(&wanted).map_err(AdminRejection::Status)?
+        if let Some(impersonated) =
+            ImpersonatedRequest::decode(&decoded).map_err(AdminRejection::Status)?
         {
             let (service, admin_group) = (Arc::clone(&self.service), self.admin_group.clone());
             // Looking up users and access tokens reads files.
             let looked_up = tokio::task::spawn_blocking(move || {
-                let holder = behalf.resolve_caller(&caller, &admin_group, service.as_ref());
-                holder.map(|holder| (holder, behalf.request))
+                let user = impersonated.resolve_caller(&caller, &admin_group, service.as_ref());
+                user.map(|user| (user, impersonated.request))
             });
-            let holder = looked_up.await;
-            let holder = holder.map_err(|e| AdminRejection::Status(e.to_string()))?;
-            (caller, wanted) = holder.map_err(|why| {
-                AdminRejection::Answer(AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, why))
+            let user = looked_up.await;
+            let user = user.map_err(|e| AdminRejection::Status(e.to_string()))?;
+            (caller, decoded) = user.map_err(|why| {
+                AdminRejection::Response(AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, why))
             })?;
         }
-        let grant = self.service.grant(&caller, &self.admin_group, &wanted);
+        let grant = self.service.grant(&caller, &self.admin_group, &decoded);
         match grant {
-            Ok(grant) => Ok((caller, grant, wanted)),
+            Ok(grant) => Ok((caller, grant, decoded)),
             Err(denied) => {
                 tracing::warn!("{denied}");
-                Err(AdminRejection::Answer(AdminResponse::failed(
+                Err(AdminRejection::Response(AdminResponse::failed(
                     CrmExit::INSUFFICIENT_PRIV,
                     denied.to_string(),
                 )))
@@ -141,7 +141,7 @@ impl AdminGrpcService {
 
 enum AdminRejection {
     Status(String),
-    Answer(AdminResponse),
+    Response(AdminResponse),
 }
 
 impl Caller {
@@ -150,8 +150,8 @@ impl Caller {
     pub fn known(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
         let user = nss::User::find(&uid.to_string());
         let mut groups = user.as_ref().map(nss::User::groups).unwrap_or_default();
-        let one_more = gid.and_then(nss::group);
-        groups.extend(one_more.filter(|name| !groups.contains(name)));
+        let primary_group = gid.and_then(nss::group);
+        groups.extend(primary_group.filter(|name| !groups.contains(name)));
         let own = uid == nix::unistd::geteuid().as_raw();
         Self {
             uid,
@@ -168,12 +168,12 @@ impl Caller {
 #[tonic::async_trait]
 impl Admin for AdminGrpcService {
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let answer = match self.authorize_request(&request).await {
-            Ok((caller, grant, wanted)) => self.service.admin(caller, grant, wanted).await,
-            Err(AdminRejection::Answer(answer)) => answer,
+        let response = match self.authorize_request(&request).await {
+            Ok((caller, grant, decoded)) => self.service.admin(caller, grant, decoded).await,
+            Err(AdminRejection::Response(response)) => response,
             Err(AdminRejection::Status(why)) => return Err(Status::invalid_argument(why)),
         };
-        Ok(Response::new(convert::encode_frame(&answer)))
+        Ok(Response::new(convert::encode_frame(&response)))
     }
 
     type SubscribeStream = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
@@ -182,16 +182,16 @@ impl Admin for AdminGrpcService {
         &self,
         request: Request<Frame>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        let (caller, grant, _) =
-            self.authorize_request(&request)
-                .await
-                .map_err(|refusal| match refusal {
-                    AdminRejection::Status(why) => Status::invalid_argument(why),
-                    AdminRejection::Answer(AdminResponse::Failed { message, .. }) => {
-                        Status::permission_denied(message)
-                    }
-                    AdminRejection::Answer(_) => Status::permission_denied("refused"),
-                })?;
+        let (caller, grant, _) = self
+            .authorize_request(&request)
+            .await
+            .map_err(|rejection| match rejection {
+                AdminRejection::Status(why) => Status::invalid_argument(why),
+                AdminRejection::Response(AdminResponse::Failed { message, .. }) => {
+                    Status::permission_denied(message)
+                }
+                AdminRejection::Response(_) => Status::permission_denied("refused"),
+            })?;
         let notices = ReceiverStream::new(self.service.subscribe(caller, grant).await);
         let frames = notices.map(|notice| Ok(convert::encode_frame(&notice)));
         Ok(Response::new(Box::pin(frames)))
@@ -247,13 +247,13 @@ impl Client {
     /// # Errors
     /// Fails if the connection to the daemon is lost.
     pub async fn call(&mut self, request: &AdminRequest) -> Result<AdminResponse, Error> {
-        let wanted = convert::encode_frame(request);
-        if wanted.body.len() > MAX_ADMIN_REQUEST_BYTES {
-            return Err(request_too_large_error(wanted.body.len()));
+        let decoded = convert::encode_frame(request);
+        if decoded.body.len() > MAX_ADMIN_REQUEST_BYTES {
+            return Err(request_too_large_error(decoded.body.len()));
         }
-        let answer = self.client.call(wanted).await;
-        let answer = answer.map_err(|e| daemon_unreachable_error(&self.socket, e.message()))?;
-        convert::decode_frame(answer.get_ref())
+        let response = self.client.call(decoded).await;
+        let response = response.map_err(|e| daemon_unreachable_error(&self.socket, e.message()))?;
+        convert::decode_frame(response.get_ref())
             .map_err(|e| daemon_unreachable_error(&self.socket, e.message()))
     }
 
@@ -264,8 +264,8 @@ impl Client {
     pub async fn subscribe(
         &mut self,
     ) -> Result<impl Stream<Item = Result<ChangeNotice, Error>> + use<>, Error> {
-        let wanted = convert::encode_frame(&AdminRequest::Subscribe);
-        let frames = self.client.subscribe(wanted).await;
+        let decoded = convert::encode_frame(&AdminRequest::Subscribe);
+        let frames = self.client.subscribe(decoded).await;
         let frames = frames
             .map_err(|e| daemon_unreachable_error(&self.socket, e.message()))?
             .into_inner();
@@ -318,8 +318,8 @@ pub fn call_blocking(
     request: &AdminRequest,
     limit: Duration,
 ) -> Result<AdminResponse, Error> {
-    let mut answers = call_all_blocking(socket, std::slice::from_ref(request), limit)?;
-    Ok(answers.pop().expect("one response per request"))
+    let mut responses = call_all_blocking(socket, std::slice::from_ref(request), limit)?;
+    Ok(responses.pop().expect("one response per request"))
 }
 
 /// Sends several requests concurrently over one connection, from a tool that has no async runtime.
@@ -338,16 +338,16 @@ pub fn call_all_blocking(
         .build();
     let runtime = runtime.map_err(|e| daemon_unreachable_error(&name, &e.to_string()))?;
     runtime.block_on(async {
-        let asked = async {
+        let exchange = async {
             let client = Client::connect(socket).await?;
-            let ask = |request| {
+            let send = |request| {
                 let mut client = client.clone();
                 async move { client.call(request).await }
             };
-            try_join_all(requests.iter().map(ask)).await
+            try_join_all(requests.iter().map(send)).await
         };
-        match tokio::time::timeout(limit, asked).await {
-            Ok(answer) => answer,
+        match tokio::time::timeout(limit, exchange).await {
+            Ok(response) => response,
             Err(_) => Err(daemon_unreachable_error(
                 &name,
                 &format!("no answer within {limit:?}"),

@@ -122,12 +122,12 @@ impl Authkey {
     }
 
     fn parse(path: &Path, bytes: Vec<u8>) -> Result<Self, Error> {
-        let ours = std::str::from_utf8(&bytes).ok();
-        let ours = ours.and_then(|text| {
+        let generated = std::str::from_utf8(&bytes).ok();
+        let generated = generated.and_then(|text| {
             text.strip_prefix(GENERATED_FILE_HEADER)?
                 .strip_prefix(SECRET_LINE_PREFIX)
         });
-        if let Some((secret, authorities)) = ours.and_then(|text| text.split_once('\n')) {
+        if let Some((secret, authorities)) = generated.and_then(|text| text.split_once('\n')) {
             return Ok(Self {
                 secret: Secret::from_bytes(secret.as_bytes()),
                 authorities: Some(authorities.to_owned()),
@@ -165,24 +165,24 @@ pub fn authkey(signing: &ClusterCa, trusted: &[String]) -> String {
 ///
 /// # Errors
 /// Fails if the file cannot be read or written.
-pub fn keep_authkey(path: &Path, wanted: &str) -> Result<(), Error> {
+pub fn keep_authkey(path: &Path, content: &str) -> Result<(), Error> {
     match std::fs::read(path) {
-        Ok(there) if there == wanted.as_bytes() => return Ok(()),
-        Ok(there) if !there.starts_with(GENERATED_FILE_HEADER.as_bytes()) => {
-            return Authkey::parse(path, there).map(drop);
+        Ok(existing) if existing == content.as_bytes() => return Ok(()),
+        Ok(existing) if !existing.starts_with(GENERATED_FILE_HEADER.as_bytes()) => {
+            return Authkey::parse(path, existing).map(drop);
         }
         Ok(_) => {}
         Err(e) if e.kind() == ErrorKind::NotFound => {}
         Err(e) => return Err(node::file_error("read", path, &e)),
     }
     if let Some(dir) = path.parent() {
-        let made = std::fs::DirBuilder::new()
+        let created = std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o755)
             .create(dir);
-        made.map_err(|e| node::file_error("create", dir, &e))?;
+        created.map_err(|e| node::file_error("create", dir, &e))?;
     }
-    files::replace(path, wanted.as_bytes()).map_err(|e| node::file_error("write", path, &e))
+    files::replace(path, content.as_bytes()).map_err(|e| node::file_error("write", path, &e))
 }
 
 #[cfg(test)]
@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
 
-    fn is_of(secret: &Secret, other: &Secret) -> bool {
+    fn is_same_secret(secret: &Secret, other: &Secret) -> bool {
         secret.verify_proof(Side::Member, b"c", &other.proof(Side::Member, b"c"))
     }
 
@@ -213,7 +213,10 @@ mod tests {
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         let read = Authkey::read(&path).expect("ours");
-        assert!(is_of(&read.secret, &Secret::of_authority(&elsewhere)));
+        assert!(is_same_secret(
+            &read.secret,
+            &Secret::of_authority(&elsewhere)
+        ));
         assert_eq!(
             read.roots().expect("certificates").map(|all| all.len()),
             Some(1)
@@ -223,7 +226,7 @@ mod tests {
         let second = ClusterCa::create(Uuid::nil()).expect("randomness");
         keep_authkey(&path, &authkey(&second, &trusted)).expect("writable");
         let read = Authkey::read(&path).expect("ours");
-        assert!(!is_of(&read.secret, &Secret::of_authority(&first)));
+        assert!(!is_same_secret(&read.secret, &Secret::of_authority(&first)));
     }
 
     #[test]
@@ -237,9 +240,9 @@ mod tests {
         )
         .expect("left alone");
         assert_eq!(std::fs::read(&path).expect("there"), [0xff; 4096]);
-        let people = Secret::of_people(&path).expect("readable").expect("theirs");
+        let supplied = Secret::of_people(&path).expect("readable").expect("theirs");
         let read = Authkey::read(&path).expect("long enough");
-        assert!(is_of(&read.secret, &people));
+        assert!(is_same_secret(&read.secret, &supplied));
         assert!(read.roots().expect("nothing to read").is_none());
 
         std::fs::write(&path, "secret").expect("writable");

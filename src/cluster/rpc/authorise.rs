@@ -26,13 +26,13 @@ pub enum AccessGrant {
 
 /// Error for a request that the caller is not authorized to make.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("permission denied for user `{user}` (uid {uid}): {why}; run it as root{cure}")]
+#[error("permission denied for user `{user}` (uid {uid}): {why}; run it as root{hint}")]
 pub struct AuthorizationError {
     uid: u32,
     user: String,
     why: &'static str,
     /// Remedies other than running as root.
-    cure: String,
+    hint: String,
 }
 
 /// The cluster's service user, as named in ACLs.
@@ -47,8 +47,8 @@ impl Caller {
     /// Records the caller in the origin. The user comes from the peer credentials; the tool's own
     /// claims are overwritten.
     pub fn sign(&self, origin: &mut Origin, cib: &Cib) {
-        let known = self.uid == 0 || !self.own || !is_acl_enabled(cib);
-        let name = if known {
+        let uses_own_name = self.uid == 0 || !self.own || !is_acl_enabled(cib);
+        let name = if uses_own_name {
             self.user.as_str()
         } else {
             SERVICE_USER
@@ -70,12 +70,12 @@ pub fn authorise(
     request: &AdminRequest,
     cib: &Cib,
 ) -> Result<AccessGrant, AuthorizationError> {
-    let deny = |why, cure| {
+    let deny = |why, hint| {
         Err(AuthorizationError {
             uid: caller.uid,
             user: caller.user.clone(),
             why,
-            cure,
+            hint,
         })
     };
     if caller.is_trusted() && is_monitoring_request(request) {
@@ -86,15 +86,15 @@ pub fn authorise(
         if caller.admin {
             return Ok(AccessGrant::All);
         }
-        let mut cure = format!(", or add the user to the group `{admin_group}`");
+        let mut hint = format!(", or add the user to the group `{admin_group}`");
         if needed != RequiredPermission::Role {
-            return deny("only administrators may do this", cure);
+            return deny("only administrators may do this", hint);
         }
         let target = format!("`acl_target id=\"{}\"`", caller.user);
-        cure.push_str(&format!(
+        hint.push_str(&format!(
             ", or grant it a role with {target} and `enable-acl=true`"
         ));
-        return deny("the user is not an administrator and ACLs are off", cure);
+        return deny("the user is not an administrator and ACLs are off", hint);
     }
     if caller.admin && caller.is_trusted() {
         return Ok(AccessGrant::All);
@@ -102,18 +102,18 @@ pub fn authorise(
     let mut origin = Origin::default();
     caller.sign(&mut origin, cib);
     let acl = Acl::of(cib, &origin);
-    let may = |right: fn(&Acl, &Element) -> bool| {
+    let permits = |permission: fn(&Acl, &Element) -> bool| {
         let acl = acl.as_ref();
-        acl.is_some_and(|acl| right(acl, cib.root()))
+        acl.is_some_and(|acl| permission(acl, cib.root()))
     };
     match needed {
         RequiredPermission::Role if has_role(caller, cib) => Ok(AccessGrant::Acl),
-        RequiredPermission::ReadAll if may(Acl::reads_all) => Ok(AccessGrant::Acl),
-        RequiredPermission::WriteStatus if may(Acl::writes_status) => Ok(AccessGrant::Acl),
+        RequiredPermission::ReadAll if permits(Acl::reads_all) => Ok(AccessGrant::Acl),
+        RequiredPermission::WriteStatus if permits(Acl::writes_status) => Ok(AccessGrant::Acl),
         RequiredPermission::Role => {
             let target = format!("`acl_target id=\"{}\"`", caller.user);
-            let cure = format!(", or grant it a role with {target}");
-            deny("no ACL in the CIB applies to the user", cure)
+            let hint = format!(", or grant it a role with {target}");
+            deny("no ACL in the CIB applies to the user", hint)
         }
         RequiredPermission::ReadAll => deny(
             "the response may contain data that is hidden from the user",

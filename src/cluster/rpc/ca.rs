@@ -92,9 +92,9 @@ impl ClusterCa {
     }
 
     fn from_parts(ca: CertificateDer<'static>, key: KeyPair) -> Result<Self, Error> {
-        let fits = tls::parse_certificate_fields(&ca)
-            .is_some_and(|facts| facts.key == fingerprint(key.der_bytes()));
-        match fits {
+        let key_matches = tls::parse_certificate_fields(&ca)
+            .is_some_and(|fields| fields.key == fingerprint(key.der_bytes()));
+        match key_matches {
             true => Ok(Self { ca, key }),
             false => Err(Error::Tls(
                 "the CA key does not match its certificate".into(),
@@ -169,15 +169,15 @@ impl ClusterCa {
     pub fn sign(
         &self,
         request: &[u8],
-        issue: CertificateSpec,
+        spec: CertificateSpec,
     ) -> Result<CertificateDer<'static>, Error> {
         let names = [
-            node_name(issue.cluster, issue.node),
-            cluster_name(issue.cluster),
-            generation_name(issue.cluster, issue.generation),
+            node_name(spec.cluster, spec.node),
+            cluster_name(spec.cluster),
+            generation_name(spec.cluster, spec.generation),
         ];
-        let common = format!("node {}", issue.node);
-        self.sign_names(request, common, &names, issue.until_s)
+        let common = format!("node {}", spec.node);
+        self.sign_names(request, common, &names, spec.until_s)
     }
 
     /// Issues a certificate for a remote node.

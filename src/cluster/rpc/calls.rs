@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     /// The wire format of each call between nodes. Other releases read it, so it must never change.
-    fn between_nodes(call: &PeerCall) -> &'static str {
+    fn peer_call_json(call: &PeerCall) -> &'static str {
         match call {
             PeerCall::Attributes(_) => {
                 r#"{"Call":["attributes",{"born":0,"cells":[],"refresh":false,"want":false}]}"#
@@ -197,7 +197,7 @@ mod tests {
     }
 
     /// The wire format of each call from tools, which may be from the previous release.
-    fn from_tools(call: &AdminCall) -> &'static str {
+    fn admin_call_json(call: &AdminCall) -> &'static str {
         match call {
             AdminCall::Attributes(_) => {
                 r#"{"Call":["attributes",{"Query":{"all":false,"name":"a","node":"h1"}}]}"#
@@ -226,7 +226,7 @@ mod tests {
         }
     }
 
-    fn travels<R>(request: &R, text: &str)
+    fn assert_wire_format<R>(request: &R, text: &str)
     where
         R: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug,
     {
@@ -279,7 +279,7 @@ mod tests {
         ];
         for call in calls {
             let request = PeerRequest::from(call.clone());
-            travels(&request, between_nodes(&call));
+            assert_wire_format(&request, peer_call_json(&call));
             let PeerRequest::Call(name, body) = request else {
                 panic!("{request:?} is a call");
             };
@@ -323,7 +323,7 @@ mod tests {
         ];
         for call in calls {
             let request = AdminRequest::from(call.clone());
-            travels(&request, from_tools(&call));
+            assert_wire_format(&request, admin_call_json(&call));
             let AdminRequest::Call(name, body) = request else {
                 panic!("{request:?} is a call");
             };
@@ -333,11 +333,11 @@ mod tests {
 
     #[test]
     fn unknown_call_is_rejected_by_name() {
-        let unread = PeerCall::read("weather", Value::Null).expect_err("unknown");
-        assert_eq!(unread.to_string(), "nothing is called `weather`");
-        let unread = PeerCall::read(CHECKUP, Value::Null).expect_err("it has a body");
+        let error = PeerCall::read("weather", Value::Null).expect_err("unknown");
+        assert_eq!(error.to_string(), "nothing is called `weather`");
+        let error = PeerCall::read(CHECKUP, Value::Null).expect_err("it has a body");
         assert!(
-            unread
+            error
                 .to_string()
                 .starts_with("failed to decode the request: ")
         );

@@ -60,7 +60,7 @@ impl CommonAdminHandler {
         grant: AccessGrant,
         request: &AdminRequest,
     ) -> Option<AdminResponse> {
-        let answer = match request {
+        let response = match request {
             AdminRequest::Query { local, command } => self.query(caller, *local, command).await,
             AdminRequest::Write {
                 client,
@@ -107,9 +107,10 @@ impl CommonAdminHandler {
                     Some(code) => code.derive_secret(),
                     None => JoinToken::generate_secret(),
                 };
-                let whom = (*role, remote.clone());
+                let recipient = (*role, remote.clone());
                 let ca = self.ca_fingerprint();
-                let token = issue_token_with_secret(&self.raft, &ca, whom, *valid_s, secret).await;
+                let token =
+                    issue_token_with_secret(&self.raft, &ca, recipient, *valid_s, secret).await;
                 token.map(|token| AdminResponse::Text(self.format_token(&token, code)))
             }
             AdminRequest::Remove { node } => self.remove_member(node).await,
@@ -132,7 +133,7 @@ impl CommonAdminHandler {
             | AdminRequest::Confirm { .. }
             | AdminRequest::Call(..) => return None,
         };
-        Some(answer.unwrap_or_else(|e| AdminResponse::failed(e.exit(), e.to_string())))
+        Some(response.unwrap_or_else(|e| AdminResponse::failed(e.exit(), e.to_string())))
     }
 
     /// Formats a token in long form, or as a short token with the address of this node or of
@@ -236,10 +237,10 @@ impl CommonAdminHandler {
     }
 
     async fn change_cluster(&self, change: ClusterChange) -> Result<AdminResponse, Error> {
-        let answer = self.raft.change(change).await?;
-        Ok(match answer.outcome.message() {
+        let response = self.raft.change(change).await?;
+        Ok(match response.outcome.message() {
             None => AdminResponse::Done,
-            Some(message) => AdminResponse::failed(answer.outcome.exit(), message),
+            Some(message) => AdminResponse::failed(response.outcome.exit(), message),
         })
     }
 
@@ -300,12 +301,12 @@ impl CommonAdminHandler {
     fn last_changes(&self, ids: &[String]) -> AdminResponse {
         let state = self.raft.local();
         let found = ids.iter().filter_map(|id| state.history.newest_about(id));
-        let bare = |entry: &Arc<HistoryEntry>| HistoryEntry {
+        let without_content = |entry: &Arc<HistoryEntry>| HistoryEntry {
             patch: None,
             configuration: None,
             ..entry.as_ref().clone()
         };
-        let mut entries: Vec<HistoryEntry> = found.map(bare).collect();
+        let mut entries: Vec<HistoryEntry> = found.map(without_content).collect();
         entries.sort_by_key(|entry| entry.number);
         entries.dedup_by_key(|entry| entry.number);
         AdminResponse::History(entries)
@@ -359,8 +360,8 @@ impl CommonAdminHandler {
         match leader {
             Some(leader) if leader != self.raft.node() => {
                 let request = super::PeerRequest::StepDown(to);
-                let asked = self.peers.call(leader, &request).await;
-                match asked.map_err(|e| Error::Refused {
+                let result = self.peers.call(leader, &request).await;
+                match result.map_err(|e| Error::Refused {
                     exit: CrmExit::DISCONNECTED,
                     message: e.to_string(),
                 })? {
@@ -378,8 +379,8 @@ impl CommonAdminHandler {
     }
 }
 
-fn query_response(answer: Result<Option<Element>, cib::Error>) -> AdminResponse {
-    match answer {
+fn query_response(response: Result<Option<Element>, cib::Error>) -> AdminResponse {
+    match response {
         Ok(Some(element)) => AdminResponse::Xml(compact(&element)),
         Ok(None) => AdminResponse::Done,
         Err(e) => AdminResponse::failed(e.exit(), e.to_string()),
@@ -388,13 +389,13 @@ fn query_response(answer: Result<Option<Element>, cib::Error>) -> AdminResponse 
 
 fn certificate_summaries(state: &State) -> Vec<CertificateSummary> {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
-    let note = |(id, it): (&NodeId, &crate::raft::Credential)| CertificateSummary {
+    let summarize = |(id, it): (&NodeId, &crate::raft::Credential)| CertificateSummary {
         node: *id,
         generation: it.generation,
         until_s: it.until_s,
         outdated: newest.is_some_and(|newest| *newest != it.issuer),
     };
-    state.credentials.iter().map(note).collect()
+    state.credentials.iter().map(summarize).collect()
 }
 
 /// Finds a member by name or id.
@@ -421,13 +422,13 @@ fn find_member(state: &State, node: &str) -> Result<NodeId, Error> {
 pub async fn make_token(
     raft: &Raft,
     ca_fingerprint: &str,
-    whom: (MemberRole, Option<NodeName>),
+    recipient: (MemberRole, Option<NodeName>),
     valid_s: u64,
 ) -> Result<JoinToken, Error> {
     issue_token_with_secret(
         raft,
         ca_fingerprint,
-        whom,
+        recipient,
         valid_s,
         JoinToken::generate_secret(),
     )
@@ -460,11 +461,11 @@ async fn issue_token_with_secret(
         used: None,
         remote,
     };
-    let answer = raft.change(ClusterChange::AddToken(record)).await?;
-    match answer.outcome.message() {
+    let response = raft.change(ClusterChange::AddToken(record)).await?;
+    match response.outcome.message() {
         None => Ok(token),
         Some(message) => Err(Error::Refused {
-            exit: answer.outcome.exit(),
+            exit: response.outcome.exit(),
             message,
         }),
     }

@@ -71,8 +71,10 @@ struct MemberProofs {
 #[derive(Debug, Serialize, Deserialize)]
 enum ContainerResponse {
     /// No proof matches the secret in the container's authkey.
-    Strange,
-    Known {
+    #[serde(rename = "Strange")]
+    NoMatch,
+    #[serde(rename = "Known")]
+    Matched {
         proof: Vec<u8>,
         /// Signing request (DER).
         request: Vec<u8>,
@@ -104,7 +106,7 @@ pub struct EnrollmentParams {
 pub async fn introduce(
     keys: &Keyring,
     (server, port): (&str, u16),
-    introduction: EnrollmentParams,
+    params: EnrollmentParams,
     sign: impl Fn(&[u8]) -> Result<String, String> + Send,
 ) -> Result<bool, Error> {
     let host = server.to_owned();
@@ -114,8 +116,8 @@ pub async fn introduce(
     };
     for address in addresses {
         let address = SocketAddr::new(address, port);
-        let introduced = enroll_container_at(keys, address, &introduction, &sign);
-        match timeout(EXCHANGE_TIMEOUT, introduced).await {
+        let enrollment = enroll_container_at(keys, address, &params, &sign);
+        match timeout(EXCHANGE_TIMEOUT, enrollment).await {
             Ok(Ok(false)) | Err(_) => {}
             Ok(done) => return done,
         }
@@ -126,7 +128,7 @@ pub async fn introduce(
 async fn enroll_container_at(
     keys: &Keyring,
     address: SocketAddr,
-    introduction: &EnrollmentParams,
+    params: &EnrollmentParams,
     sign: &(impl Fn(&[u8]) -> Result<String, String> + Send),
 ) -> Result<bool, Error> {
     let Ok(stream) = TcpStream::connect(address).await else {
@@ -138,9 +140,9 @@ async fn enroll_container_at(
     config
         .dangerous()
         .set_certificate_verifier(tls::accept_any_verifier());
-    let nobody = ServerName::try_from("newcomer").map_err(crypto_error)?;
+    let placeholder_name = ServerName::try_from("newcomer").map_err(crypto_error)?;
     let tls = TlsConnector::from(Arc::new(config));
-    let Ok(mut stream) = tls.connect(nobody, stream).await else {
+    let Ok(mut stream) = tls.connect(placeholder_name, stream).await else {
         return Ok(false);
     };
     let session = stream.get_ref().1;
@@ -149,27 +151,27 @@ async fn enroll_container_at(
     }
     let channel = session.export_keying_material([0; 32], TLS_EXPORTER_LABEL, None);
     let channel: [u8; 32] = channel.map_err(crypto_error)?;
-    let proofs = introduction.secrets.iter();
+    let proofs = params.secrets.iter();
     let proofs = proofs.map(|it| it.proof(Side::Member, &channel)).collect();
-    let name = &introduction.name;
-    let broken = |e: std::io::Error| Error::Unreachable {
+    let name = &params.name;
+    let exchange_error = |e: std::io::Error| Error::Unreachable {
         to: format!("container {name}"),
         detail: format!("{address}: {}", tls::explain_handshake_error(&e)),
     };
     write_message(&mut stream, &MemberProofs { proofs })
         .await
-        .map_err(broken)?;
-    let answer: ContainerResponse = read_message(&mut stream).await.map_err(broken)?;
-    let known = match answer {
-        ContainerResponse::Strange => None,
-        ContainerResponse::Known { proof, request } => {
-            let mut secrets = introduction.secrets.iter();
+        .map_err(exchange_error)?;
+    let response: ContainerResponse = read_message(&mut stream).await.map_err(exchange_error)?;
+    let verified = match response {
+        ContainerResponse::NoMatch => None,
+        ContainerResponse::Matched { proof, request } => {
+            let mut secrets = params.secrets.iter();
             secrets
                 .any(|it| it.verify_proof(Side::Container, &channel, &proof))
                 .then_some(request)
         }
     };
-    let request = known.ok_or_else(|| Error::Refused {
+    let request = verified.ok_or_else(|| Error::Refused {
         exit: CrmExit::INSUFFICIENT_PRIV,
         message: format!(
             "{address} is not {name}, or its host has a different {AUTHKEY} than this node: copy \
@@ -177,17 +179,19 @@ async fn enroll_container_at(
         ),
     })?;
     let certificate = sign(&request).map_err(Error::Tls)?;
-    let named = EnrollmentGrant {
+    let grant = EnrollmentGrant {
         cluster: keys.identity().0,
         enrolled: EnrollmentResponse {
             name: name.clone(),
-            cluster_name: introduction.cluster_name.clone(),
+            cluster_name: params.cluster_name.clone(),
             ca: keys.trusted().into_values().collect(),
             certificate,
         },
     };
-    write_message(&mut stream, &named).await.map_err(broken)?;
-    let done: bool = read_message(&mut stream).await.map_err(broken)?;
+    write_message(&mut stream, &grant)
+        .await
+        .map_err(exchange_error)?;
+    let done: bool = read_message(&mut stream).await.map_err(exchange_error)?;
     Ok(done)
 }
 
@@ -201,26 +205,26 @@ pub async fn await_name(
     addresses: &[SocketAddr],
 ) -> Result<RemoteConfig, Error> {
     let key = KeyAndCsr::create(None)?;
-    let here = Arc::new(EnrollingContainer::from_keys(
+    let container = Arc::new(EnrollingContainer::from_keys(
         Authkey::read(authkey)?,
         &key,
     )?);
     node::create_data_dir(&paths.data)?;
     let listener = listen(addresses).await?;
-    let mut talks = JoinSet::new();
+    let mut exchanges = JoinSet::new();
     loop {
-        let heard = tokio::select! {
+        let outcome = tokio::select! {
             accepted = listener.accept() => {
-                if let Ok((stream, from)) = accepted && talks.len() < MAX_CONCURRENT_CONNECTIONS {
-                    let here = Arc::clone(&here);
-                    talks.spawn(async move { (from, timeout(EXCHANGE_TIMEOUT, here.run_exchange(stream)).await) });
+                if let Ok((stream, from)) = accepted && exchanges.len() < MAX_CONCURRENT_CONNECTIONS {
+                    let container = Arc::clone(&container);
+                    exchanges.spawn(async move { (from, timeout(EXCHANGE_TIMEOUT, container.run_exchange(stream)).await) });
                 }
                 continue;
             }
-            Some(heard) = talks.join_next() => heard,
+            Some(outcome) = exchanges.join_next() => outcome,
         };
-        let (mut stream, named) = match heard {
-            Ok((_, Ok(Ok(heard)))) => heard,
+        let (mut stream, grant) = match outcome {
+            Ok((_, Ok(Ok(outcome)))) => outcome,
             // The member first connects as to an enrolled remote node. The ALPN failure tells it to
             // enroll this one.
             Ok((_, Ok(Err(e)))) if is_alpn_mismatch(&e) => continue,
@@ -237,7 +241,7 @@ pub async fn await_name(
             }
             Err(_) => continue,
         };
-        let config = named.enrolled.save(paths, named.cluster, &key)?;
+        let config = grant.enrolled.save(paths, grant.cluster, &key)?;
         drop(listener);
         // If the member has disconnected, it will reconnect.
         let _ = timeout(EXCHANGE_TIMEOUT, write_message(&mut stream, &true)).await;
@@ -318,8 +322,12 @@ impl EnrollingContainer {
         path::configure_socket(&stream)?;
         let mut stream = self.tls.accept(stream).await?;
         let session = stream.get_ref().1;
-        let shown = session.peer_certificates().and_then(<[_]>::first);
-        if self.strict && shown.and_then(|it| tls::certificate_node_id(it)).is_none() {
+        let presented = session.peer_certificates().and_then(<[_]>::first);
+        if self.strict
+            && presented
+                .and_then(|it| tls::certificate_node_id(it))
+                .is_none()
+        {
             // Remote nodes have certificates from the same CA.
             return Err(std::io::Error::other(
                 "the peer's certificate is not a member certificate",
@@ -327,32 +335,32 @@ impl EnrollingContainer {
         }
         let channel = session.export_keying_material([0; 32], TLS_EXPORTER_LABEL, None);
         let channel: [u8; 32] = channel.map_err(std::io::Error::other)?;
-        let knock: MemberProofs = read_message(&mut stream).await?;
-        let mut proofs = knock.proofs.iter();
+        let member_proofs: MemberProofs = read_message(&mut stream).await?;
+        let mut proofs = member_proofs.proofs.iter();
         if !proofs.any(|it| self.secret.verify_proof(Side::Member, &channel, it)) {
-            write_message(&mut stream, &ContainerResponse::Strange).await?;
+            write_message(&mut stream, &ContainerResponse::NoMatch).await?;
             return Err(std::io::Error::other(
                 "the peer does not know the secret in the authkey of this container's host",
             ));
         }
-        let known = ContainerResponse::Known {
+        let response = ContainerResponse::Matched {
             proof: self.secret.proof(Side::Container, &channel),
             request: self.request.clone(),
         };
-        write_message(&mut stream, &known).await?;
-        let named = read_message(&mut stream).await?;
-        Ok((stream, named))
+        write_message(&mut stream, &response).await?;
+        let grant = read_message(&mut stream).await?;
+        Ok((stream, grant))
     }
 }
 
 async fn write_message<T: Serialize>(
     stream: &mut (impl AsyncWrite + Unpin),
-    word: &T,
+    message: &T,
 ) -> std::io::Result<()> {
-    let word = serde_json::to_vec(word)?;
-    let length = u32::try_from(word.len()).map_err(std::io::Error::other)?;
+    let message = serde_json::to_vec(message)?;
+    let length = u32::try_from(message.len()).map_err(std::io::Error::other)?;
     stream.write_all(&length.to_be_bytes()).await?;
-    stream.write_all(&word).await?;
+    stream.write_all(&message).await?;
     stream.flush().await
 }
 
@@ -363,7 +371,7 @@ async fn read_message<T: DeserializeOwned>(
     if length > MAX_ENROLLMENT_MESSAGE_BYTES {
         return Err(std::io::Error::other("the message exceeds the size limit"));
     }
-    let mut word = vec![0; length as usize];
-    stream.read_exact(&mut word).await?;
-    Ok(serde_json::from_slice(&word)?)
+    let mut message = vec![0; length as usize];
+    stream.read_exact(&mut message).await?;
+    Ok(serde_json::from_slice(&message)?)
 }

@@ -28,8 +28,8 @@ pub struct ImpersonatedRequest {
 }
 
 impl From<ImpersonatedRequest> for AdminRequest {
-    fn from(behalf: ImpersonatedRequest) -> Self {
-        let body = serde_json::to_value(behalf).expect("our types have only string map keys");
+    fn from(impersonated: ImpersonatedRequest) -> Self {
+        let body = serde_json::to_value(impersonated).expect("our types have only string map keys");
         Self::Call(IMPERSONATION_CALL.to_owned(), body)
     }
 }
@@ -59,14 +59,14 @@ impl ImpersonatedRequest {
     /// Returns the reason for the denial.
     pub(super) fn resolve_caller(
         &self,
-        says: &Caller,
+        caller: &Caller,
         admin_group: &str,
         service: &dyn AdminService,
     ) -> Result<Caller, String> {
         match &self.pass {
-            UserCredential::User(uid) => asserted_local_user(*uid, says, admin_group),
-            UserCredential::Token(BearerSecret(shown)) => {
-                service.guest(shown, admin_group, &self.request)
+            UserCredential::User(uid) => asserted_local_user(*uid, caller, admin_group),
+            UserCredential::Token(BearerSecret(token)) => {
+                service.guest(token, admin_group, &self.request)
             }
         }
     }
@@ -75,15 +75,15 @@ impl ImpersonatedRequest {
 /// Returns the local user that the caller asserts, if the caller may impersonate users.
 pub(super) fn asserted_local_user(
     uid: u32,
-    says: &Caller,
+    caller: &Caller,
     admin_group: &str,
 ) -> Result<Caller, String> {
-    if says.admin && says.is_trusted() {
+    if caller.admin && caller.is_trusted() {
         return Ok(Caller::known(uid, None, admin_group));
     }
     Err(format!(
         "user `{}` may not act on behalf of other users: run it as root, or as `hacluster` in the \
          group `{admin_group}`",
-        says.user
+        caller.user
     ))
 }

@@ -48,33 +48,33 @@ pub struct JoinParams {
 ///
 /// # Errors
 /// Fails if the node is already a member, or a file cannot be written.
-pub fn init(paths: &Paths, founding: BootstrapParams) -> Result<NodeConfig, Error> {
+pub fn init(paths: &Paths, params: BootstrapParams) -> Result<NodeConfig, Error> {
     refuse_member(paths)?;
-    check_name(&founding.name)?;
+    check_name(&params.name)?;
     create_data_dir(&paths.data)?;
     let (cluster, node) = (Uuid::new_v4(), NodeId(1));
     let authority = ClusterCa::create(cluster)?;
     let key = KeyAndCsr::create(None)?;
-    let issue = CertificateSpec {
+    let spec = CertificateSpec {
         cluster,
         node,
         generation: 1,
         until_s: good_until(&Cib::default(), clock::wall_s()),
     };
-    let certificate = authority.sign(&key.request, issue)?;
+    let certificate = authority.sign(&key.request, spec)?;
     authority.save(&paths.data)?;
     write_private_file(&paths.data.join("node.key"), &key.key_pem)?;
     let config = NodeConfig {
-        cluster_name: founding.cluster_name,
+        cluster_name: params.cluster_name,
         cluster,
         node,
         incarnation: Uuid::new_v4(),
         founder: true,
         key: ca::csr_key_fingerprint(&key.request)?,
-        name: founding.name,
+        name: params.name,
         role: MemberRole::Voter,
-        addresses: founding.addresses,
-        lease_addresses: founding.lease_addresses,
+        addresses: params.addresses,
+        lease_addresses: params.lease_addresses,
         profile: Profile::default(),
         admin_group: ADMIN_GROUP.into(),
         watchdog: None,
@@ -132,11 +132,11 @@ pub fn refuse_member(paths: &Paths) -> Result<(), Error> {
 pub(super) fn check_name(name: &NodeName) -> Result<(), Error> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let text = name.as_str();
-    let fine = !text.is_empty()
+    let is_valid = !text.is_empty()
         && text.len() <= 253
         && text.chars().all(plain)
         && text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if fine {
+    if is_valid {
         return Ok(());
     }
     Err(Error::Refused {
@@ -168,17 +168,22 @@ pub(super) struct JoinRequest {
 #[serde(untagged)]
 pub(super) enum UnauthenticatedRequest {
     /// Resolves a short token's code to the rest of the token.
-    Rest(short_token::ResolveRequest),
+    Resolve(short_token::ResolveRequest),
     Join(JoinRequest),
 }
 
 /// The response to an unauthenticated request.
 #[derive(Serialize, Deserialize)]
 pub(super) enum JoinResponse {
-    Welcome(Box<JoinAccepted>),
-    Told(Box<short_token::ResolveResponse>),
+    #[serde(rename = "Welcome")]
+    Accepted(Box<JoinAccepted>),
+    #[serde(rename = "Told")]
+    Resolved(Box<short_token::ResolveResponse>),
     Enrolled(Box<EnrollmentResponse>),
-    Refused { exit: CrmExit, message: String },
+    Refused {
+        exit: CrmExit,
+        message: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -201,7 +206,7 @@ pub(super) struct JoinAccepted {
 pub struct JoinHandler {
     pub(super) paths: Paths,
     pub(super) cluster: Uuid,
-    tries: short_token::FailedAttempts,
+    failed_attempts: short_token::FailedAttempts,
     /// This member's timing profile, which new members inherit.
     profile: Profile,
 }
@@ -213,21 +218,21 @@ impl JoinHandler {
     /// Fails if a file cannot be read.
     pub fn load(paths: &Paths, cluster: Uuid) -> Result<Option<Self>, Error> {
         let paths = paths.clone();
-        let signs = !ClusterCa::all(&paths.data)?.is_empty();
+        let can_sign = !ClusterCa::all(&paths.data)?.is_empty();
         let profile = NodeConfig::load(&paths)?.profile;
-        Ok(signs.then(|| Self {
+        Ok(can_sign.then(|| Self {
             paths,
             cluster,
-            tries: short_token::FailedAttempts::default(),
+            failed_attempts: short_token::FailedAttempts::default(),
             profile,
         }))
     }
 
     /// Returns the signing CA and the PEM of all trusted CAs, the signing one first.
     pub(super) fn signing_ca(&self, state: &State) -> Result<(ClusterCa, String), Error> {
-        let wanted = state.signing();
+        let signing = state.signing();
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
-        let mut all = all.filter(|it| wanted.is_none_or(|w| w.fingerprint == it.fingerprint()));
+        let mut all = all.filter(|it| signing.is_none_or(|w| w.fingerprint == it.fingerprint()));
         let authority = all.next().ok_or_else(|| Error::Refused {
             exit: CrmExit::UNSATISFIED,
             message:
@@ -246,14 +251,14 @@ impl JoinHandler {
     pub(super) async fn handle_request(
         &self,
         raft: &Raft,
-        wish: UnauthenticatedRequest,
+        request: UnauthenticatedRequest,
     ) -> JoinResponse {
-        let admitted = match wish {
-            UnauthenticatedRequest::Rest(ask) => self
-                .resolve_short_token(raft, &ask)
+        let admitted = match request {
+            UnauthenticatedRequest::Resolve(resolve) => self
+                .resolve_short_token(raft, &resolve)
                 .await
-                .map(|told| JoinResponse::Told(Box::new(told))),
-            UnauthenticatedRequest::Join(wanted) => self.admit_node(raft, wanted).await,
+                .map(|resolved| JoinResponse::Resolved(Box::new(resolved))),
+            UnauthenticatedRequest::Join(join_request) => self.admit_node(raft, join_request).await,
         };
         admitted.unwrap_or_else(|e| JoinResponse::Refused {
             exit: e.exit(),
@@ -264,49 +269,58 @@ impl JoinHandler {
     async fn resolve_short_token(
         &self,
         raft: &Raft,
-        ask: &short_token::ResolveRequest,
+        resolve: &short_token::ResolveRequest,
     ) -> Result<short_token::ResolveResponse, Error> {
         // The local copy may be stale.
         let state = raft.barrier().await?;
         let (authority, _) = self.signing_ca(&state)?;
-        self.tries.resolve(&state, &authority.fingerprint(), ask)
+        self.failed_attempts
+            .resolve(&state, &authority.fingerprint(), resolve)
     }
 
-    async fn admit_node(&self, raft: &Raft, wanted: JoinRequest) -> Result<JoinResponse, Error> {
-        if wanted.remote {
-            self.enrol(raft, &wanted.secret, &wanted.request)
+    async fn admit_node(
+        &self,
+        raft: &Raft,
+        join_request: JoinRequest,
+    ) -> Result<JoinResponse, Error> {
+        if join_request.remote {
+            self.enrol(raft, &join_request.secret, &join_request.request)
                 .await
                 .map(|enrolled| JoinResponse::Enrolled(Box::new(enrolled)))
         } else {
-            self.admit_member(raft, wanted)
+            self.admit_member(raft, join_request)
                 .await
-                .map(|welcome| JoinResponse::Welcome(Box::new(welcome)))
+                .map(|accepted| JoinResponse::Accepted(Box::new(accepted)))
         }
     }
 
-    async fn admit_member(&self, raft: &Raft, wanted: JoinRequest) -> Result<JoinAccepted, Error> {
-        check_name(&wanted.name)?;
-        let request = decode_csr(&wanted.request)?;
+    async fn admit_member(
+        &self,
+        raft: &Raft,
+        join_request: JoinRequest,
+    ) -> Result<JoinAccepted, Error> {
+        check_name(&join_request.name)?;
+        let request = decode_csr(&join_request.request)?;
         let key = ca::csr_key_fingerprint(&request)?;
         // Check that this member can sign before consuming the token.
         self.signing_ca(&raft.local())?;
         let now_s = clock::wall_s();
-        let join = |speaks| ClusterChange::Join {
-            hash: JoinToken::hash(&wanted.secret),
+        let join = |level| ClusterChange::Join {
+            hash: JoinToken::hash(&join_request.secret),
             now_s,
-            name: wanted.name.clone(),
-            addresses: wanted.addresses.clone(),
+            name: join_request.name.clone(),
+            addresses: join_request.addresses.clone(),
             key: key.clone(),
-            speaks,
+            speaks: level,
         };
         // Cap the advertised level at the cluster's, because older members do not know higher ones.
-        let to_say = || wanted.speaks.min(raft.local().level());
-        let mut speaks = to_say();
+        let capped_level = || join_request.speaks.min(raft.local().level());
+        let mut level = capped_level();
         let id = loop {
-            match propose(raft, join(speaks)).await? {
+            match propose(raft, join(level)).await? {
                 Outcome::Joined { id } => break id,
                 // The cluster level rose in the meantime, so retry with the higher level.
-                _ if to_say() > speaks => speaks = to_say(),
+                _ if capped_level() > level => level = capped_level(),
                 other => {
                     return Err(Error::Refused {
                         exit: other.exit(),
@@ -321,13 +335,13 @@ impl JoinHandler {
             .get(&id)
             .map_or(MemberRole::Learner, |member| member.role);
         let (authority, trusted) = self.signing_ca(&state)?;
-        let issue = CertificateSpec {
+        let spec = CertificateSpec {
             cluster: self.cluster,
             node: id,
             generation: 1,
             until_s: good_until(&state.cib, clock::wall_s()),
         };
-        let certificate = authority.sign(&request, issue)?;
+        let certificate = authority.sign(&request, spec)?;
         tracing::info!("node {id} joined as {role}");
         Ok(JoinAccepted {
             id,
@@ -375,12 +389,12 @@ pub(super) fn decode_csr(base64: &str) -> Result<Vec<u8>, Error> {
 ///
 /// # Errors
 /// Fails if the token is invalid or the cluster rejects the request.
-pub async fn join(paths: &Paths, joining: JoinParams) -> Result<NodeConfig, Error> {
+pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error> {
     use base64::Engine as _;
     refuse_member(paths)?;
     super::remote_enrollment::reject_if_remote_node(paths)?;
-    check_name(&joining.name)?;
-    let token = &joining.token;
+    check_name(&params.name)?;
+    let token = &params.token;
     create_data_dir(&paths.data)?;
     let key_path = paths.data.join("node.key");
     let old = key_path
@@ -392,48 +406,48 @@ pub async fn join(paths: &Paths, joining: JoinParams) -> Result<NodeConfig, Erro
 
     let request = JoinRequest {
         secret: token.secret.clone(),
-        name: joining.name.clone(),
-        addresses: joining.addresses.clone(),
+        name: params.name.clone(),
+        addresses: params.addresses.clone(),
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
         remote: false,
         speaks: Level::OURS,
     };
-    let JoinResponse::Welcome(welcome) = send_join_request(token, &request).await? else {
+    let JoinResponse::Accepted(accepted) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));
     };
-    let welcome = *welcome;
-    let ca = tls::parse_pem_certificate(welcome.ca.as_bytes(), "the cluster's certificate")?;
+    let accepted = *accepted;
+    let ca = tls::parse_pem_certificate(accepted.ca.as_bytes(), "the cluster's certificate")?;
     let own =
-        tls::parse_pem_certificate(welcome.certificate.as_bytes(), "this node's certificate")?;
+        tls::parse_pem_certificate(accepted.certificate.as_bytes(), "this node's certificate")?;
     if tls::fingerprint(&ca) != token.ca_fingerprint
-        || tls::certificate_node_id(&own) != Some(welcome.id)
+        || tls::certificate_node_id(&own) != Some(accepted.id)
     {
         return Err(Error::Tls(
             "the cluster's response does not match the token".into(),
         ));
     }
-    if let Some(ca_key) = &welcome.ca_key {
+    if let Some(ca_key) = &accepted.ca_key {
         write_private_file(&paths.data.join("ca.key"), ca_key)?;
     }
     let config = NodeConfig {
-        cluster_name: welcome.cluster_name,
+        cluster_name: accepted.cluster_name,
         cluster: token.cluster,
-        node: welcome.id,
+        node: accepted.id,
         incarnation: Uuid::new_v4(),
         founder: false,
         key: ca::csr_key_fingerprint(&key.request)?,
-        name: joining.name,
-        role: welcome.role,
-        addresses: joining.addresses,
-        lease_addresses: joining.lease_addresses,
-        profile: welcome.profile,
+        name: params.name,
+        role: accepted.role,
+        addresses: params.addresses,
+        lease_addresses: params.lease_addresses,
+        profile: accepted.profile,
         admin_group: ADMIN_GROUP.into(),
         watchdog: None,
         sbd: None,
         metrics: None,
         web: None,
     };
-    write_member_files(paths, &config, &welcome.ca, &own)?;
+    write_member_files(paths, &config, &accepted.ca, &own)?;
     Ok(config)
 }
 
@@ -451,11 +465,11 @@ pub(super) async fn send_join_request(
             .join(convert::encode_frame(request))
             .await
         {
-            Ok(answer) => match convert::decode_frame(answer.get_ref()) {
+            Ok(response) => match convert::decode_frame(response.get_ref()) {
                 Ok(JoinResponse::Refused { exit, message }) => {
                     return Err(Error::Refused { exit, message });
                 }
-                Ok(welcome) => return Ok(welcome),
+                Ok(accepted) => return Ok(accepted),
                 Err(e) => failed.push(format!("{address}: {}", e.message())),
             },
             Err(e) => failed.push(describe_rpc_failure(*address, &e)),

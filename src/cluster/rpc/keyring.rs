@@ -29,7 +29,7 @@ pub struct Keyring {
 struct Inner {
     paths: Paths,
     current: Mutex<Arc<TlsConfigs>>,
-    floors: Arc<MinGenerations>,
+    min_generations: Arc<MinGenerations>,
 }
 
 /// The minimum accepted certificate generation of each node.
@@ -41,10 +41,10 @@ pub(super) struct MinGenerations {
 }
 
 impl MinGenerations {
-    fn rejects(&self, facts: &CertificateFields) -> bool {
+    fn rejects(&self, fields: &CertificateFields) -> bool {
         let nodes = self.nodes.lock().expect("no panic while held");
-        let floor = facts.node.and_then(|node| nodes.get(&node));
-        floor.is_some_and(|floor| facts.generation < *floor)
+        let minimum = fields.node.and_then(|node| nodes.get(&node));
+        minimum.is_some_and(|minimum| fields.generation < *minimum)
     }
 }
 
@@ -62,13 +62,17 @@ impl Keyring {
     /// # Errors
     /// Fails if a file is unreadable or inconsistent with the others.
     pub fn load(paths: &Paths, cluster: Uuid, node: NodeId) -> Result<Self, Error> {
-        let floors = Arc::<MinGenerations>::default();
+        let min_generations = Arc::<MinGenerations>::default();
         let credentials = Credentials::load(&paths.data, cluster, node)?;
-        let current = Mutex::new(Arc::new(TlsConfigs::build(credentials, &floors, 0)?));
+        let current = Mutex::new(Arc::new(TlsConfigs::build(
+            credentials,
+            &min_generations,
+            0,
+        )?));
         let inner = Inner {
             paths: paths.clone(),
             current,
-            floors,
+            min_generations,
         };
         Ok(Self {
             inner: Arc::new(inner),
@@ -108,7 +112,7 @@ impl Keyring {
 
     /// Returns a counter that changes whenever the result of [`Self::member_of`] may have changed.
     pub fn revision(&self) -> u64 {
-        self.inner.floors.revision.load(Ordering::Acquire)
+        self.inner.min_generations.revision.load(Ordering::Acquire)
     }
 
     /// Returns the fields of this node's certificate.
@@ -143,25 +147,35 @@ impl Keyring {
         &self,
         certificate: &[u8],
     ) -> std::io::Result<(NodeId, u64)> {
-        let facts = tls::parse_certificate_fields(certificate).unwrap_or_default();
-        let node = facts.node;
+        let fields = tls::parse_certificate_fields(certificate).unwrap_or_default();
+        let node = fields.node;
         let node = node.ok_or_else(|| std::io::Error::other("its certificate names no node"))?;
-        Ok((node, facts.generation))
+        Ok((node, fields.generation))
     }
 
     /// Whether the node's certificate of this generation is superseded.
     pub(super) fn is_superseded(&self, node: NodeId, generation: u64) -> bool {
-        let nodes = self.inner.floors.nodes.lock();
+        let nodes = self.inner.min_generations.nodes.lock();
         let nodes = nodes.expect("no panic while held");
-        nodes.get(&node).is_some_and(|floor| generation < *floor)
+        nodes
+            .get(&node)
+            .is_some_and(|minimum| generation < *minimum)
     }
 
     /// Sets the minimum generations. Older certificates are rejected from now on.
-    pub fn set_floors(&self, floors: BTreeMap<NodeId, u64>) {
-        let mut nodes = self.inner.floors.nodes.lock().expect("no panic while held");
-        if *nodes != floors {
-            *nodes = floors;
-            self.inner.floors.revision.fetch_add(1, Ordering::AcqRel);
+    pub fn set_floors(&self, min_generations: BTreeMap<NodeId, u64>) {
+        let mut nodes = self
+            .inner
+            .min_generations
+            .nodes
+            .lock()
+            .expect("no panic while held");
+        if *nodes != min_generations {
+            *nodes = min_generations;
+            self.inner
+                .min_generations
+                .revision
+                .fetch_add(1, Ordering::AcqRel);
         }
     }
 
@@ -179,7 +193,7 @@ impl Keyring {
             &pair,
             before.credentials.trusted_cas().to_vec(),
         )?;
-        let new = TlsConfigs::build(new, &self.inner.floors, before.round + 1)?;
+        let new = TlsConfigs::build(new, &self.inner.min_generations, before.round + 1)?;
         node::write_private_file(&data.join("node.pem"), &pair)?;
         *self.inner.current.lock().expect("no panic while held") = Arc::new(new);
         // `node.key` is now ignored, so a crash before its removal is harmless.
@@ -202,10 +216,13 @@ impl Keyring {
         let new = before
             .credentials
             .with_trusted(tls::parse_pem_certificates(&text)?);
-        let new = TlsConfigs::build(new, &self.inner.floors, before.round)?;
+        let new = TlsConfigs::build(new, &self.inner.min_generations, before.round)?;
         node::write_private_file(&self.inner.paths.data.join("ca.pem"), &text)?;
         *self.inner.current.lock().expect("no panic while held") = Arc::new(new);
-        self.inner.floors.revision.fetch_add(1, Ordering::AcqRel);
+        self.inner
+            .min_generations
+            .revision
+            .fetch_add(1, Ordering::AcqRel);
         Ok(())
     }
 }
@@ -222,8 +239,8 @@ pub fn renew_if_ended(
     until_s: Option<i64>,
 ) -> Result<(), Error> {
     let keyring = Keyring::load(paths, config.cluster, config.node)?;
-    let facts = keyring.facts();
-    if facts.until_s > now_s {
+    let fields = keyring.facts();
+    if fields.until_s > now_s {
         return Ok(());
     }
     let issuer = keyring.issuer();
@@ -240,13 +257,13 @@ pub fn renew_if_ended(
         )));
     };
     let key = KeyAndCsr::create(None)?;
-    let issue = CertificateSpec {
+    let spec = CertificateSpec {
         cluster: config.cluster,
         node: config.node,
-        generation: facts.generation + 1,
+        generation: fields.generation + 1,
         until_s,
     };
-    keyring.replace(&key, &authority.sign(&key.request, issue)?)?;
+    keyring.replace(&key, &authority.sign(&key.request, spec)?)?;
     tracing::warn!("this node's certificate had expired; issued a new one");
     Ok(())
 }
@@ -254,7 +271,7 @@ pub fn renew_if_ended(
 impl TlsConfigs {
     fn build(
         credentials: Credentials,
-        floors: &Arc<MinGenerations>,
+        min_generations: &Arc<MinGenerations>,
         round: u64,
     ) -> Result<Self, Error> {
         let inner = WebPkiServerVerifier::builder_with_provider(
@@ -263,8 +280,11 @@ impl TlsConfigs {
         )
         .build()
         .map_err(crypto_error)?;
-        let floors = Arc::clone(floors);
-        let verifier = Arc::new(GenerationVerifier { inner, floors });
+        let min_generations = Arc::clone(min_generations);
+        let verifier = Arc::new(GenerationVerifier {
+            inner,
+            min_generations,
+        });
         Ok(Self {
             server: credentials.server_config(false)?,
             strict: credentials.server_config(true)?,
@@ -279,7 +299,7 @@ impl TlsConfigs {
 #[derive(Debug)]
 struct GenerationVerifier {
     inner: Arc<WebPkiServerVerifier>,
-    floors: Arc<MinGenerations>,
+    min_generations: Arc<MinGenerations>,
 }
 
 impl ServerCertVerifier for GenerationVerifier {
@@ -294,8 +314,8 @@ impl ServerCertVerifier for GenerationVerifier {
         let verified =
             self.inner
                 .verify_server_cert(end_entity, intermediates, server_name, ocsp, now)?;
-        let facts = tls::parse_certificate_fields(end_entity).unwrap_or_default();
-        match self.floors.rejects(&facts) {
+        let fields = tls::parse_certificate_fields(end_entity).unwrap_or_default();
+        match self.min_generations.rejects(&fields) {
             true => Err(rustls::Error::InvalidCertificate(
                 rustls::CertificateError::Revoked,
             )),

@@ -402,7 +402,7 @@ pub fn parse_address(text: &str, port: u16) -> Result<SocketAddr, Error> {
     let parts = text.rsplit_once(':').unwrap_or((text, ""));
     let port = match parts.1 {
         "" => Some(port),
-        said => said.parse().ok(),
+        digits => digits.parse().ok(),
     };
     let ip = nss::addresses(parts.0)
         .ok()
@@ -432,14 +432,14 @@ pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let text = read_text_file(path)?;
     let mut unknown = Vec::new();
     let settings = toml::Deserializer::parse(&text).map_err(bad)?;
-    let known = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
+    let parsed = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
     for name in unknown {
         tracing::warn!(
             "{}: `{name}` is not a setting of this release and is ignored",
             path.display()
         );
     }
-    known.map_err(bad)
+    parsed.map_err(bad)
 }
 
 /// Reads a text file.
@@ -455,8 +455,8 @@ pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), Error> {
 /// Creates the data directory. Other users cannot list it, but agents running as another user can
 /// traverse it to reach their tools.
 pub(super) fn create_data_dir(dir: &Path) -> Result<(), Error> {
-    let made = DirBuilder::new().recursive(true).mode(0o711).create(dir);
-    made.map_err(|e| file_error("create", dir, &e))
+    let created = DirBuilder::new().recursive(true).mode(0o711).create(dir);
+    created.map_err(|e| file_error("create", dir, &e))
 }
 
 pub(super) fn file_error(action: &'static str, path: &Path, e: &std::io::Error) -> Error {
@@ -616,7 +616,7 @@ mod tests {
         let disks =
             |all: &str| format!("[watchdog]\ndevice = '/dev/watchdog'\n[sbd]\ndevices = [{all}]\n");
         assert_eq!(refused(&disks("'/dev/a', '/dev/b'")), None);
-        for (more, cure) in [
+        for (more, hint) in [
             (
                 "[sbd]\ndevices = ['/dev/a']\n",
                 "device = \"/dev/watchdog\"",
@@ -627,7 +627,7 @@ mod tests {
         ] {
             let why = refused(more).unwrap_or_default();
             assert!(
-                why.contains("node.toml") && why.contains(cure),
+                why.contains("node.toml") && why.contains(hint),
                 "{more}: {why}"
             );
         }

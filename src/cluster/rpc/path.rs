@@ -67,7 +67,7 @@ pub(super) enum RequestKind {
 pub(super) struct RequestFailure {
     pub(super) why: String,
     /// Whether the peer returned the error, so that another path would not help.
-    pub(super) answered: bool,
+    pub(super) is_peer_error: bool,
     /// Whether the request was definitely not delivered.
     pub(super) unsent: bool,
 }
@@ -76,7 +76,7 @@ pub(super) struct RequestFailure {
 pub(super) struct Path {
     pub(super) address: SocketAddr,
     client: PeerClient<Channel>,
-    seen: Arc<PathMonitor>,
+    monitor: Arc<PathMonitor>,
 }
 
 /// State observed by the connector and by calls.
@@ -89,20 +89,25 @@ struct PathMonitor {
 
 impl Path {
     /// Opens a path. It is probed for as long as a reference to it exists.
-    pub(super) fn open(node: NodeId, address: SocketAddr, trust: PeerTlsParams) -> Arc<Self> {
-        let seen = Arc::new(PathMonitor {
+    pub(super) fn open(node: NodeId, address: SocketAddr, tls_params: PeerTlsParams) -> Arc<Self> {
+        let monitor = Arc::new(PathMonitor {
             node,
             address,
             health: Mutex::new(PathHealth::new(Mono::now())),
             local: Mutex::default(),
         });
-        let channel = lazy_channel(address, trust, Some(Arc::clone(&seen)), UNACKED_TIMEOUT);
+        let channel = lazy_channel(
+            address,
+            tls_params,
+            Some(Arc::clone(&monitor)),
+            UNACKED_TIMEOUT,
+        );
         let path = Arc::new(Self {
             address,
             client: PeerClient::new(channel)
                 .max_decoding_message_size(MAX_MESSAGE_BYTES)
                 .max_encoding_message_size(MAX_MESSAGE_BYTES),
-            seen,
+            monitor,
         });
         tokio::spawn(probe_periodically(Arc::downgrade(&path)));
         path
@@ -116,23 +121,23 @@ impl Path {
     ) -> Result<Frame, RequestFailure> {
         let mut client = self.client.clone();
         let began = Instant::now();
-        let answer = match kind {
+        let response = match kind {
             RequestKind::Raft => client.raft(frame).await,
             RequestKind::Call => client.call(frame).await,
             RequestKind::Ping => client.ping(frame).await,
         };
         let took = (kind == RequestKind::Ping).then(|| began.elapsed());
-        match answer {
-            Ok(answer) => {
-                self.seen.record_response(took);
-                Ok(answer.into_inner())
+        match response {
+            Ok(response) => {
+                self.monitor.record_response(took);
+                Ok(response.into_inner())
             }
             Err(status) => {
                 let failed = RequestFailure::from_status(&status);
-                if failed.answered {
-                    self.seen.record_response(None);
+                if failed.is_peer_error {
+                    self.monitor.record_response(None);
                 } else {
-                    self.seen.record_failure(&failed.why);
+                    self.monitor.record_failure(&failed.why);
                 }
                 Err(failed)
             }
@@ -145,7 +150,7 @@ impl Path {
         let ping = Arc::clone(self).request(RequestKind::Ping, Frame::default());
         match timeout(limit, ping).await {
             Ok(Ok(_)) => true,
-            Ok(Err(failed)) => failed.answered,
+            Ok(Err(failed)) => failed.is_peer_error,
             Err(_) => false,
         }
     }
@@ -156,13 +161,13 @@ impl Path {
         loop {
             sleep(pause).await;
             pause = REPEAT_PROBE_INTERVAL;
-            let usual = self.seen.health().round_trip().unwrap_or_default();
+            let usual = self.monitor.health().round_trip().unwrap_or_default();
             let limit = match bytes > LARGE_MESSAGE_BYTES {
                 true => CONNECT_TIMEOUT,
                 false => (usual * 3).clamp(FIRST_PROBE_DELAY, CONNECT_TIMEOUT),
             };
             if !self.responds_within(limit).await {
-                self.seen.health().mark_suspect();
+                self.monitor.health().mark_suspect();
                 return;
             }
         }
@@ -170,18 +175,18 @@ impl Path {
 
     /// Returns the state. Better states compare as smaller.
     pub(super) fn condition(&self) -> PathCondition {
-        self.seen.health().condition()
+        self.monitor.health().condition()
     }
 
     /// Returns the path's status for display.
     pub(super) fn status(&self) -> PathStatus {
-        let health = self.seen.health();
+        let health = self.monitor.health();
         PathStatus {
-            node: self.seen.node,
-            local: *self.seen.local.lock().expect("no panic while held"),
+            node: self.monitor.node,
+            local: *self.monitor.local.lock().expect("no panic while held"),
             remote: self.address,
             state: match health.condition() {
-                PathCondition::Up | PathCondition::Doubted => PathState::Up,
+                PathCondition::Up | PathCondition::Suspect => PathState::Up,
                 PathCondition::Unknown => PathState::Unknown,
                 PathCondition::Down => PathState::Down,
             },
@@ -201,9 +206,9 @@ async fn probe_periodically(path: Weak<Path>) {
         let pause = {
             let Some(path) = path.upgrade() else { return };
             if !path.responds_within(CONNECT_TIMEOUT).await
-                && path.seen.health().condition() != PathCondition::Down
+                && path.monitor.health().condition() != PathCondition::Down
             {
-                path.seen.record_failure(&format!(
+                path.monitor.record_failure(&format!(
                     "no answer within {} ms",
                     CONNECT_TIMEOUT.as_millis()
                 ));
@@ -223,8 +228,8 @@ impl PathMonitor {
     }
 
     fn record_response(&self, took: Option<Duration>) {
-        let turn = self.health().record_response(Mono::now(), took);
-        match turn {
+        let transition = self.health().record_response(Mono::now(), took);
+        match transition {
             Some(PathTransition::Up(None)) => tracing::info!("{} is up", self.name()),
             Some(PathTransition::Up(Some(ms))) => {
                 tracing::info!("{} is up again after {ms} ms", self.name())
@@ -234,8 +239,8 @@ impl PathMonitor {
     }
 
     fn record_failure(&self, why: &str) {
-        let turn = self.health().record_failure(Mono::now(), why);
-        if turn == Some(PathTransition::Down) {
+        let transition = self.health().record_failure(Mono::now(), why);
+        if transition == Some(PathTransition::Down) {
             tracing::warn!("{} is down: {why}", self.name());
         }
     }
@@ -254,7 +259,7 @@ impl RequestFailure {
         let mut source = status.source();
         // An authentication failure is not final: the next connection may present a newer
         // certificate.
-        let answered = source.is_none() && status.code() != tonic::Code::Unauthenticated;
+        let is_peer_error = source.is_none() && status.code() != tonic::Code::Unauthenticated;
         let mut unsent = false;
         while let Some(inner) = source {
             why = inner.to_string();
@@ -267,7 +272,7 @@ impl RequestFailure {
         }
         Self {
             why,
-            answered,
+            is_peer_error,
             unsent,
         }
     }
@@ -281,24 +286,24 @@ struct ConnectError(String);
 /// Creates a channel that connects lazily and reconnects after each failure.
 fn lazy_channel(
     address: SocketAddr,
-    trust: PeerTlsParams,
-    seen: Option<Arc<PathMonitor>>,
-    silence: Duration,
+    tls_params: PeerTlsParams,
+    monitor: Option<Arc<PathMonitor>>,
+    loss_timeout: Duration,
 ) -> Channel {
     let connector = tower::service_fn(move |_: Uri| {
-        let (trust, seen) = (trust.clone(), seen.clone());
+        let (tls_params, monitor) = (tls_params.clone(), monitor.clone());
         async move {
-            let config = (trust.config)();
+            let config = (tls_params.config)();
             let why = match timeout(
                 CONNECT_TIMEOUT,
-                connect_tls(address, trust.name, config, silence),
+                connect_tls(address, tls_params.name, config, loss_timeout),
             )
             .await
             {
                 Ok(Ok(stream)) => {
-                    if let Some(seen) = seen {
+                    if let Some(monitor) = monitor {
                         let local = stream.get_ref().0.local_addr().ok();
-                        *seen.local.lock().expect("no panic while held") = local;
+                        *monitor.local.lock().expect("no panic while held") = local;
                     }
                     return Ok(TokioIo::new(stream));
                 }
@@ -313,7 +318,7 @@ fn lazy_channel(
     // The connector has the address, so the URI is a placeholder.
     Endpoint::from_static("http://node")
         .http2_keep_alive_interval(UNACKED_TIMEOUT)
-        .keep_alive_timeout(silence)
+        .keep_alive_timeout(loss_timeout)
         .keep_alive_while_idle(true)
         .initial_connection_window_size(HTTP2_WINDOW_BYTES)
         .initial_stream_window_size(HTTP2_WINDOW_BYTES)
@@ -329,25 +334,25 @@ pub(super) fn one_shot_channel(
     channel_with_timeout(address, name, config, UNACKED_TIMEOUT)
 }
 
-/// Creates an unmonitored channel that tolerates being unresponsive for `silence`.
+/// Creates an unmonitored channel that tolerates being unresponsive for `loss_timeout`.
 pub(super) fn channel_with_timeout(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
-    silence: Duration,
+    loss_timeout: Duration,
 ) -> Channel {
     let config = Arc::new(move || Arc::clone(&config));
-    lazy_channel(address, PeerTlsParams { name, config }, None, silence)
+    lazy_channel(address, PeerTlsParams { name, config }, None, loss_timeout)
 }
 
 async fn connect_tls(
     address: SocketAddr,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
-    silence: Duration,
+    loss_timeout: Duration,
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let stream = dial(address).await?;
-    configure_socket_with_timeout(&stream, silence)?;
+    configure_socket_with_timeout(&stream, loss_timeout)?;
     TlsConnector::from(config).connect(name, stream).await
 }
 
@@ -368,11 +373,11 @@ pub(super) fn configure_socket(stream: &TcpStream) -> std::io::Result<()> {
     configure_socket_with_timeout(stream, UNACKED_TIMEOUT)
 }
 
-/// Disables Nagle's algorithm and sets the TCP user timeout to `silence`.
+/// Disables Nagle's algorithm and sets the TCP user timeout to `loss_timeout`.
 pub(super) fn configure_socket_with_timeout(
     stream: &TcpStream,
-    silence: Duration,
+    loss_timeout: Duration,
 ) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
-    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(silence))
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(loss_timeout))
 }

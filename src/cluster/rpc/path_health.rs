@@ -28,7 +28,7 @@ pub(super) enum PathCondition {
     /// The path has not been used yet.
     Unknown,
     /// The path was up, but a response is overdue.
-    Doubted,
+    Suspect,
     /// The path does not respond.
     Down,
 }
@@ -45,9 +45,9 @@ pub(super) enum PathTransition {
 /// The health of one path.
 #[derive(Debug)]
 pub(super) struct PathHealth {
-    standing: PathCondition,
+    condition: PathCondition,
     since: Mono,
-    answers: u32,
+    consecutive_responses: u32,
     round_trip: Option<Duration>,
     error: Option<String>,
 }
@@ -56,9 +56,9 @@ impl PathHealth {
     /// Creates the state of an unused path.
     pub(super) fn new(now: Mono) -> Self {
         Self {
-            standing: PathCondition::Unknown,
+            condition: PathCondition::Unknown,
             since: now,
-            answers: 0,
+            consecutive_responses: 0,
             round_trip: None,
             error: None,
         }
@@ -75,18 +75,18 @@ impl PathHealth {
             let before = self.round_trip.unwrap_or(after);
             self.round_trip = Some((before * 7 + after) / 8);
         }
-        self.answers = self.answers.saturating_add(1);
-        match self.standing {
+        self.consecutive_responses = self.consecutive_responses.saturating_add(1);
+        match self.condition {
             PathCondition::Up => None,
-            PathCondition::Doubted => {
-                self.standing = PathCondition::Up;
+            PathCondition::Suspect => {
+                self.condition = PathCondition::Up;
                 None
             }
             PathCondition::Unknown => {
                 self.set_condition(PathCondition::Up, now);
                 Some(PathTransition::Up(None))
             }
-            PathCondition::Down if self.answers >= RESPONSES_TO_RECOVER => {
+            PathCondition::Down if self.consecutive_responses >= RESPONSES_TO_RECOVER => {
                 let was_down_ms = now.since(self.since);
                 self.set_condition(PathCondition::Up, now);
                 self.error = None;
@@ -98,30 +98,30 @@ impl PathHealth {
 
     /// Records that a response is overdue.
     pub(super) fn mark_suspect(&mut self) {
-        if self.standing == PathCondition::Up {
-            self.standing = PathCondition::Doubted;
+        if self.condition == PathCondition::Up {
+            self.condition = PathCondition::Suspect;
         }
     }
 
     /// Records a timeout or an error.
     pub(super) fn record_failure(&mut self, now: Mono, why: &str) -> Option<PathTransition> {
-        self.answers = 0;
+        self.consecutive_responses = 0;
         self.error = Some(why.to_owned());
-        if self.standing == PathCondition::Down {
+        if self.condition == PathCondition::Down {
             return None;
         }
         self.set_condition(PathCondition::Down, now);
         Some(PathTransition::Down)
     }
 
-    fn set_condition(&mut self, standing: PathCondition, now: Mono) {
-        self.standing = standing;
+    fn set_condition(&mut self, condition: PathCondition, now: Mono) {
+        self.condition = condition;
         self.since = now;
     }
 
     /// Returns the state. Better states compare as smaller.
     pub(super) fn condition(&self) -> PathCondition {
-        self.standing
+        self.condition
     }
 
     /// Returns how long the path has been up or down, in milliseconds.

@@ -32,7 +32,7 @@ pub struct Peers {
 
 struct Inner {
     keys: Keyring,
-    lines: Mutex<BTreeMap<NodeId, PeerPaths>>,
+    by_node: Mutex<BTreeMap<NodeId, PeerPaths>>,
 }
 
 /// The paths to one peer.
@@ -47,35 +47,35 @@ struct PeerPaths {
 impl Peers {
     /// Creates connections that authenticate with these keys.
     pub fn new(keys: Keyring) -> Self {
-        let lines = Mutex::default();
+        let by_node = Mutex::default();
         Self {
-            inner: Arc::new(Inner { keys, lines }),
+            inner: Arc::new(Inner { keys, by_node }),
         }
     }
 
     /// Re-establishes all connections with this node's current key. The old ones are used until the
     /// new ones work.
     pub fn renew(&self) {
-        let mut lines = self.inner.lines.lock().expect("no panic while held");
-        for (id, line) in lines.iter_mut() {
-            let trust = self.tls_params(*id);
-            let now = line.paths.len() - line.former;
-            let old = line.paths[..now].to_vec();
+        let mut by_node = self.inner.by_node.lock().expect("no panic while held");
+        for (id, peer) in by_node.iter_mut() {
+            let tls_params = self.tls_params(*id);
+            let current_len = peer.paths.len() - peer.former;
+            let old = peer.paths[..current_len].to_vec();
             let new = old.iter();
-            line.paths = new
-                .map(|path| Path::open(*id, path.address, trust.clone()))
+            peer.paths = new
+                .map(|path| Path::open(*id, path.address, tls_params.clone()))
                 .collect();
-            line.former = old.len();
-            line.paths.extend(old);
+            peer.former = old.len();
+            peer.paths.extend(old);
         }
     }
 
     /// Whether the old connections are no longer in use.
     pub fn are_renewed(&self) -> bool {
-        let mut lines = self.inner.lines.lock().expect("no panic while held");
-        lines.values_mut().all(|line| {
-            line.drop_old_paths();
-            let former = line.paths.iter().rev().take(line.former);
+        let mut by_node = self.inner.by_node.lock().expect("no panic while held");
+        by_node.values_mut().all(|peer| {
+            peer.drop_old_paths();
+            let former = peer.paths.iter().rev().take(peer.former);
             former
                 .into_iter()
                 .all(|path| path.condition() == PathCondition::Down)
@@ -102,11 +102,11 @@ impl Peers {
     ) -> Result<PeerResponse, TransportError> {
         let mut frame = convert::encode_frame(request);
         frame.data = Bytes::copy_from_slice(Uuid::new_v4().as_bytes());
-        let answer = self
+        let response = self
             .paths_to(to)?
             .request(to, RequestKind::Call, frame)
             .await?;
-        convert::decode_frame(&answer).map_err(|e| TransportError::Lost {
+        convert::decode_frame(&response).map_err(|e| TransportError::Lost {
             to,
             why: e.message().to_owned(),
         })
@@ -119,31 +119,34 @@ impl Peers {
     pub async fn ask<Q: Question<PeerRequest>>(
         &self,
         to: NodeId,
-        question: Q,
-        patience: Duration,
+        call: Q,
+        timeout: Duration,
     ) -> Result<Q::Answer, String> {
-        match tokio::time::timeout(patience, self.call(to, &question.request())).await {
-            Ok(Ok(answer)) => answer.read::<Q>(),
+        match tokio::time::timeout(timeout, self.call(to, &call.request())).await {
+            Ok(Ok(response)) => response.read::<Q>(),
             Ok(Err(e)) => Err(e.to_string()),
-            Err(_) => Err(format!("no answer within {} s", patience.as_secs())),
+            Err(_) => Err(format!("no answer within {} s", timeout.as_secs())),
         }
     }
 
     /// Returns the address in use for each peer, if any.
     pub fn paths(&self) -> Vec<(NodeId, Option<SocketAddr>)> {
-        let lines = self.inner.lines.lock().expect("no panic while held");
-        let in_use = |line: &PeerPaths| line.active_path().map(|path| path.address);
-        lines.iter().map(|(id, line)| (*id, in_use(line))).collect()
+        let by_node = self.inner.by_node.lock().expect("no panic while held");
+        let in_use = |peer: &PeerPaths| peer.active_path().map(|path| path.address);
+        by_node
+            .iter()
+            .map(|(id, peer)| (*id, in_use(peer)))
+            .collect()
     }
 
     /// Returns the status of all paths to all peers.
     pub fn every_path(&self) -> Vec<PathStatus> {
-        let lines = self.inner.lines.lock().expect("no panic while held");
+        let by_node = self.inner.by_node.lock().expect("no panic while held");
         let mut all = Vec::new();
-        for line in lines.values() {
-            let in_use = line.active_path().map(|path| path.address);
-            let now = line.paths.len() - line.former;
-            all.extend(line.paths[..now].iter().map(|path| PathStatus {
+        for peer in by_node.values() {
+            let in_use = peer.active_path().map(|path| path.address);
+            let current_len = peer.paths.len() - peer.former;
+            all.extend(peer.paths[..current_len].iter().map(|path| PathStatus {
                 used: in_use == Some(path.address),
                 ..path.status()
             }));
@@ -153,29 +156,29 @@ impl Peers {
 
     /// Sets peer addresses, for example from a join response before the replicated state has them.
     pub fn learn(&self, members: impl IntoIterator<Item = (NodeId, Vec<SocketAddr>)>) {
-        let mut lines = self.inner.lines.lock().expect("no panic while held");
+        let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         for (id, addresses) in members {
             if id == self.inner.keys.identity().1 {
                 continue;
             }
-            let line = match lines.remove(&id) {
-                Some(line) if line.has_addresses(&addresses) => line,
+            let peer = match by_node.remove(&id) {
+                Some(peer) if peer.has_addresses(&addresses) => peer,
                 before => self.connect(id, &addresses, before),
             };
-            lines.insert(id, line);
+            by_node.insert(id, peer);
         }
     }
 
     fn paths_to(&self, to: NodeId) -> Result<PeerPaths, TransportError> {
-        let mut lines = self.inner.lines.lock().expect("no panic while held");
-        let line = lines
+        let mut by_node = self.inner.by_node.lock().expect("no panic while held");
+        let peer = by_node
             .get_mut(&to)
             .ok_or_else(|| TransportError::Unreachable {
                 to,
                 why: "its addresses are unknown to this node".into(),
             })?;
-        line.drop_old_paths();
-        Ok(line.clone())
+        peer.drop_old_paths();
+        Ok(peer.clone())
     }
 
     /// Builds a peer's paths, keeping the connections of unchanged addresses.
@@ -185,14 +188,14 @@ impl Peers {
         addresses: &[SocketAddr],
         before: Option<PeerPaths>,
     ) -> PeerPaths {
-        let mut old = before.map(|line| line.paths).unwrap_or_default();
-        let trust = self.tls_params(to);
+        let mut old = before.map(|peer| peer.paths).unwrap_or_default();
+        let tls_params = self.tls_params(to);
         let mut paths = Vec::new();
         for address in addresses {
-            let kept = old.iter().position(|path| path.address == *address);
-            paths.push(match kept {
+            let existing = old.iter().position(|path| path.address == *address);
+            paths.push(match existing {
                 Some(at) => old.remove(at),
-                None => Path::open(to, *address, trust.clone()),
+                None => Path::open(to, *address, tls_params.clone()),
             });
         }
         // Drop old paths that are down.
@@ -211,19 +214,19 @@ impl PeerPaths {
 
     fn active_path(&self) -> Option<&Arc<Path>> {
         let best = self.paths.iter().min_by_key(|path| path.condition())?;
-        matches!(best.condition(), PathCondition::Up | PathCondition::Doubted).then_some(best)
+        matches!(best.condition(), PathCondition::Up | PathCondition::Suspect).then_some(best)
     }
 
     /// Drops the old paths once a new one is up, because the peer then listens on all its new
     /// addresses.
     fn drop_old_paths(&mut self) {
-        let now = self.paths.len() - self.former;
+        let current_len = self.paths.len() - self.former;
         if self.former > 0
-            && self.paths[..now]
+            && self.paths[..current_len]
                 .iter()
                 .any(|p| p.condition() == PathCondition::Up)
         {
-            self.paths.truncate(now);
+            self.paths.truncate(current_len);
             self.former = 0;
         }
     }
@@ -239,37 +242,38 @@ impl PeerPaths {
         order.sort_by_key(|path| path.condition());
         let mut order = order.into_iter();
         let bytes = frame.body.len() + frame.data.len();
-        let mut asked = FuturesUnordered::new();
-        let mut doubts = FuturesUnordered::new();
-        let mut next = |asked: &mut FuturesUnordered<_>, doubts: &mut FuturesUnordered<_>| {
+        let mut attempts = FuturesUnordered::new();
+        let mut suspicions = FuturesUnordered::new();
+        let mut next = |attempts: &mut FuturesUnordered<_>,
+                        suspicions: &mut FuturesUnordered<_>| {
             let Some(path) = order.next() else {
                 return false;
             };
             if order.len() > 0 {
-                doubts.push(Arc::clone(&path).wait_until_suspect(bytes));
+                suspicions.push(Arc::clone(&path).wait_until_suspect(bytes));
             }
-            asked.push(path.request(kind, frame.clone()));
+            attempts.push(path.request(kind, frame.clone()));
             true
         };
-        next(&mut asked, &mut doubts);
+        next(&mut attempts, &mut suspicions);
         let mut reasons = Vec::new();
-        let mut perhaps = false;
+        let mut maybe_delivered = false;
         loop {
             let failed = tokio::select! {
-                answer = asked.next() => match answer {
-                    Some(Ok(answer)) => return Ok(answer),
+                response = attempts.next() => match response {
+                    Some(Ok(response)) => return Ok(response),
                     Some(Err(failed)) => failed,
                     None => break,
                 },
-                Some(()) = doubts.next() => {
-                    next(&mut asked, &mut doubts);
+                Some(()) = suspicions.next() => {
+                    next(&mut attempts, &mut suspicions);
                     continue;
                 }
             };
-            perhaps |= !failed.unsent;
-            let over = failed.answered;
+            maybe_delivered |= !failed.unsent;
+            let is_final = failed.is_peer_error;
             reasons.push(failed.why);
-            if over || (asked.is_empty() && !next(&mut asked, &mut doubts)) {
+            if is_final || (attempts.is_empty() && !next(&mut attempts, &mut suspicions)) {
                 break;
             }
         }
@@ -277,7 +281,7 @@ impl PeerPaths {
             true => "it has no address".to_owned(),
             false => reasons.join("; "),
         };
-        Err(match perhaps {
+        Err(match maybe_delivered {
             true => TransportError::Lost { to, why },
             false => TransportError::Unreachable { to, why },
         })
@@ -288,16 +292,16 @@ impl PeerPaths {
 impl Transport for Peers {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
         let frame = convert::raw_frame(message);
-        let answer = self
+        let response = self
             .paths_to(to)?
             .request(to, RequestKind::Raft, frame)
             .await?;
-        Ok(answer.data.to_vec())
+        Ok(response.data.to_vec())
     }
 
     fn members(&self, members: &BTreeMap<NodeId, Member>) {
         self.learn(members.values().map(|m| (m.id, m.addresses.clone())));
-        let mut lines = self.inner.lines.lock().expect("no panic while held");
-        lines.retain(|id, _| members.contains_key(id));
+        let mut by_node = self.inner.by_node.lock().expect("no panic while held");
+        by_node.retain(|id, _| members.contains_key(id));
     }
 }

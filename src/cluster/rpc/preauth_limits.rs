@@ -32,50 +32,52 @@ impl PreauthSlots {
 
     /// Waits for a free slot.
     pub(super) async fn acquire(&self) -> io::Result<PreauthBudget> {
-        let place = Arc::clone(&self.0).acquire_owned().await;
+        let permit = Arc::clone(&self.0).acquire_owned().await;
         Ok(PreauthBudget {
-            left: MAX_PREAUTH_BYTES,
-            end: Box::pin(sleep(REQUEST_TIMEOUT)),
-            is_answered: false,
-            asked: Arc::default(),
-            _place: place.map_err(io::Error::other)?,
+            bytes_left: MAX_PREAUTH_BYTES,
+            deadline: Box::pin(sleep(REQUEST_TIMEOUT)),
+            is_extended: false,
+            has_requested: Arc::default(),
+            _permit: permit.map_err(io::Error::other)?,
         })
     }
 }
 
 /// The budget of one unauthenticated connection.
 pub(super) struct PreauthBudget {
-    left: usize,
-    end: Pin<Box<Sleep>>,
+    bytes_left: usize,
+    deadline: Pin<Box<Sleep>>,
     /// Whether the deadline was extended for the response.
-    is_answered: bool,
-    asked: Arc<AtomicBool>,
-    _place: OwnedSemaphorePermit,
+    is_extended: bool,
+    has_requested: Arc<AtomicBool>,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl PreauthBudget {
     /// Returns the handle through which requests are limited to one.
     pub(super) fn request_permit(&self) -> SingleRequestPermit {
-        SingleRequestPermit(Arc::clone(&self.asked))
+        SingleRequestPermit(Arc::clone(&self.has_requested))
     }
 
     /// Checks the deadline. Called before each read and write, so that it also fires on an idle
     /// connection.
     pub(super) fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        while self.end.as_mut().poll(cx) == Poll::Ready(()) {
-            if self.is_answered || !self.asked.load(Ordering::Acquire) {
+        while self.deadline.as_mut().poll(cx) == Poll::Ready(()) {
+            if self.is_extended || !self.has_requested.load(Ordering::Acquire) {
                 let why = "unauthenticated peer exceeded the time limit for join requests";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
-            self.is_answered = true;
-            self.end.as_mut().reset(Instant::now() + RESPONSE_TIMEOUT);
+            self.is_extended = true;
+            self.deadline
+                .as_mut()
+                .reset(Instant::now() + RESPONSE_TIMEOUT);
         }
         Ok(())
     }
 
     /// Charges bytes read against the budget.
     pub(super) fn charge_bytes(&mut self, bytes: usize) -> io::Result<()> {
-        self.left = self.left.checked_sub(bytes).ok_or_else(|| {
+        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
             io::Error::other("unauthenticated peer exceeded the 64 KiB limit for join requests")
         })?;
         Ok(())

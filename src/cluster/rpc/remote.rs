@@ -180,12 +180,16 @@ pub async fn call_remote(
         let mut client = RemoteClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        let (out, words) = mpsc::channel::<ToRemote>(MESSAGE_QUEUE_CAPACITY);
-        let words = ReceiverStream::new(words).map(|word| convert::encode_frame(&word));
-        match client.link(words).await {
-            Ok(answer) => {
-                let words = incoming_messages(answer.into_inner(), &out, unknown_request_response);
-                return Ok(RemoteChannel { words, out });
+        let (out, messages) = mpsc::channel::<ToRemote>(MESSAGE_QUEUE_CAPACITY);
+        let messages = ReceiverStream::new(messages).map(|item| convert::encode_frame(&item));
+        match client.link(messages).await {
+            Ok(response) => {
+                let messages =
+                    incoming_messages(response.into_inner(), &out, unknown_request_response);
+                return Ok(RemoteChannel {
+                    words: messages,
+                    out,
+                });
             }
             Err(e) => failed.push(super::join::describe_rpc_failure(address, &e)),
         }
@@ -195,16 +199,16 @@ pub async fn call_remote(
 
 /// Returns an error response for an unknown request from a remote node of another release, so that
 /// the tool does not wait forever.
-fn unknown_request_response(word: &serde_json::Value) -> Option<ToRemote> {
-    let number = word.get("Ask")?.get(0)?.as_u64()?;
-    let answer = AdminResponse::Failed {
+fn unknown_request_response(message: &serde_json::Value) -> Option<ToRemote> {
+    let number = message.get("Ask")?.get(0)?.as_u64()?;
+    let response = AdminResponse::Failed {
         exit: CrmExit::UNIMPLEMENTED,
         message:
             "the member that this remote node is connected to runs a different release and does \
              not support the request: install the same release on both"
                 .into(),
     };
-    Some(ToRemote::Answer(number, Box::new(answer)))
+    Some(ToRemote::Answer(number, Box::new(response)))
 }
 
 /// Decodes a frame. The outer error holds a message that this release does not know; the inner one
@@ -213,9 +217,9 @@ fn decode_known_message<T: DeserializeOwned>(
     frame: &Frame,
 ) -> Result<Result<T, String>, serde_json::Value> {
     match convert::decode_frame(frame) {
-        Ok(word) => Ok(Ok(word)),
+        Ok(item) => Ok(Ok(item)),
         Err(e) => match serde_json::from_slice(&frame.body) {
-            Ok(strange) => Err(strange),
+            Ok(unknown_json) => Err(unknown_json),
             Err(_) => Ok(Err(e.message().to_owned())),
         },
     }
@@ -232,19 +236,20 @@ where
     T: DeserializeOwned + Send + 'static,
     Out: Send + 'static,
 {
-    let (sender, words) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
+    let (sender, messages) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
     // Hold a weak sender, so that this task does not keep the connection open.
     let out = out.downgrade();
     tokio::spawn(async move {
         loop {
-            let word = match stream.message().await {
+            let item = match stream.message().await {
                 Ok(Some(frame)) => match decode_known_message(&frame) {
-                    Ok(word) => word,
-                    Err(strange) => {
+                    Ok(item) => item,
+                    Err(unknown_json) => {
                         tracing::warn!("ignoring an unknown message from a different release");
-                        if let (Some(answer), Some(out)) = (unknown(&strange), out.upgrade()) {
+                        if let (Some(response), Some(out)) = (unknown(&unknown_json), out.upgrade())
+                        {
                             // A peer that has disconnected needs no response.
-                            let _ = out.send(answer).await;
+                            let _ = out.send(response).await;
                         }
                         continue;
                     }
@@ -252,14 +257,14 @@ where
                 Ok(None) => Err("the peer closed the connection".to_owned()),
                 Err(e) => Err(root_cause(&e)),
             };
-            let last = word.is_err();
+            let last = item.is_err();
             // Stop after an error, or if the receiver was dropped.
-            if sender.send(word).await.is_err() || last {
+            if sender.send(item).await.is_err() || last {
                 return;
             }
         }
     });
-    words
+    messages
 }
 
 /// Returns the root cause, because tonic's own message is uninformative.
@@ -384,10 +389,10 @@ impl RemoteKeys {
     pub fn shows(&self) -> Result<RemoteCertificateInfo, Error> {
         let current = self.current();
         let credentials = self.credentials(&current.pair, &current.trusted)?;
-        let facts = tls::parse_certificate_fields(credentials.certificate()).unwrap_or_default();
+        let fields = tls::parse_certificate_fields(credentials.certificate()).unwrap_or_default();
         Ok(RemoteCertificateInfo {
             issuer: credentials.issuer().map(|it| tls::fingerprint(it)),
-            until_s: facts.until_s,
+            until_s: fields.until_s,
         })
     }
 
@@ -419,7 +424,7 @@ fn build_server_config(
 pub async fn serve_remote(
     addresses: &[SocketAddr],
     keys: RemoteKeys,
-    lines: mpsc::Sender<Incoming>,
+    connections: mpsc::Sender<Incoming>,
 ) -> Result<ListenerHandle, Error> {
     let (stop, stopped) = watch::channel(false);
     let (streams, incoming) = mpsc::channel(MAX_CONCURRENT_HANDSHAKES);
@@ -439,7 +444,7 @@ pub async fn serve_remote(
             stopped.clone(),
         ));
     }
-    let door = RemoteServer::new(RemoteGrpcService { lines })
+    let grpc_service = RemoteServer::new(RemoteGrpcService { connections })
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut stopping = stopped;
@@ -451,7 +456,7 @@ pub async fn serve_remote(
         let served = Server::builder()
             .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(CONNECTION_LOSS_TIMEOUT))
-            .add_service(door)
+            .add_service(grpc_service)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
@@ -471,18 +476,18 @@ async fn accept_member_handshake(
     let stream = TlsAcceptor::from(config).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
-    let facts = certificate
+    let fields = certificate
         .and_then(|it| tls::parse_certificate_fields(it))
         .unwrap_or_default();
-    let node = facts.node;
+    let node = fields.node;
     let node = node.ok_or_else(|| {
         std::io::Error::other("the peer's certificate is not a member certificate")
     })?;
-    Ok(Connection::from_member(stream, (node, facts.generation)))
+    Ok(Connection::from_member(stream, (node, fields.generation)))
 }
 
 struct RemoteGrpcService {
-    lines: mpsc::Sender<Incoming>,
+    connections: mpsc::Sender<Incoming>,
 }
 
 #[tonic::async_trait]
@@ -499,14 +504,17 @@ impl Remote for RemoteGrpcService {
             .and_then(PeerIdentity::member_id);
         let from =
             from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
-        let (out, said) = mpsc::channel::<FromRemote>(MESSAGE_QUEUE_CAPACITY);
-        let words = incoming_messages(request.into_inner(), &out, |_| None);
-        let line = RemoteChannel { words, out };
-        if self.lines.send((from, line)).await.is_err() {
+        let (out, outgoing) = mpsc::channel::<FromRemote>(MESSAGE_QUEUE_CAPACITY);
+        let messages = incoming_messages(request.into_inner(), &out, |_| None);
+        let connection = RemoteChannel {
+            words: messages,
+            out,
+        };
+        if self.connections.send((from, connection)).await.is_err() {
             return Err(Status::unavailable("this remote node is shutting down"));
         }
-        let said = ReceiverStream::new(said).map(|word| Ok(convert::encode_frame(&word)));
-        Ok(Response::new(Box::pin(said)))
+        let outgoing = ReceiverStream::new(outgoing).map(|item| Ok(convert::encode_frame(&item)));
+        Ok(Response::new(Box::pin(outgoing)))
     }
 }
 
@@ -522,20 +530,20 @@ mod tests {
         };
         let known = decode_known_message::<FromRemote>(&frame("\"Leaving\""));
         assert_eq!(known, Ok(Ok(FromRemote::Leaving)));
-        let strange = decode_known_message::<FromRemote>(&frame(r#"{"Sings": "loud"}"#));
+        let unknown_json = decode_known_message::<FromRemote>(&frame(r#"{"Sings": "loud"}"#));
         assert_eq!(
-            unknown_request_response(&strange.expect_err("nobody knows it")),
+            unknown_request_response(&unknown_json.expect_err("nobody knows it")),
             None
         );
-        let noise = decode_known_message::<FromRemote>(&frame("{"));
-        assert!(noise.is_ok_and(|word| word.is_err()), "that is no word");
+        let malformed = decode_known_message::<FromRemote>(&frame("{"));
+        assert!(malformed.is_ok_and(|item| item.is_err()), "that is no word");
 
-        let asked = r#"{"Ask": [7, {"uid": 0}, {"Sing": "loud"}]}"#;
-        let strange =
-            decode_known_message::<FromRemote>(&frame(asked)).expect_err("nobody knows it");
-        let Some(ToRemote::Answer(7, answer)) = unknown_request_response(&strange) else {
+        let request = r#"{"Ask": [7, {"uid": 0}, {"Sing": "loud"}]}"#;
+        let unknown_json =
+            decode_known_message::<FromRemote>(&frame(request)).expect_err("nobody knows it");
+        let Some(ToRemote::Answer(7, response)) = unknown_request_response(&unknown_json) else {
             panic!("the tool waits for an answer");
         };
-        assert!(matches!(*answer, AdminResponse::Failed { .. }));
+        assert!(matches!(*response, AdminResponse::Failed { .. }));
     }
 }

@@ -79,32 +79,32 @@ pub async fn serve(
 ) -> Result<ListenerHandle, Error> {
     let (stop, stopped) = watch::channel(false);
     let (streams, incoming) = mpsc::channel(MAX_CONCURRENT_HANDSHAKES);
-    let mut entrances = PeerListeners {
+    let mut listeners = PeerListeners {
         keys: keys.clone(),
-        places: PreauthSlots::new(),
+        preauth_slots: PreauthSlots::new(),
         streams,
         stopped: stopped.clone(),
         open: BTreeMap::new(),
-        told: BTreeMap::new(),
+        bind_errors: BTreeMap::new(),
     };
-    entrances.reconcile(&wanted.borrow());
-    if entrances.open.is_empty() {
-        let failed: Vec<String> = entrances.told.into_values().collect();
+    listeners.reconcile(&wanted.borrow());
+    if listeners.open.is_empty() {
+        let failed: Vec<String> = listeners.bind_errors.into_values().collect();
         return Err(Error::Listen {
             whom: "peers",
             detail: failed.join("; "),
         });
     }
-    let bound = entrances.open.keys().copied().collect();
-    tokio::spawn(entrances.maintain(wanted));
-    let door = PeerGrpcService {
+    let bound = listeners.open.keys().copied().collect();
+    tokio::spawn(listeners.maintain(wanted));
+    let grpc_service = PeerGrpcService {
         keys: keys.clone(),
         raft,
         joins: joins.map(Arc::new),
         service,
         calls: Mutex::default(),
     };
-    let door = PeerServer::new(door)
+    let grpc_service = PeerServer::new(grpc_service)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let mut stopping = stopped;
@@ -118,7 +118,7 @@ pub async fn serve(
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .initial_connection_window_size(path::HTTP2_WINDOW_BYTES)
             .initial_stream_window_size(path::HTTP2_WINDOW_BYTES)
-            .add_service(door)
+            .add_service(grpc_service)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
@@ -134,50 +134,51 @@ pub async fn serve(
 /// This node's listening sockets.
 struct PeerListeners {
     keys: Keyring,
-    places: PreauthSlots,
+    preauth_slots: PreauthSlots,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     stopped: watch::Receiver<bool>,
     open: BTreeMap<SocketAddr, AbortHandle>,
     /// Addresses that could not be bound, with the error.
-    told: BTreeMap<SocketAddr, String>,
+    bind_errors: BTreeMap<SocketAddr, String>,
 }
 
 impl PeerListeners {
     /// Opens and closes listeners to match `wanted`. Accepted connections outlive their listener.
     fn reconcile(&mut self, wanted: &[SocketAddr]) {
-        self.open.retain(|address, entrance| {
+        self.open.retain(|address, task| {
             let stays = wanted.contains(address);
             if !stays {
                 tracing::info!("no longer listening for peers on {address}");
-                entrance.abort();
+                task.abort();
             }
             stays
         });
-        self.told.retain(|address, _| wanted.contains(address));
+        self.bind_errors
+            .retain(|address, _| wanted.contains(address));
         for address in wanted {
             if self.open.contains_key(address) {
                 continue;
             }
             match listen(*address) {
                 Ok(listener) => {
-                    if self.told.remove(address).is_some() {
+                    if self.bind_errors.remove(address).is_some() {
                         tracing::info!("listening for peers on {address} now");
                     }
-                    let (keys, places) = (self.keys.clone(), self.places.clone());
-                    let entrance = tokio::spawn(accept(
+                    let (keys, preauth_slots) = (self.keys.clone(), self.preauth_slots.clone());
+                    let task = tokio::spawn(accept(
                         listener,
-                        move |stream| accept_handshake(stream, keys.clone(), places.clone()),
+                        move |stream| accept_handshake(stream, keys.clone(), preauth_slots.clone()),
                         self.streams.clone(),
                         self.stopped.clone(),
                     ));
-                    self.open.insert(*address, entrance.abort_handle());
+                    self.open.insert(*address, task.abort_handle());
                 }
                 Err(e) => {
                     let why = cannot_listen(*address, &e);
-                    if self.told.get(address) != Some(&why) {
+                    if self.bind_errors.get(address) != Some(&why) {
                         tracing::warn!("failed to listen for peers: {why}");
                     }
-                    self.told.insert(*address, why);
+                    self.bind_errors.insert(*address, why);
                 }
             }
         }
@@ -188,7 +189,7 @@ impl PeerListeners {
         // Once the sender is dropped, the addresses are fixed and the listeners stay open.
         let mut fixed = false;
         loop {
-            let missing = !self.told.is_empty();
+            let missing = !self.bind_errors.is_empty();
             tokio::select! {
                 _ = stopped.wait_for(|stop| *stop) => return,
                 () = tokio::time::sleep(BIND_RETRY_INTERVAL), if missing => {}
@@ -206,16 +207,16 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener)
 }
 
-/// Accepts connections until stopped, and forwards those that `greet` admits.
-pub(super) async fn accept<Greeting>(
+/// Accepts connections until stopped, and forwards those that `handshake` admits.
+pub(super) async fn accept<Handshake>(
     listener: TcpListener,
-    greet: impl Fn(TcpStream) -> Greeting,
+    handshake: impl Fn(TcpStream) -> Handshake,
     streams: mpsc::Sender<std::io::Result<Connection>>,
     mut stop: watch::Receiver<bool>,
 ) where
-    Greeting: Future<Output = std::io::Result<Connection>> + Send + 'static,
+    Handshake: Future<Output = std::io::Result<Connection>> + Send + 'static,
 {
-    let mut greeted: VecDeque<AbortHandle> = VecDeque::new();
+    let mut handshakes: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -230,15 +231,15 @@ pub(super) async fn accept<Greeting>(
                 continue;
             }
         };
-        greeted.retain(|greeting| !greeting.is_finished());
-        if greeted.len() >= MAX_CONCURRENT_HANDSHAKES
-            && let Some(oldest) = greeted.pop_front()
+        handshakes.retain(|pending| !pending.is_finished());
+        if handshakes.len() >= MAX_CONCURRENT_HANDSHAKES
+            && let Some(oldest) = handshakes.pop_front()
         {
             oldest.abort();
         }
-        let (greeting, streams) = (greet(stream), streams.clone());
-        let greeting = tokio::spawn(async move {
-            match tokio::time::timeout(HANDSHAKE_TIMEOUT, greeting).await {
+        let (pending, streams) = (handshake(stream), streams.clone());
+        let pending = tokio::spawn(async move {
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, pending).await {
                 Ok(Ok(connection)) => {
                     // Sending fails only when the daemon is stopping.
                     let _ = streams.send(Ok(connection)).await;
@@ -252,14 +253,14 @@ pub(super) async fn accept<Greeting>(
                 Err(_) => tracing::warn!("refused a connection from {from}: no handshake"),
             }
         });
-        greeted.push_back(greeting.abort_handle());
+        handshakes.push_back(pending.abort_handle());
     }
 }
 
 async fn accept_handshake(
     stream: TcpStream,
     keys: Keyring,
-    places: PreauthSlots,
+    preauth_slots: PreauthSlots,
 ) -> std::io::Result<Connection> {
     path::configure_socket(&stream)?;
     let stream = TlsAcceptor::from(keys.server(false)).accept(stream).await?;
@@ -270,14 +271,14 @@ async fn accept_handshake(
     let member = certificate
         .map(|it| keys.identify_certificate(it))
         .transpose()?;
-    let stranger = match member {
+    let preauth = match member {
         Some(_) => None,
-        None => Some(places.acquire().await?),
+        None => Some(preauth_slots.acquire().await?),
     };
     Ok(Connection {
         stream,
         member,
-        stranger,
+        preauth,
     })
 }
 
@@ -286,7 +287,7 @@ pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
     member: Option<(NodeId, u64)>,
     /// The remaining budget of an unauthenticated peer.
-    stranger: Option<PreauthBudget>,
+    preauth: Option<PreauthBudget>,
 }
 
 /// The identity of the peer.
@@ -294,7 +295,7 @@ pub(super) struct Connection {
 pub(super) struct PeerIdentity {
     /// Node id and certificate generation; `None` for a joining node.
     member: Option<(NodeId, u64)>,
-    stranger: Option<SingleRequestPermit>,
+    preauth: Option<SingleRequestPermit>,
 }
 
 impl PeerIdentity {
@@ -310,13 +311,13 @@ impl Connection {
         Self {
             stream,
             member: Some(member),
-            stranger: None,
+            preauth: None,
         }
     }
 
     fn check_deadline(&mut self, cx: &mut Context<'_>) -> std::io::Result<()> {
-        let stranger = self.stranger.as_mut();
-        stranger.map_or(Ok(()), |stranger| stranger.check_deadline(cx))
+        let preauth = self.preauth.as_mut();
+        preauth.map_or(Ok(()), |preauth| preauth.check_deadline(cx))
     }
 }
 
@@ -326,7 +327,7 @@ impl Connected for Connection {
     fn connect_info(&self) -> PeerIdentity {
         PeerIdentity {
             member: self.member,
-            stranger: self.stranger.as_ref().map(PreauthBudget::request_permit),
+            preauth: self.preauth.as_ref().map(PreauthBudget::request_permit),
         }
     }
 }
@@ -341,8 +342,8 @@ impl AsyncRead for Connection {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
         let read = buf.filled().len() - before;
-        let stranger = self.stranger.as_mut();
-        Poll::Ready(stranger.map_or(Ok(()), |stranger| stranger.charge_bytes(read)))
+        let preauth = self.preauth.as_mut();
+        Poll::Ready(preauth.map_or(Ok(()), |preauth| preauth.charge_bytes(read)))
     }
 }
 
@@ -389,17 +390,17 @@ impl RecentCalls {
     fn run_once(
         &mut self,
         from: NodeId,
-        number: Bytes,
-        act: impl FnOnce() -> SharedCallResult,
+        call_id: Bytes,
+        execute: impl FnOnce() -> SharedCallResult,
     ) -> SharedCallResult {
-        if number.is_empty() {
-            return act();
+        if call_id.is_empty() {
+            return execute();
         }
-        let key = (from, number);
+        let key = (from, call_id);
         if let Some(done) = self.done.get(&key) {
             return done.clone();
         }
-        let done = act();
+        let done = execute();
         self.done.insert(key.clone(), done.clone());
         self.order.push_back(key);
         if self.order.len() > MAX_RECENT_CALLS
@@ -443,21 +444,21 @@ impl Peer for PeerGrpcService {
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
         let from = self.authenticate_member(&request)?;
-        let wanted: PeerRequest = convert::decode_frame(request.get_ref())?;
+        let decoded: PeerRequest = convert::decode_frame(request.get_ref())?;
         let service = Arc::clone(&self.service);
-        let act = move || {
+        let execute = move || {
             // Spawn the handler so that a disconnect cannot cancel a command halfway.
-            let answer = tokio::spawn(async move { service.peer(from, wanted).await });
-            let answer = async move { answer.await.map_err(|e| e.to_string()) };
-            answer.boxed().shared()
+            let response = tokio::spawn(async move { service.peer(from, decoded).await });
+            let response = async move { response.await.map_err(|e| e.to_string()) };
+            response.boxed().shared()
         };
-        let number = request.into_inner().data;
+        let call_id = request.into_inner().data;
         let done = {
             let mut calls = self.calls.lock().expect("no panic while held");
-            calls.run_once(from, number, act)
+            calls.run_once(from, call_id, execute)
         };
-        let answer = done.await.map_err(Status::internal)?;
-        Ok(Response::new(convert::encode_frame(&answer)))
+        let response = done.await.map_err(Status::internal)?;
+        Ok(Response::new(convert::encode_frame(&response)))
     }
 
     async fn ping(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
@@ -472,17 +473,19 @@ impl Peer for PeerGrpcService {
             ));
         };
         let from = request.extensions().get::<PeerIdentity>();
-        if let Some(stranger) = from.and_then(|from| from.stranger.as_ref())
-            && !stranger.try_consume()
+        if let Some(preauth) = from.and_then(|from| from.preauth.as_ref())
+            && !preauth.try_consume()
         {
             return Err(Status::resource_exhausted(
                 "only one join request is allowed per connection: connect again",
             ));
         }
         let raft = self.raft.clone();
-        let wanted = convert::decode_frame(request.get_ref())?;
-        let answer = tokio::spawn(async move { joins.handle_request(&raft, wanted).await });
-        let answer = answer.await.map_err(|e| Status::internal(e.to_string()))?;
-        Ok(Response::new(convert::encode_frame(&answer)))
+        let decoded = convert::decode_frame(request.get_ref())?;
+        let response = tokio::spawn(async move { joins.handle_request(&raft, decoded).await });
+        let response = response
+            .await
+            .map_err(|e| Status::internal(e.to_string()))?;
+        Ok(Response::new(convert::encode_frame(&response)))
     }
 }

@@ -68,14 +68,14 @@ impl FromStr for ShortCode {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let letters = text.chars().filter(|c| !matches!(c, '-' | ' '));
-        let meant = letters.map(|c| match c.to_ascii_uppercase() {
+        let normalized = letters.map(|c| match c.to_ascii_uppercase() {
             'O' => '0',
             'I' | 'L' => '1',
             other => other,
         });
-        let code: String = meant.collect();
-        let known = |c: char| u8::try_from(c).is_ok_and(|c| CODE_ALPHABET.contains(&c));
-        match code.len() == CODE_LENGTH && code.chars().all(known) {
+        let code: String = normalized.collect();
+        let is_valid = |c: char| u8::try_from(c).is_ok_and(|c| CODE_ALPHABET.contains(&c));
+        match code.len() == CODE_LENGTH && code.chars().all(is_valid) {
             true => Ok(Self(code)),
             false => Err(Error::BadToken(
                 "a code has four groups of four letters or digits",
@@ -158,15 +158,15 @@ pub struct ResolvedToken {
 const REQUEST_PROOF_LABEL: &str = "systole: who asks";
 const RESPONSE_PROOF_LABEL: &str = "systole: who tells";
 
-fn compute_proof(hash: &str, who: &str, nonce: Uuid, text: &str) -> hmac::Tag {
+fn compute_proof(hash: &str, label: &str, nonce: Uuid, text: &str) -> hmac::Tag {
     let key = hmac::Key::new(hmac::HMAC_SHA256, hash.as_bytes());
-    hmac::sign(&key, format!("{who}\n{nonce}\n{text}").as_bytes())
+    hmac::sign(&key, format!("{label}\n{nonce}\n{text}").as_bytes())
 }
 
-fn verify_proof(proof: &str, wanted: &hmac::Tag) -> bool {
-    let said = tls::fingerprint(proof.as_bytes());
+fn verify_proof(proof: &str, expected: &hmac::Tag) -> bool {
+    let presented = tls::fingerprint(proof.as_bytes());
     // Compare digests to avoid a timing side channel.
-    said == tls::fingerprint(hex(wanted).as_bytes())
+    presented == tls::fingerprint(hex(expected).as_bytes())
 }
 
 fn hex(tag: &hmac::Tag) -> String {
@@ -186,33 +186,33 @@ impl FailedAttempts {
         &self,
         state: &State,
         ca: &str,
-        ask: &ResolveRequest,
+        request: &ResolveRequest,
     ) -> Result<ResolveResponse, Error> {
         let now = Mono::now();
-        let mut wrong = self
+        let mut failures = self
             .0
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        wrong.retain(|at| now.since(*at) < ATTEMPT_WINDOW_MS);
+        failures.retain(|at| now.since(*at) < ATTEMPT_WINDOW_MS);
         let refused = |exit, message: &str| Error::Refused {
             exit,
             message: message.into(),
         };
-        if wrong.len() >= MAX_FAILED_ATTEMPTS {
+        if failures.len() >= MAX_FAILED_ATTEMPTS {
             let why = "too many wrong codes within a minute: wait a minute, or use the long form that \
                  `systole token` prints";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         }
         let now_s = clock::wall_s();
         let open = state.tokens.values().filter(|it| now_s < it.expires_s);
-        let mut known = open.filter(|it| {
+        let mut matching = open.filter(|it| {
             verify_proof(
-                &ask.proof,
-                &compute_proof(&it.hash, REQUEST_PROOF_LABEL, ask.nonce, ""),
+                &request.proof,
+                &compute_proof(&it.hash, REQUEST_PROOF_LABEL, request.nonce, ""),
             )
         });
-        let Some(record) = known.next() else {
-            wrong.push(now);
+        let Some(record) = matching.next() else {
+            failures.push(now);
             let why = "no token has this code: it is mistyped or has expired; create another with \
                  `systole token --short`";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
@@ -223,7 +223,7 @@ impl FailedAttempts {
         let proof = hex(&compute_proof(
             &record.hash,
             RESPONSE_PROOF_LABEL,
-            ask.nonce,
+            request.nonce,
             &rest,
         ));
         Ok(ResolveResponse { rest, proof })
@@ -240,7 +240,7 @@ impl ShortToken {
         let secret = self.code.derive_secret();
         let hash = JoinToken::hash(&secret);
         let nonce = Uuid::new_v4();
-        let ask = ResolveRequest {
+        let request = ResolveRequest {
             nonce,
             proof: hex(&compute_proof(&hash, REQUEST_PROOF_LABEL, nonce, "")),
         };
@@ -250,23 +250,23 @@ impl ShortToken {
             tls::any_node(Uuid::nil()),
             tls::unverified_client_config()?,
         );
-        let answer = PeerClient::new(channel)
-            .join(convert::encode_frame(&ask))
+        let response = PeerClient::new(channel)
+            .join(convert::encode_frame(&request))
             .await;
-        let answer = answer.map_err(|e| Error::Unreachable {
+        let response = response.map_err(|e| Error::Unreachable {
             to: "the cluster".into(),
             detail: describe_rpc_failure(self.address, &e),
         })?;
-        let told = match convert::decode_frame(answer.get_ref()) {
-            Ok(JoinResponse::Told(told)) => *told,
+        let resolved = match convert::decode_frame(response.get_ref()) {
+            Ok(JoinResponse::Resolved(resolved)) => *resolved,
             Ok(JoinResponse::Refused { exit, message }) => {
                 return Err(Error::Refused { exit, message });
             }
             _ => return Err(Error::Tls("unexpected response from the member".into())),
         };
         if !verify_proof(
-            &told.proof,
-            &compute_proof(&hash, RESPONSE_PROOF_LABEL, nonce, &told.rest),
+            &resolved.proof,
+            &compute_proof(&hash, RESPONSE_PROOF_LABEL, nonce, &resolved.rest),
         ) {
             let why = format!(
                 "{} does not know this code, so it is not a member of that cluster",
@@ -274,7 +274,7 @@ impl ShortToken {
             );
             return Err(Error::Tls(why));
         }
-        let rest: TokenDetails = serde_json::from_str(&told.rest)
+        let rest: TokenDetails = serde_json::from_str(&resolved.rest)
             .map_err(|e| Error::Tls(format!("failed to decode the member's response: {e}")))?;
         let mut token = rest.token;
         token.secret = secret;

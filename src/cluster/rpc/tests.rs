@@ -24,7 +24,7 @@ struct Node {
     peers: Peers,
     common: Arc<CommonAdminHandler>,
     paths: Paths,
-    _doors: (ListenerHandle, ListenerHandle),
+    _listeners: (ListenerHandle, ListenerHandle),
     _dir: Arc<TempDir>,
 }
 
@@ -57,8 +57,8 @@ impl AdminService for Service {
         self.0.raft.local().cib.clone()
     }
 
-    fn guest(&self, shown: &str, group: &str, request: &AdminRequest) -> Result<Caller, String> {
-        self.2.admit(shown, group, request)
+    fn guest(&self, token: &str, group: &str, request: &AdminRequest) -> Result<Caller, String> {
+        self.2.admit(token, group, request)
     }
 
     async fn admin(
@@ -67,8 +67,8 @@ impl AdminService for Service {
         grant: AccessGrant,
         request: AdminRequest,
     ) -> AdminResponse {
-        let answer = self.0.answer(&caller, grant, &request).await;
-        answer.unwrap_or(AdminResponse::Text(caller.user))
+        let response = self.0.answer(&caller, grant, &request).await;
+        response.unwrap_or(AdminResponse::Text(caller.user))
     }
 
     async fn subscribe(&self, _: Caller, _: AccessGrant) -> mpsc::Receiver<ChangeNotice> {
@@ -116,9 +116,9 @@ async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
     );
     let common = Arc::new(common);
     let joins = JoinHandler::load(&paths, config.cluster).expect("readable");
-    let book = TokenRegistry::new(&paths.data.join("secrets"));
-    let service = Arc::new(Service(Arc::clone(&common), 0.into(), book));
-    let door = serve_peers(
+    let registry = TokenRegistry::new(&paths.data.join("secrets"));
+    let service = Arc::new(Service(Arc::clone(&common), 0.into(), registry));
+    let listener = serve_peers(
         tokio::sync::watch::channel(config.addresses.clone()).1,
         &keys,
         raft.clone(),
@@ -132,27 +132,27 @@ async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
         peers,
         common,
         paths,
-        _doors: (door.expect("listens"), tools.expect("listens")),
+        _listeners: (listener.expect("listens"), tools.expect("listens")),
         _dir: dir,
     }
 }
 
-async fn founded() -> Node {
+async fn bootstrapped() -> Node {
     let (dir, paths) = directory();
-    let founding = BootstrapParams {
+    let params = BootstrapParams {
         cluster_name: "demo".into(),
         name: "n1".into(),
         addresses: vec![free_address()],
         lease_addresses: Vec::new(),
     };
-    init(&paths, founding.clone()).expect("made");
-    let again = init(&paths, founding).expect_err("is a member").to_string();
+    init(&paths, params.clone()).expect("made");
+    let again = init(&paths, params).expect_err("is a member").to_string();
     assert!(
         again.contains("already node 1 of cluster `demo`"),
         "{again}"
     );
     let node = start(dir, paths).await;
-    until("founded", || node.raft.local().uuid.is_some()).await;
+    wait_until("founded", || node.raft.local().uuid.is_some()).await;
     node
 }
 
@@ -174,17 +174,17 @@ fn joining(token: JoinToken, name: &str) -> JoinParams {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_member_inherits_the_timing_profile() {
     let (dir, paths) = directory();
-    let founding = BootstrapParams {
+    let params = BootstrapParams {
         cluster_name: "demo".into(),
         name: "n1".into(),
         addresses: vec![free_address()],
         lease_addresses: Vec::new(),
     };
-    let mut config = init(&paths, founding).expect("made");
+    let mut config = init(&paths, params).expect("made");
     config.profile = super::Profile::Wan;
     config.save(&paths).expect("saved");
     let first = start(dir, paths).await;
-    until("founded", || first.raft.local().uuid.is_some()).await;
+    wait_until("founded", || first.raft.local().uuid.is_some()).await;
 
     let (_dir, paths) = directory();
     let token = token(&first, MemberRole::Learner).await;
@@ -200,14 +200,14 @@ async fn joined(member: &Node, name: &str, role: MemberRole) -> Node {
     let token = token.to_string().parse().expect("the same");
     join(&paths, joining(token, name)).await.expect("let in");
     let node = start(dir, paths).await;
-    until("it knows itself", || {
+    wait_until("it knows itself", || {
         node.raft.local().member_named(name).is_some()
     })
     .await;
     node
 }
 
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
+async fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(15);
     while !done() {
         assert!(Instant::now() < deadline, "{what}: not within 15 s");
@@ -235,7 +235,7 @@ fn query() -> AdminRequest {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_join_over_tls_and_serve_tools() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Voter).await;
     // Any member can issue tokens and admit nodes.
     let third = joined(&second, "n3", MemberRole::Witness).await;
@@ -251,7 +251,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
             .filter(|node| node.raft.leadership().borrow().mine)
             .count()
     };
-    until("one leads", || leads() == 1).await;
+    wait_until("one leads", || leads() == 1).await;
 
     let mut times = Vec::new();
     for (number, node) in nodes.iter().enumerate() {
@@ -262,13 +262,13 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
             command: Box::new(set("word", &format!("w{number}"))),
         };
         let began = Instant::now();
-        let answer = tool.call(&write).await.expect("answered");
+        let response = tool.call(&write).await.expect("answered");
         times.push(began.elapsed());
-        let AdminResponse::Written(answer) = answer else {
-            panic!("{answer:?}");
+        let AdminResponse::Written(response) = response else {
+            panic!("{response:?}");
         };
         let again = tool.call(&write).await.expect("answered");
-        assert_eq!(again, AdminResponse::Written(answer), "applied once");
+        assert_eq!(again, AdminResponse::Written(response), "applied once");
         for reader in nodes {
             let mut tool = Client::connect(&reader.paths.socket)
                 .await
@@ -303,8 +303,11 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
     );
 
     let who = PeerRequest::Call("who".into(), serde_json::Value::Null);
-    let answer = first.peers.call(NodeId(2), &who).await.expect("reached");
-    assert_eq!(answer, PeerResponse::Json(serde_json::json!({ "from": 1 })));
+    let response = first.peers.call(NodeId(2), &who).await.expect("reached");
+    assert_eq!(
+        response,
+        PeerResponse::Json(serde_json::json!({ "from": 1 }))
+    );
 
     // Transfer leadership through any node, then remove a node: its certificate is no longer
     // accepted.
@@ -319,30 +322,30 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         node: Some("n2".into()),
     };
     if !second.raft.leadership().borrow().mine {
-        let answer = third
+        let response = third
             .common
             .answer(&caller, AccessGrant::All, &request)
             .await
             .expect("common");
-        assert_eq!(answer, AdminResponse::Done);
+        assert_eq!(response, AdminResponse::Done);
     }
-    until("n2 leads", || second.raft.leadership().borrow().mine).await;
+    wait_until("n2 leads", || second.raft.leadership().borrow().mine).await;
     let request = AdminRequest::Remove { node: "n3".into() };
-    let answer = second
+    let response = second
         .common
         .answer(&caller, AccessGrant::All, &request)
         .await
         .expect("common");
-    assert_eq!(answer, AdminResponse::Done);
-    let shut_out = async || {
+    assert_eq!(response, AdminResponse::Done);
+    let call_as_removed = async || {
         let call = PeerRequest::Call("who".into(), serde_json::Value::Null);
         third.peers.call(NodeId(1), &call).await
     };
-    until("applied there", || {
+    wait_until("applied there", || {
         first.raft.local().was_removed(NodeId(3))
     })
     .await;
-    let refused = shut_out().await.expect_err("removed").to_string();
+    let refused = call_as_removed().await.expect_err("removed").to_string();
     assert!(
         refused.contains("node 3 was removed from the cluster"),
         "{refused}"
@@ -351,8 +354,8 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
-    let first = founded().await;
-    let other = founded().await;
+    let first = bootstrapped().await;
+    let other = bootstrapped().await;
     let (_dir, paths) = directory();
     let good = token(&first, MemberRole::Voter).await;
     let refused = async |token: JoinToken| {
@@ -449,7 +452,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_receives_changes_and_reports_missing_daemon() {
     use futures_util::StreamExt as _;
-    let node = founded().await;
+    let node = bootstrapped().await;
     let mut tool = Client::connect(&node.paths.socket).await.expect("listens");
     let mut changes = tool.subscribe().await.expect("allowed");
     node.raft.propose(set("word", "x")).await.expect("written");
@@ -457,10 +460,10 @@ async fn client_receives_changes_and_reports_missing_daemon() {
     assert_eq!(notice.version, node.raft.local().cib.version().to_string());
 
     let (socket, limit) = (node.paths.socket.clone(), Duration::from_secs(5));
-    let asked =
+    let pending =
         tokio::task::spawn_blocking(move || call_blocking(&socket, &AdminRequest::Status, limit));
     assert!(matches!(
-        asked.await.expect("no panic"),
+        pending.await.expect("no panic"),
         Ok(AdminResponse::Status(_))
     ));
     let nobody = node.paths.data.join("nobody.sock");

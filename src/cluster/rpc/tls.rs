@@ -99,7 +99,7 @@ pub struct CertificateFields {
 pub(super) fn parse_certificate_fields(der: &[u8]) -> Option<CertificateFields> {
     use x509_parser::extensions::GeneralName;
     let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
-    let mut facts = CertificateFields {
+    let mut fields = CertificateFields {
         key: fingerprint(&parsed.public_key().subject_public_key.data),
         until_s: parsed.validity().not_after.timestamp(),
         ..CertificateFields::default()
@@ -113,12 +113,12 @@ pub(super) fn parse_certificate_fields(der: &[u8]) -> Option<CertificateFields> 
             continue;
         };
         if let Some(node) = first.strip_prefix("node-") {
-            facts.node = node.parse().ok();
+            fields.node = node.parse().ok();
         } else if let Some(generation) = first.strip_prefix("generation-") {
-            facts.generation = generation.parse().ok()?;
+            fields.generation = generation.parse().ok()?;
         }
     }
-    Some(facts)
+    Some(fields)
 }
 
 /// The node to which a certificate belongs. Only for certificates that TLS has verified.
@@ -380,28 +380,30 @@ impl ServerCertVerifier for PinnedCaVerifier {
 
 /// Explains a failed handshake to the operator.
 pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
-    use rustls::CertificateError as Wrong;
+    use rustls::CertificateError as CertError;
     let tls = e
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
-        Some(rustls::Error::InvalidCertificate(Wrong::UnknownIssuer | Wrong::BadSignature)) => {
-            "its certificate belongs to another cluster".into()
-        }
         Some(rustls::Error::InvalidCertificate(
-            Wrong::NotValidForName | Wrong::NotValidForNameContext { .. },
+            CertError::UnknownIssuer | CertError::BadSignature,
+        )) => "its certificate belongs to another cluster".into(),
+        Some(rustls::Error::InvalidCertificate(
+            CertError::NotValidForName | CertError::NotValidForNameContext { .. },
         )) => "its certificate belongs to another node".into(),
-        Some(rustls::Error::InvalidCertificate(Wrong::Revoked)) => {
+        Some(rustls::Error::InvalidCertificate(CertError::Revoked)) => {
             "it presented an outdated certificate: a newer certificate has been issued".into()
         }
-        Some(rustls::Error::InvalidCertificate(Wrong::Expired | Wrong::ExpiredContext { .. })) => {
+        Some(rustls::Error::InvalidCertificate(
+            CertError::Expired | CertError::ExpiredContext { .. },
+        )) => {
             format!(
                 "its certificate has expired, {}",
                 clock_hint(clock::wall_s())
             )
         }
         Some(rustls::Error::InvalidCertificate(
-            Wrong::NotValidYet | Wrong::NotValidYetContext { .. },
+            CertError::NotValidYet | CertError::NotValidYetContext { .. },
         )) => format!(
             "its certificate is not valid yet, {}",
             clock_hint(clock::wall_s())

@@ -234,8 +234,8 @@ pub enum AdminResponse {
 
 impl PeerResponse {
     /// Encodes the response to a named call.
-    pub fn to<Q: Question<PeerRequest>>(answer: &Q::Answer) -> Self {
-        match serde_json::to_value(answer) {
+    pub fn to<Q: Question<PeerRequest>>(response: &Q::Answer) -> Self {
+        match serde_json::to_value(response) {
             Ok(serde_json::Value::Null) => Self::Done,
             Ok(value) => Self::Json(value),
             Err(e) => Self::Refused(e.to_string()),
@@ -440,7 +440,7 @@ pub trait AdminService: Send + Sync + 'static {
     /// Returns the reason and a remedy.
     fn guest(
         &self,
-        _shown: &str,
+        _token: &str,
         _admin_group: &str,
         _request: &AdminRequest,
     ) -> Result<Caller, String> {

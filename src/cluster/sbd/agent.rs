@@ -68,21 +68,21 @@ impl AgentParams {
 
     /// Parses `name=value` lines, as passed by a fencer.
     fn parse_lines(text: &str) -> Self {
-        let mut call = Self::default();
+        let mut params = Self::default();
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
-            call.set(name.trim(), value.trim());
+            params.set(name.trim(), value.trim());
         }
-        call
+        params
     }
 
     /// Parses command-line arguments.
-    fn parse_arguments(words: &[String]) -> Self {
-        let mut call = Self::default();
-        let mut words = words.iter();
-        while let Some(word) = words.next() {
-            let (name, value) = match word.split_once('=') {
+    fn parse_arguments(args: &[String]) -> Self {
+        let mut params = Self::default();
+        let mut args = args.iter();
+        while let Some(arg) = args.next() {
+            let (name, value) = match arg.split_once('=') {
                 Some((name, value)) => (name, Some(value)),
-                None => (word.as_str(), None),
+                None => (arg.as_str(), None),
             };
             let (name, value) = match name {
                 "-o" | "--action" => ("action", value),
@@ -91,35 +91,35 @@ impl AgentParams {
                 "--delay" => ("delay", value),
                 _ => continue,
             };
-            let value = value.or_else(|| words.next().map(String::as_str));
-            call.set(name, value.unwrap_or_default());
+            let value = value.or_else(|| args.next().map(String::as_str));
+            params.set(name, value.unwrap_or_default());
         }
-        call
+        params
     }
 }
 
-/// Runs the agent with the arguments `words` and returns its exit status.
-pub(super) fn run(words: &[String]) -> u8 {
-    if words == [worker::WORKER_ARGUMENT] {
-        return u8::from(worker::serve(|call| run_captured(&call)).is_err());
+/// Runs the agent with the arguments `args` and returns its exit status.
+pub(super) fn run(args: &[String]) -> u8 {
+    if args == [worker::WORKER_ARGUMENT] {
+        return u8::from(worker::serve(|params| run_captured(&params)).is_err());
     }
-    let call = if words.is_empty() {
+    let params = if args.is_empty() {
         let mut text = String::new();
         // Unreadable input leaves the disks unset, and the action is then rejected.
         let _ = io::stdin().read_to_string(&mut text);
         AgentParams::parse_lines(&text)
     } else {
-        AgentParams::parse_arguments(words)
+        AgentParams::parse_arguments(args)
     };
-    let (status, out) = match call.disks.len() {
+    let (status, out) = match params.disks.len() {
         // Only with three disks can a majority succeed while one hangs.
-        ..3 => run_captured(&call),
-        _ => worker::call(&call).unwrap_or_else(|e| {
+        ..3 => run_captured(&params),
+        _ => worker::call(&params).unwrap_or_else(|e| {
             let _ = writeln!(
                 io::stderr(),
                 "fence_sbd: failed to run the worker process: {e}"
             );
-            run_captured(&call)
+            run_captured(&params)
         }),
     };
     // A caller that closed standard output does not want it.
@@ -134,26 +134,26 @@ pub(super) fn run(words: &[String]) -> u8 {
 }
 
 /// The exit status or error, and the standard output.
-fn run_captured(call: &AgentParams) -> (Result<u8, String>, Vec<u8>) {
+fn run_captured(params: &AgentParams) -> (Result<u8, String>, Vec<u8>) {
     let mut out = Vec::new();
-    (run_action(call, &mut out), out)
+    (run_action(params, &mut out), out)
 }
 
-fn run_action(call: &AgentParams, out: &mut impl Write) -> Result<u8, String> {
-    let action = call.action.as_deref().unwrap_or("reboot");
+fn run_action(params: &AgentParams, out: &mut impl Write) -> Result<u8, String> {
+    let action = params.action.as_deref().unwrap_or("reboot");
     if matches!(action, "metadata" | "meta-data") {
         // The caller may have closed standard output.
         let _ = out.write_all(METADATA.as_bytes());
         return Ok(0);
     }
-    if call.disks.is_empty() {
+    if params.disks.is_empty() {
         return Err("parameter `devices` is missing; set it to the shared disks".to_owned());
     }
-    let order = match action {
+    let to_send = match action {
         "validate-all" => return Ok(0),
-        "monitor" => return read_disks(call, |_| Ok(0)),
+        "monitor" => return read_disks(params, |_| Ok(0)),
         "list" | "list-status" => {
-            for (node, message) in read_slots(call)? {
+            for (node, message) in read_slots(params)? {
                 let _ = match action {
                     "list" => writeln!(out, "{node},"),
                     _ => writeln!(
@@ -171,16 +171,16 @@ fn run_action(call: &AgentParams, out: &mut impl Write) -> Result<u8, String> {
         "reboot" => Some(Message::Reset),
         other => return Err(format!("unknown action `{other}`")),
     };
-    let node = call.plug.as_deref().filter(|plug| !plug.is_empty());
+    let node = params.plug.as_deref().filter(|plug| !plug.is_empty());
     let node = node.ok_or("parameter `plug` is missing; set it to the target node")?;
-    if let Some(message) = order {
+    if let Some(message) = to_send {
         if message != Message::Clear {
-            std::thread::sleep(Duration::from_millis(call.delay_ms));
+            std::thread::sleep(Duration::from_millis(params.delay_ms));
         }
-        tool::send_message(&call.disks, node, message).map_err(|error| error.to_string())?;
+        tool::send_message(&params.disks, node, message).map_err(|error| error.to_string())?;
         return Ok(0);
     }
-    let slots = read_slots(call)?;
+    let slots = read_slots(params)?;
     let slot = slots
         .iter()
         .find(|(owner, _)| owner.eq_ignore_ascii_case(node));
@@ -198,10 +198,10 @@ fn is_off(message: Option<Message>) -> bool {
 
 /// Reads all disks and returns the first result. More than half of them must be readable.
 fn read_disks<T: Send + 'static>(
-    call: &AgentParams,
+    params: &AgentParams,
     read: fn(&mut Disk) -> Result<T, Error>,
 ) -> Result<T, String> {
-    let results = parallel::run_on_each_disk(&call.disks, tool::WRITE_TIMEOUT, move |device| {
+    let results = parallel::run_on_each_disk(&params.disks, tool::WRITE_TIMEOUT, move |device| {
         let disk = Disk::open_exclusive(device, tool::WRITE_TIMEOUT)?;
         read(&mut disk.ok_or_else(|| parallel::timeout_error(device))?)
     });
@@ -214,8 +214,8 @@ fn read_disks<T: Send + 'static>(
 }
 
 /// Returns each slot's owner and message, as read from one of the disks.
-fn read_slots(call: &AgentParams) -> Result<Vec<(String, Option<Message>)>, String> {
-    read_disks(call, |disk| {
+fn read_slots(params: &AgentParams) -> Result<Vec<(String, Option<Message>)>, String> {
+    read_disks(params, |disk| {
         let mut slots = Vec::new();
         for slot in 0..disk.header.slots {
             let (owner, mailbox) = disk.look(slot)?;
@@ -234,34 +234,34 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let disk = dir.path().join("disk");
         std::fs::write(&disk, vec![0; 1 << 20]).expect("ours");
-        let prepare = |words: &str| {
-            let line = format!("sbd -d {} {words}", disk.display());
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            assert_eq!(tool::called_as(&words), Some(0));
+        let prepare = |args: &str| {
+            let line = format!("sbd -d {} {args}", disk.display());
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert_eq!(tool::called_as(&args), Some(0));
         };
         prepare("-2 0 -4 0 create");
         prepare("allocate h1");
-        let ask = |action: &str, plug: &str| {
+        let invoke = |action: &str, plug: &str| {
             let lines = format!("action={action}\ndevices={}\nplug={plug}\n", disk.display());
             let mut out = Vec::new();
             let status = run_action(&AgentParams::parse_lines(&lines), &mut out);
             (status, String::from_utf8(out).expect("text"))
         };
-        assert_eq!(ask("monitor", ""), (Ok(0), String::new()));
-        assert_eq!(ask("list", ""), (Ok(0), "h1,\n".to_owned()));
-        assert_eq!(ask("status", "h1").0, Ok(0));
-        assert_eq!(ask("off", "H1").0, Ok(0));
-        assert_eq!(ask("status", "h1").0, Ok(EXIT_POWERED_OFF));
-        assert_eq!(ask("on", "h1").0, Ok(0));
-        assert_eq!(ask("status", "h1").0, Ok(0));
-        assert!(ask("off", "h2").0.is_err());
-        assert!(ask("off", "").0.is_err());
-        assert!(ask("metadata", "").1.contains("name=\"devices\""));
+        assert_eq!(invoke("monitor", ""), (Ok(0), String::new()));
+        assert_eq!(invoke("list", ""), (Ok(0), "h1,\n".to_owned()));
+        assert_eq!(invoke("status", "h1").0, Ok(0));
+        assert_eq!(invoke("off", "H1").0, Ok(0));
+        assert_eq!(invoke("status", "h1").0, Ok(EXIT_POWERED_OFF));
+        assert_eq!(invoke("on", "h1").0, Ok(0));
+        assert_eq!(invoke("status", "h1").0, Ok(0));
+        assert!(invoke("off", "h2").0.is_err());
+        assert!(invoke("off", "").0.is_err());
+        assert!(invoke("metadata", "").1.contains("name=\"devices\""));
         std::fs::write(&disk, vec![0; 1 << 20]).expect("ours");
-        assert!(ask("monitor", "").0.is_err());
-        let words = ["-o", "off", "--devices=a,b", "-n", "h1"].map(str::to_owned);
+        assert!(invoke("monitor", "").0.is_err());
+        let args = ["-o", "off", "--devices=a,b", "-n", "h1"].map(str::to_owned);
         assert_eq!(
-            AgentParams::parse_arguments(&words),
+            AgentParams::parse_arguments(&args),
             AgentParams::parse_lines("action=off\ndevices=a,b\nport=h1")
         );
     }

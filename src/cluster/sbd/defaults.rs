@@ -8,9 +8,9 @@ pub const DEFAULTS: &str = "/etc/default/sbd";
 pub fn as_node_toml(defaults: &str, has_watchdog: bool) -> Option<String> {
     let value = |name: &str| {
         let lines = defaults.lines().map(str::trim);
-        let said = lines.filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
-        let mut said = said.map(|value| value.trim().trim_matches(['"', '\'']));
-        said.rfind(|value| !value.is_empty())
+        let values = lines.filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+        let mut values = values.map(|value| value.trim().trim_matches(['"', '\'']));
+        values.rfind(|value| !value.is_empty())
     };
     let devices = value("SBD_DEVICE")?.split(';').map(str::trim);
     let devices = devices.filter(|device| !device.is_empty());

@@ -46,7 +46,7 @@ pub enum Error {
 pub struct Disk {
     path: PathBuf,
     file: File,
-    memory: Vec<u8>,
+    buffer: Vec<u8>,
     /// The disk's header.
     pub header: Header,
 }
@@ -66,7 +66,7 @@ impl Disk {
         let mut disk = Self {
             path: path.into(),
             file,
-            memory: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
+            buffer: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
             header: Header::default(),
         };
         disk.header = disk.read_header()?;
@@ -85,8 +85,8 @@ impl Disk {
         // The sector size is the smallest unit that can be read.
         let sizes = [512, 1024, 2048, 4096];
         let mut fits = sizes.into_iter().filter(|size: &u32| {
-            let piece = aligned_slice(&mut memory, *size as usize);
-            file.read_exact_at(piece, 0).is_ok()
+            let buffer = aligned_slice(&mut memory, *size as usize);
+            file.read_exact_at(buffer, 0).is_ok()
         });
         let sector = fits.next().ok_or_else(|| {
             io(io::Error::other(
@@ -97,7 +97,7 @@ impl Disk {
         let mut disk = Self {
             path: path.into(),
             file,
-            memory: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
+            buffer: vec![0; MAX_SLOT_BYTES + BUFFER_ALIGNMENT],
             header,
         };
         for slot in 0..header.slots {
@@ -156,12 +156,12 @@ impl Disk {
                 let next = slot.checked_add(1).filter(|next| *next < self.header.slots);
                 slot = next.ok_or_else(|| Error::Full(self.path.clone()))?;
             }
-            let place = self.header.slot_offset(slot);
+            let offset = self.header.slot_offset(slot);
             self.write_at(
-                place + u64::from(self.header.sector),
+                offset + u64::from(self.header.sector),
                 &self.header.encode_mailbox(Message::Clear, ""),
             )?;
-            self.write_at(place, &self.header.encode_slot(Some(node)))?;
+            self.write_at(offset, &self.header.encode_slot(Some(node)))?;
             std::thread::sleep(Duration::from_secs(self.header.allocate_s.min(60).into()));
         }
     }
@@ -171,8 +171,8 @@ impl Disk {
     /// # Errors
     /// Fails on an I/O error.
     pub fn look(&mut self, slot: u8) -> Result<(Option<String>, Mailbox), Error> {
-        let (place, sector) = (self.header.slot_offset(slot), self.header.sector as usize);
-        let both = self.read_at(place, 2 * sector)?;
+        let (offset, sector) = (self.header.slot_offset(slot), self.header.sector as usize);
+        let both = self.read_at(offset, 2 * sector)?;
         let (slot, mailbox) = both.split_at(sector);
         Ok((format::parse_slot_owner(slot), Mailbox::parse(mailbox)))
     }
@@ -208,14 +208,14 @@ impl Disk {
     }
 
     fn read_at(&mut self, at: u64, length: usize) -> Result<&[u8], Error> {
-        let bytes = aligned_slice(&mut self.memory, length);
+        let bytes = aligned_slice(&mut self.buffer, length);
         let read = self.file.read_exact_at(bytes, at);
         read.map_err(|e| Error::Io(self.path.clone(), e))?;
         Ok(bytes)
     }
 
     fn write_at(&mut self, at: u64, content: &[u8]) -> Result<(), Error> {
-        let bytes = aligned_slice(&mut self.memory, content.len());
+        let bytes = aligned_slice(&mut self.buffer, content.len());
         bytes.copy_from_slice(content);
         let written = self.file.write_all_at(bytes, at);
         written.map_err(|e| Error::Io(self.path.clone(), e))
@@ -230,12 +230,12 @@ fn aligned_slice(memory: &mut [u8], length: usize) -> &mut [u8] {
 /// Opens with `O_DIRECT`. Some file systems lack it for a regular file that stands in for a disk,
 /// which only this host then uses.
 fn open_direct(path: &Path, to_write: bool) -> io::Result<File> {
-    let rights = if to_write {
+    let access = if to_write {
         OFlags::RDWR
     } else {
         OFlags::RDONLY
     };
-    let flags = rights | OFlags::SYNC | OFlags::CLOEXEC;
+    let flags = access | OFlags::SYNC | OFlags::CLOEXEC;
     let kind = std::fs::metadata(path)?.file_type();
     if !kind.is_block_device() && !kind.is_file() {
         return Err(io::Error::other("not a block device or regular file"));
@@ -252,7 +252,7 @@ mod tests {
     use super::*;
     use uuid::Uuid;
 
-    fn made(dir: &Path, uuid: u128) -> PathBuf {
+    fn create_disk(dir: &Path, uuid: u128) -> PathBuf {
         let header = Header {
             uuid: Some(Uuid::from_u128(uuid)),
             slots: 3,
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn node_finds_its_slot_and_message() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let path = made(dir.path(), 1);
+        let path = create_disk(dir.path(), 1);
         let mut disk = Disk::open(&path, true).expect("it was made");
         assert_eq!(disk.slot_of("h1").expect("there is room"), 0);
         assert_eq!(disk.slot_of("h2").expect("there is room"), 1);
@@ -297,10 +297,10 @@ mod tests {
     #[test]
     fn detects_reinitialized_disk() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let path = made(dir.path(), 1);
+        let path = create_disk(dir.path(), 1);
         let mut disk = Disk::open(&path, true).expect("it was made");
         let slot = disk.slot_of("h1").expect("there is room");
-        made(dir.path(), 2);
+        create_disk(dir.path(), 2);
         assert!(matches!(disk.orders(slot, "h1"), Err(Error::Changed(_))));
         std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
         assert!(matches!(disk.orders(slot, "h1"), Err(Error::NoHeader(_))));

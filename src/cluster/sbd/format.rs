@@ -161,10 +161,10 @@ pub struct Mailbox {
 
 impl Mailbox {
     pub(super) fn parse(bytes: &[u8]) -> Self {
-        let word = bytes.first().copied().unwrap_or(0);
-        let known = Message::ALL.into_iter().find(|one| *one as u8 == word);
+        let code = bytes.first().copied().unwrap_or(0);
+        let known = Message::ALL.into_iter().find(|one| *one as u8 == code);
         Self {
-            message: known.ok_or(word),
+            message: known.ok_or(code),
             from: parse_name(bytes),
         }
     }
@@ -212,8 +212,8 @@ mod tests {
         ("crashdump", "05766d"),
     ];
 
-    fn sector(hex: &str, size: usize) -> Vec<u8> {
-        let digits: Vec<u8> = hex.bytes().filter(u8::is_ascii_hexdigit).collect();
+    fn sector(encoded: &str, size: usize) -> Vec<u8> {
+        let digits: Vec<u8> = encoded.bytes().filter(u8::is_ascii_hexdigit).collect();
         let byte = |two: &[u8]| {
             let two = std::str::from_utf8(two).expect("digits");
             u8::from_str_radix(two, 16).expect("digits")
@@ -263,11 +263,11 @@ mod tests {
         assert_eq!(parse_slot_owner(&slot).as_deref(), Some(node));
         assert_eq!(header.encode_slot(Some(node)), slot);
         assert_eq!(parse_slot_owner(&sector("", 512)), None);
-        for (word, hex) in MAILBOXES {
-            let bytes = sector(hex, 512);
+        for (name, encoded) in MAILBOXES {
+            let bytes = sector(encoded, 512);
             let mailbox = Mailbox::parse(&bytes);
             let message = mailbox.message.expect("a word of sbd");
-            assert_eq!((message.as_str(), mailbox.from.as_str()), (word, "vm"));
+            assert_eq!((message.as_str(), mailbox.from.as_str()), (name, "vm"));
             assert_eq!(header.encode_mailbox(message, "vm"), bytes);
         }
         assert_eq!(Mailbox::parse(&sector("09", 512)).message, Err(9));

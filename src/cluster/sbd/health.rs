@@ -20,14 +20,14 @@ pub struct Health(Vec<Arc<MonitoredDisk>>);
 #[derive(Debug)]
 struct MonitoredDisk {
     path: PathBuf,
-    seen: Mutex<DiskCheck>,
+    check: Mutex<DiskCheck>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 struct DiskCheck {
     /// Start time of the last check.
     began: Mono,
-    is_under_way: bool,
+    is_running: bool,
     /// Last header read; `None` if the disk was unreadable.
     header: Option<Header>,
 }
@@ -36,8 +36,8 @@ impl Health {
     /// Starts a first check, so that results are ready for the first scrape.
     pub fn new(disks: Vec<PathBuf>) -> Self {
         let watched = |path| {
-            let seen = Mutex::default();
-            let disk = Arc::new(MonitoredDisk { path, seen });
+            let check = Mutex::default();
+            let disk = Arc::new(MonitoredDisk { path, check });
             disk.poll_check(Mono::now());
             disk
         };
@@ -59,12 +59,12 @@ impl Health {
         );
         let now = Mono::now();
         for disk in &self.0 {
-            let seen = disk.poll_check(now);
-            let waits_ms = now.since(seen.began);
-            let hangs = seen.is_under_way && waits_ms >= HUNG_READ_TIMEOUT_MS;
-            let header = seen.header.filter(|_| !hangs);
+            let check = disk.poll_check(now);
+            let waits_ms = now.since(check.began);
+            let hangs = check.is_running && waits_ms >= HUNG_READ_TIMEOUT_MS;
+            let header = check.header.filter(|_| !hangs);
             // The first check is still running, so the state is unknown.
-            if header.is_none() && seen.is_under_way && !hangs {
+            if header.is_none() && check.is_running && !hangs {
                 continue;
             }
             let path = disk.path.display().to_string();
@@ -89,25 +89,25 @@ impl Health {
 impl MonitoredDisk {
     /// Returns the last result, and starts a background check if it is stale.
     fn poll_check(self: &Arc<Self>, now: Mono) -> DiskCheck {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_fresh = seen.began > Mono::default() && now.since(seen.began) < CHECK_CACHE_TTL_MS;
-        if seen.is_under_way || is_fresh {
-            return *seen;
+        let mut check = self.check.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_fresh = check.began > Mono::default() && now.since(check.began) < CHECK_CACHE_TTL_MS;
+        if check.is_running || is_fresh {
+            return *check;
         }
-        let known = *seen;
+        let previous = *check;
         let disk = Arc::clone(self);
-        let looking = std::thread::Builder::new().name("sbd".into());
-        let looking = looking.spawn(move || {
+        let reader = std::thread::Builder::new().name("sbd".into());
+        let reader = reader.spawn(move || {
             let header = Disk::open(&disk.path, false).map(|disk| disk.header);
-            let mut seen = disk.seen.lock().unwrap_or_else(PoisonError::into_inner);
-            seen.is_under_way = false;
-            seen.header = header.ok();
+            let mut check = disk.check.lock().unwrap_or_else(PoisonError::into_inner);
+            check.is_running = false;
+            check.header = header.ok();
         });
-        seen.began = now;
-        seen.is_under_way = looking.is_ok();
-        match known.header {
-            Some(_) => known,
-            None => *seen,
+        check.began = now;
+        check.is_running = reader.is_ok();
+        match previous.header {
+            Some(_) => previous,
+            None => *check,
         }
     }
 }
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn readable_disk_is_healthy() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (disk, gone) = (dir.path().join("disk"), dir.path().join("gone"));
+        let (disk, missing) = (dir.path().join("disk"), dir.path().join("gone"));
         std::fs::File::create(&disk)
             .and_then(|file| file.set_len(4 << 20))
             .expect("a file");
@@ -132,8 +132,8 @@ mod tests {
             ..Header::default()
         };
         Disk::create(&disk, header).expect("a disk");
-        let health = Health::new(vec![disk.clone(), gone.clone()]);
-        let says = || {
+        let health = Health::new(vec![disk.clone(), missing.clone()]);
+        let samples = || {
             let mut lines = Vec::new();
             for family in health.families() {
                 for sample in family.samples {
@@ -146,17 +146,17 @@ mod tests {
             }
             lines
         };
-        let [disk, gone] = [disk, gone].map(|path| path.display().to_string());
+        let [disk, missing] = [disk, missing].map(|path| path.display().to_string());
         let expected = [
             format!("{disk} healthy 1"),
-            format!("{gone} unhealthy 1"),
+            format!("{missing} unhealthy 1"),
             format!("{disk} msgwait 14"),
             format!("{disk} watchdog 7"),
         ];
         let until = Mono::now().plus(5_000);
-        while says() != expected && Mono::now() < until {
+        while samples() != expected && Mono::now() < until {
             std::thread::yield_now();
         }
-        assert_eq!(says(), expected);
+        assert_eq!(samples(), expected);
     }
 }

@@ -63,7 +63,7 @@ pub(super) fn timeout_error(device: &Path) -> Error {
 #[doc(hidden)]
 pub fn read_headers(devices: &[PathBuf], limit: Duration) -> Vec<Result<Header, Error>> {
     run_on_each_disk(devices, limit, move |device| {
-        let _turn = HeaderReadLock::acquire(device, limit)?;
+        let _lock = HeaderReadLock::acquire(device, limit)?;
         Ok(Disk::open(device, false)?.header)
     })
 }

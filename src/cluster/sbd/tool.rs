@@ -90,8 +90,8 @@ pub fn called_as(args: &[String]) -> Option<u8> {
         Some("fence_sbd") => return Some(agent::run(rest)),
         _ => return None,
     }
-    let words = std::iter::once("sbd".to_owned()).chain(rest.iter().cloned());
-    Some(match SbdCli::try_parse_from(words) {
+    let argv = std::iter::once("sbd".to_owned()).chain(rest.iter().cloned());
+    Some(match SbdCli::try_parse_from(argv) {
         Ok(sbd) => run(&sbd.tool),
         Err(e) => {
             // The caller may have closed standard output.
@@ -127,7 +127,7 @@ pub fn run(tool: &SbdArgs) -> u8 {
 /// Runs a per-disk command.
 fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
     let (name, mut out) = (device.display(), io::stdout().lock());
-    let mut say = |text: String| {
+    let mut print = |text: String| {
         // The caller may have closed standard output.
         let _ = writeln!(out, "{text}");
     };
@@ -142,16 +142,16 @@ fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
                 msgwait_s: tool.msgwait.unwrap_or(tool.watchdog.saturating_mul(2)),
                 ..Header::default()
             };
-            let made = Disk::create(device, header)?;
-            say(format!(
+            let created = Disk::create(device, header)?;
+            print(format!(
                 "Device {name} is initialized (uuid: {}).",
-                made.uuid.unwrap_or_default()
+                created.uuid.unwrap_or_default()
             ));
         }
         Command::Dump(_) => {
-            say(format!("==Dumping header on disk {name}"));
+            print(format!("==Dumping header on disk {name}"));
             let disk = Disk::open(device, false)
-                .inspect_err(|_| say(format!("==Header on disk {name} NOT dumped")))?;
+                .inspect_err(|_| print(format!("==Header on disk {name} NOT dumped")))?;
             let header = disk.header;
             let uuid = header.uuid.map_or("none".into(), |uuid| uuid.to_string());
             for (what, value) in [
@@ -163,22 +163,22 @@ fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
                 ("Timeout (loop)", header.loop_s.to_string()),
                 ("Timeout (msgwait)", header.msgwait_s.to_string()),
             ] {
-                say(format!("{what:<19}: {value}"));
+                print(format!("{what:<19}: {value}"));
             }
-            say(format!("==Header on disk {name} is dumped"));
+            print(format!("==Header on disk {name} is dumped"));
         }
         Command::List(_) => {
             let mut disk = Disk::open(device, false)?;
             for slot in 0..disk.header.slots {
                 if let (Some(owner), mailbox) = disk.look(slot)? {
-                    let word = mailbox.message.map_or("unknown", Message::as_str);
-                    say(format!("{slot}\t{owner}\t{word}\t{}", mailbox.from));
+                    let label = mailbox.message.map_or("unknown", Message::as_str);
+                    print(format!("{slot}\t{owner}\t{label}\t{}", mailbox.from));
                 }
             }
         }
         Command::Allocate { node } => {
             let slot = Disk::open(device, true)?.slot_of(node)?;
-            say(format!("{node} has slot {slot} of {name}."));
+            print(format!("{node} has slot {slot} of {name}."));
         }
         Command::Message { .. } => {}
     }
@@ -214,14 +214,14 @@ pub(super) fn send_message(devices: &[PathBuf], node: &str, message: Message) ->
 mod tests {
     use super::*;
 
-    fn sbd(disks: &[&Path], words: &[&str]) -> u8 {
+    fn sbd(disks: &[&Path], command: &[&str]) -> u8 {
         let disks = disks
             .iter()
             .flat_map(|disk| ["-d".into(), disk.display().to_string()]);
-        let words = words.iter().map(|word| (*word).to_owned());
+        let command = command.iter().map(|arg| (*arg).to_owned());
         let args: Vec<String> = std::iter::once("/usr/sbin/sbd".to_owned())
             .chain(disks)
-            .chain(words)
+            .chain(command)
             .collect();
         called_as(&args).expect("it was called so")
     }

@@ -27,17 +27,26 @@ impl Machine {
     /// Returns the leader's part of a heartbeat: unresponsive nodes to refuse, and fenced
     /// incarnations.
     pub(super) fn leader_heartbeat_fields(&self) -> QuorumHeartbeat {
-        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
+        let Some(detector) = self
+            .quorum
+            .detector
+            .as_ref()
+            .filter(|detector| detector.majority)
+        else {
             return QuorumHeartbeat::default();
         };
-        let doubted = lead.doubted.iter().map(|(id, ms)| (*id, *ms));
-        let (doubts, suspects): (Vec<_>, Vec<_>) = doubted.partition(|(_, ms)| *ms == 0);
-        let ears = self.promised.ears.iter();
+        let refusal_thresholds = detector
+            .refusal_thresholds
+            .iter()
+            .map(|(id, ms)| (*id, *ms));
+        let (to_refuse, suspects): (Vec<_>, Vec<_>) =
+            refusal_thresholds.partition(|(_, ms)| *ms == 0);
+        let peers = self.quorum.peers.iter();
         QuorumHeartbeat {
-            doubts: doubts.into_iter().map(|(id, _)| id).collect(),
+            doubts: to_refuse.into_iter().map(|(id, _)| id).collect(),
             suspects,
-            dead: ears
-                .filter_map(|(id, ear)| Some((*id, ear.dead?)))
+            dead: peers
+                .filter_map(|(id, tracker)| Some((*id, tracker.dead_incarnation?)))
                 .collect(),
             ..QuorumHeartbeat::default()
         }
@@ -46,77 +55,95 @@ impl Machine {
     /// Evaluates all peers while this node is the leader.
     pub(super) fn run_failure_detector(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.leader != Some(self.me) {
-            self.promised.lead = None;
+            self.quorum.detector = None;
             return;
         }
-        let mut lead = self.promised.lead.take().unwrap_or_else(|| DetectorState {
-            since: now,
-            ..DetectorState::default()
-        });
+        let mut detector = self
+            .quorum
+            .detector
+            .take()
+            .unwrap_or_else(|| DetectorState {
+                since: now,
+                ..DetectorState::default()
+            });
         let votes = |id: &NodeId| self.voters.iter().any(|set| set.contains(id));
-        lead.followed.retain(|id, _| votes(id));
-        let moment = majority_ack_time(&self.voters, &lead.followed, self.me, now);
+        detector.followed.retain(|id, _| votes(id));
+        let ack_time = majority_ack_time(&self.voters, &detector.followed, self.me, now);
         // Nodes send heartbeats to voters only, so a leader that is no longer a voter receives
         // none.
-        let majority =
-            votes(&self.me) && moment.is_some_and(|moment| moment.plus(self.timing.lease_ms) > now);
-        if majority != lead.majority {
-            lead.majority = majority;
+        let majority = votes(&self.me)
+            && ack_time.is_some_and(|ack_time| ack_time.plus(self.timing.lease_ms) > now);
+        if majority != detector.majority {
+            detector.majority = majority;
             effects.push(Effect::Majority(majority));
         }
         if majority {
-            self.evaluate_peers(now, &mut lead, effects);
+            self.evaluate_peers(now, &mut detector, effects);
         }
-        self.promised.lead = Some(lead);
+        self.quorum.detector = Some(detector);
     }
 
-    fn evaluate_peers(&mut self, now: Mono, lead: &mut DetectorState, effects: &mut Vec<Effect>) {
-        lead.told.retain(|id, _| self.members.contains(id));
-        lead.pledges.retain(|id, _| self.members.contains(id));
-        lead.doubted.retain(|id, _| self.members.contains(id));
-        lead.startups.retain(|id, _| self.members.contains(id));
+    fn evaluate_peers(
+        &mut self,
+        now: Mono,
+        detector: &mut DetectorState,
+        effects: &mut Vec<Effect>,
+    ) {
+        detector.reported.retain(|id, _| self.members.contains(id));
+        detector.policies.retain(|id, _| self.members.contains(id));
+        detector
+            .refusal_thresholds
+            .retain(|id, _| self.members.contains(id));
+        detector.startups.retain(|id, _| self.members.contains(id));
         for &id in &self.members {
-            let known = lead.told.get(&id).copied();
-            let (state, pledge, startup) = if id == self.me {
+            let last_reported = detector.reported.get(&id).copied();
+            let (state, expiry_policy, startup) = if id == self.me {
                 let incarnation = self.incarnation;
-                let state = match now < self.lets_go_until {
-                    true => known,
+                let state = match now < self.stopping_until {
+                    true => last_reported,
                     false => Some(PeerState::Alive { incarnation }),
                 };
-                (state, self.pledge, self.startup)
+                (state, self.expiry_policy, self.startup)
             } else {
-                let verdict = self.evaluate_peer(now, id, lead);
-                match self.refusal_threshold_ms(now, id, verdict, lead) {
-                    Some(ms) if lead.doubted.insert(id, ms) != Some(ms) => self.ask_at = now,
+                let verdict = self.evaluate_peer(now, id, detector);
+                match self.refusal_threshold_ms(now, id, verdict, detector) {
+                    Some(ms) if detector.refusal_thresholds.insert(id, ms) != Some(ms) => {
+                        self.next_heartbeat_at = now
+                    }
                     Some(_) => {}
-                    None => drop(lead.doubted.remove(&id)),
+                    None => drop(detector.refusal_thresholds.remove(&id)),
                 }
-                let ear = self.promised.ears.get(&id);
-                let word = ear.and_then(|ear| ear.said).unwrap_or_default().0;
+                let tracker = self.quorum.peers.get(&id);
+                let advertised_policy = tracker
+                    .and_then(|tracker| tracker.advertised)
+                    .unwrap_or_default()
+                    .0;
                 (
-                    self.confirmed_peer_state(now, id, verdict, known),
-                    word.pledge,
-                    word.startup,
+                    self.confirmed_peer_state(now, id, verdict, last_reported),
+                    advertised_policy.pledge,
+                    advertised_policy.startup,
                 )
             };
-            if let Some(state) = state.filter(|state| known != Some(*state)) {
+            if let Some(state) = state.filter(|state| last_reported != Some(*state)) {
                 if !is_unresponsive(state) {
-                    lead.powered_off.remove(&id);
-                    if lead.startups.insert(id, startup).unwrap_or_default() != startup {
+                    detector.powered_off.remove(&id);
+                    if detector.startups.insert(id, startup).unwrap_or_default() != startup {
                         effects.push(Effect::Startup(id, startup));
                     }
                 }
-                lead.told.insert(id, state);
+                detector.reported.insert(id, state);
                 effects.push(Effect::Peer(id, state));
             }
             // A node that joined below cluster level 2 reports its startup information only later.
             let is_alive = matches!(state, Some(PeerState::Alive { .. }));
-            if is_alive && lead.startups.insert(id, startup).unwrap_or_default() != startup {
+            if is_alive && detector.startups.insert(id, startup).unwrap_or_default() != startup {
                 effects.push(Effect::Startup(id, startup));
             }
-            if let Some(pledge) = pledge.filter(|pledge| lead.pledges.get(&id) != Some(pledge)) {
-                lead.pledges.insert(id, pledge);
-                effects.push(Effect::Pledged(id, pledge));
+            if let Some(expiry_policy) = expiry_policy
+                .filter(|expiry_policy| detector.policies.get(&id) != Some(expiry_policy))
+            {
+                detector.policies.insert(id, expiry_policy);
+                effects.push(Effect::Pledged(id, expiry_policy));
             }
         }
     }
@@ -128,12 +155,13 @@ impl Machine {
         now: Mono,
         id: NodeId,
         verdict: Option<PeerState>,
-        known: Option<PeerState>,
+        last_reported: Option<PeerState>,
     ) -> Option<PeerState> {
-        let is_refused = || known.is_some_and(is_lost) || self.lease_free_from(now, id).is_some();
+        let is_refused =
+            || last_reported.is_some_and(is_lost) || self.lease_free_from(now, id).is_some();
         match verdict {
             Some(PeerState::Lost { heard }) if !is_refused() => match self.loss_ms {
-                0 => known,
+                0 => last_reported,
                 _ => Some(PeerState::Suspect { heard }),
             },
             verdict => verdict,
@@ -147,7 +175,7 @@ impl Machine {
         now: Mono,
         id: NodeId,
         verdict: Option<PeerState>,
-        lead: &DetectorState,
+        detector: &DetectorState,
     ) -> Option<u64> {
         // Heartbeats do not reach all voters at the same moment.
         let agreed = |ms: u64| ms.saturating_sub(2 * self.timing.renew_ms).max(1);
@@ -155,15 +183,15 @@ impl Machine {
             PeerState::Alive { .. } => None,
             PeerState::Suspect { .. } => {
                 let lapsed = self
-                    .peer_short_lease_expiry(id, lead)
+                    .peer_short_lease_expiry(id, detector)
                     .is_some_and(|at| at <= now);
                 lapsed.then(|| agreed(self.timing.lease_ms))
             }
             PeerState::Lost { .. } | PeerState::Expired => {
                 let is_settled = self.loss_ms == 0
-                    || lead.told.get(&id).copied().is_some_and(is_lost)
-                    || lead.powered_off.contains(&id)
-                    || now > self.lost_at(id, lead).plus(UNREACHABLE_GRACE_MS);
+                    || detector.reported.get(&id).copied().is_some_and(is_lost)
+                    || detector.powered_off.contains(&id)
+                    || now > self.lost_at(id, detector).plus(UNREACHABLE_GRACE_MS);
                 Some(if is_settled {
                     0
                 } else {
@@ -174,43 +202,43 @@ impl Machine {
     }
 
     /// When a node that holds addresses under the short lease has been silent for its length.
-    fn peer_short_lease_expiry(&self, id: NodeId, lead: &DetectorState) -> Option<Mono> {
-        let heard = self.promised.last_heartbeat(id, lead.since);
-        let holds = self.promised.short_leases.contains(&id);
+    fn peer_short_lease_expiry(&self, id: NodeId, detector: &DetectorState) -> Option<Mono> {
+        let heard = self.quorum.last_heartbeat(id, detector.since);
+        let holds = self.quorum.short_leases.contains(&id);
         holds.then(|| heard.plus(self.timing.lease_ms))
     }
 
     /// The leader's own opinion of a peer.
-    fn evaluate_peer(&self, now: Mono, id: NodeId, lead: &DetectorState) -> Option<PeerState> {
-        let known = lead.told.get(&id).copied();
-        let ear = self.promised.ears.get(&id);
-        let life = ear.and_then(|ear| ear.heard);
-        let patience = self.suspicion_timeout_for(id);
-        if let Some((heard, incarnation)) = life
-            && (now.since(heard) <= patience || seeded(Bug::NeverSuspect))
+    fn evaluate_peer(&self, now: Mono, id: NodeId, detector: &DetectorState) -> Option<PeerState> {
+        let last_reported = detector.reported.get(&id).copied();
+        let tracker = self.quorum.peers.get(&id);
+        let last_heard = tracker.and_then(|tracker| tracker.last_heard);
+        let timeout_ms = self.suspicion_timeout_for(id);
+        if let Some((heard, incarnation)) = last_heard
+            && (now.since(heard) <= timeout_ms || seeded(Bug::NeverSuspect))
         {
             // The previous leader may be frozen and resume its transition. So nothing is planned
             // before all nodes know of this term or have had the time to fall silent.
-            let term = ear.map(|ear| ear.term);
-            let knows = term >= Some(self.term) || now.since(lead.since) > patience;
-            let is_known = matches!(known, Some(PeerState::Alive { .. }));
-            return match knows || is_known {
+            let term = tracker.map(|tracker| tracker.term);
+            let knows_term = term >= Some(self.term) || now.since(detector.since) > timeout_ms;
+            let was_alive = matches!(last_reported, Some(PeerState::Alive { .. }));
+            return match knows_term || was_alive {
                 true => Some(PeerState::Alive { incarnation }),
-                false => known,
+                false => last_reported,
             };
         }
-        if !known.is_some_and(is_unresponsive) && now <= self.suspect_at(id, lead) {
-            return known;
+        if !last_reported.is_some_and(is_unresponsive) && now <= self.suspect_at(id, detector) {
+            return last_reported;
         }
-        let heard = life.is_some();
-        let lost = known.is_some_and(is_lost)
-            || lead.powered_off.contains(&id)
-            || now > self.lost_at(id, lead);
+        let heard = last_heard.is_some();
+        let lost = last_reported.is_some_and(is_lost)
+            || detector.powered_off.contains(&id)
+            || now > self.lost_at(id, detector);
         if !lost {
             return Some(PeerState::Suspect { heard });
         }
         let stopped = self.stop_deadline(now, id).is_some_and(|at| now > at);
-        Some(match stopped || known == Some(PeerState::Expired) {
+        Some(match stopped || last_reported == Some(PeerState::Expired) {
             true => PeerState::Expired,
             false => PeerState::Lost { heard },
         })
@@ -218,23 +246,23 @@ impl Machine {
 
     /// Silence counts from the last heartbeat, or from when this node last had no contact with a
     /// majority, whichever is later.
-    fn unresponsive_since(&self, id: NodeId, lead: &DetectorState) -> Mono {
-        let heard = self.promised.last_heartbeat(id, lead.since);
-        heard.max(self.promised.deaf_until)
+    fn unresponsive_since(&self, id: NodeId, detector: &DetectorState) -> Mono {
+        let heard = self.quorum.last_heartbeat(id, detector.since);
+        heard.max(self.quorum.isolated_until)
     }
 
-    fn suspect_at(&self, id: NodeId, lead: &DetectorState) -> Mono {
+    fn suspect_at(&self, id: NodeId, detector: &DetectorState) -> Mono {
         let since = self
-            .unresponsive_since(id, lead)
-            .max(self.promised.slept_until);
+            .unresponsive_since(id, detector)
+            .max(self.quorum.paused_until);
         since.plus(self.suspicion_timeout_for(id))
     }
 
-    fn lost_at(&self, id: NodeId, lead: &DetectorState) -> Mono {
+    fn lost_at(&self, id: NodeId, detector: &DetectorState) -> Mono {
         let lost = self
-            .unresponsive_since(id, lead)
+            .unresponsive_since(id, detector)
             .plus(self.loss_timeout(id));
-        lost.max(self.suspect_at(id, lead))
+        lost.max(self.suspect_at(id, detector))
     }
 
     /// The longer of this node's loss timeout and the peer's, which may have a slower profile.
@@ -242,44 +270,57 @@ impl Machine {
         if self.loss_ms == 0 || seeded(Bug::SuspectIsLost) {
             return 0;
         }
-        let said = self.promised.ears.get(&id).and_then(|ear| ear.said);
-        self.loss_ms.max(said.map_or(0, |(word, _)| word.loss_ms))
+        let advertised = self
+            .quorum
+            .peers
+            .get(&id)
+            .and_then(|tracker| tracker.advertised);
+        self.loss_ms
+            .max(advertised.map_or(0, |(policy, _)| policy.loss_ms))
     }
 
     /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
     /// restart.
     fn suspicion_timeout_for(&self, id: NodeId) -> u64 {
-        let ear = self.promised.ears.get(&id);
-        let suspect_ms = ear.map_or(0, |ear| ear.suspicion_timeout_ms(&self.timing));
-        suspect_ms.max(suspicion_timeout_ms(&self.timing, &self.hung_up, id))
+        let tracker = self.quorum.peers.get(&id);
+        let suspect_ms = tracker.map_or(0, |tracker| tracker.suspicion_timeout_ms(&self.timing));
+        suspect_ms.max(suspicion_timeout_ms(&self.timing, &self.daemon_exits, id))
     }
 
     /// Returns the nodes that this voter has seen before and that are now unresponsive.
     pub(super) fn unresponsive_nodes(&self, now: Mono) -> Vec<NodeId> {
         let is_unheard = |id: &NodeId| {
-            let heard = self.promised.ears.get(id).and_then(|ear| ear.heard);
+            let heard = self
+                .quorum
+                .peers
+                .get(id)
+                .and_then(|tracker| tracker.last_heard);
             heard.is_some_and(|(at, _)| now.since(at) > self.suspicion_timeout_for(*id))
         };
         self.members.iter().copied().filter(is_unheard).collect()
     }
 
     fn voter_config_ids(&self) -> (VoterConfigId, VoterConfigId) {
-        (self.promised.roll, self.promised.newest_voter_config())
+        (self.quorum.voter_config, self.quorum.newest_voter_config())
     }
 
     fn lease_free_from(&self, now: Mono, id: NodeId) -> Option<Mono> {
-        let judge = &self.promised.judge;
-        judge.lease_free_from(now, id, &self.voters, self.voter_config_ids())
+        let refusals = &self.quorum.refusals;
+        refusals.lease_free_from(now, id, &self.voters, self.voter_config_ids())
     }
 
     /// Proofs for the nodes that a majority refuses.
     pub(super) fn lapse_proofs(&self, now: Mono) -> Vec<LeaseLapseProof> {
         let valid_until = now.plus(LAPSE_VALID_MS);
         let lapse = |&node: &NodeId| {
-            let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
-            let drift_ms = said.map_or(0, |(word, _)| word.drift_ms);
+            let advertised = self
+                .quorum
+                .peers
+                .get(&node)
+                .and_then(|tracker| tracker.advertised);
+            let drift_ms = advertised.map_or(0, |(policy, _)| policy.drift_ms);
             let drifted = |at: Mono| at.plus(drift_ms.max(self.timing.drift_ms));
-            let renewals = &self.promised.renewals;
+            let renewals = &self.quorum.renewals;
             let renewed =
                 renewals.lease_free_from(valid_until, node, &self.voters, self.voter_config_ids());
             LeaseLapseProof {
@@ -289,8 +330,13 @@ impl Machine {
                 valid_until,
             }
         };
-        let lead = self.promised.lead.iter().filter(|lead| lead.majority);
-        lead.flat_map(|lead| lead.doubted.keys())
+        let detector = self
+            .quorum
+            .detector
+            .iter()
+            .filter(|detector| detector.majority);
+        detector
+            .flat_map(|detector| detector.refusal_thresholds.keys())
             .map(lapse)
             .collect()
     }
@@ -299,12 +345,12 @@ impl Machine {
     /// majority refuses. For the others it is derived from this voter's own promise, since all
     /// voters answered the same heartbeats and learn of a refusal in time.
     pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
-        if !self.promises {
+        if !self.uses_quorum_leases {
             return Vec::new();
         }
         let others = self.members.iter().filter(|id| **id != self.me);
         let end = |id: NodeId| {
-            let promised = self.promised.voter.granted_until(id);
+            let promised = self.quorum.voter.granted_until(id);
             let unheard = promised.max(now).plus(self.timing.suspect_ms);
             self.lease_free_from(now, id).unwrap_or(unheard)
         };
@@ -314,34 +360,43 @@ impl Machine {
     /// When a node that a majority refuses is past its lease and its stop deadline.
     fn stop_deadline(&self, now: Mono, id: NodeId) -> Option<Mono> {
         let free = self.lease_free_from(now, id)?;
-        let Some(ear) = self.promised.ears.get(&id) else {
+        let Some(tracker) = self.quorum.peers.get(&id) else {
             return Some(free.plus(self.timing.drift_ms + self.timing.stop_deadline_ms));
         };
-        let stopped = free.plus(ear.stop_duration_ms(&self.timing));
-        Some(stopped.max(ear.first_lease_deadline(&self.timing)))
+        let stopped = free.plus(tracker.stop_duration_ms(&self.timing));
+        Some(stopped.max(tracker.first_lease_deadline(&self.timing)))
     }
 
     /// Returns the next time at which a timeout changes the state of a peer.
     pub(super) fn next_peer_timeout(&self, now: Mono) -> Mono {
         let never = Mono(u64::MAX);
-        let Some(lead) = self.promised.lead.as_ref().filter(|lead| lead.majority) else {
+        let Some(detector) = self
+            .quorum
+            .detector
+            .as_ref()
+            .filter(|detector| detector.majority)
+        else {
             return never;
         };
         let others = self.members.iter().filter(|id| **id != self.me);
-        let due = others.filter_map(|&id| match lead.told.get(&id) {
+        let due = others.filter_map(|&id| match detector.reported.get(&id) {
             Some(PeerState::Expired) => None,
             Some(PeerState::Lost { .. }) => Some(self.stop_deadline(now, id)?.plus(1)),
             Some(PeerState::Suspect { .. }) => {
-                let lost = self.lost_at(id, lead).plus(1);
-                let moments = self
-                    .peer_short_lease_expiry(id, lead)
+                let lost = self.lost_at(id, detector).plus(1);
+                let deadlines = self
+                    .peer_short_lease_expiry(id, detector)
                     .into_iter()
                     .chain([lost]);
-                moments.filter(|at| *at > now).min()
+                deadlines.filter(|at| *at > now).min()
             }
             // The peer must be refused first, and the voters' responses wake this node.
-            Some(PeerState::Alive { .. }) | None if lead.doubted.contains_key(&id) => None,
-            Some(PeerState::Alive { .. }) | None => Some(self.suspect_at(id, lead).plus(1)),
+            Some(PeerState::Alive { .. }) | None
+                if detector.refusal_thresholds.contains_key(&id) =>
+            {
+                None
+            }
+            Some(PeerState::Alive { .. }) | None => Some(self.suspect_at(id, detector).plus(1)),
         });
         due.min().unwrap_or(never)
     }

@@ -15,12 +15,12 @@ struct World {
     now: Mono,
     nodes: Vec<Machine>,
     cut: BTreeSet<(u32, u32)>,
-    deaf: BTreeSet<u32>,
+    cannot_receive: BTreeSet<u32>,
     stopped: BTreeSet<u32>,
-    wire: Vec<(Mono, u32, u32, Event)>,
+    in_flight: Vec<(Mono, u32, u32, Event)>,
     log: Vec<(Mono, u32, Effect)>,
     /// Each node's note on disk.
-    notes: BTreeMap<u32, VoterRecord>,
+    records: BTreeMap<u32, VoterRecord>,
 }
 
 impl World {
@@ -29,22 +29,22 @@ impl World {
         let nodes = (1..=n)
             .map(|i| Machine::new(NodeId(i), u64::from(i) * 100, T))
             .collect();
-        let (cut, deaf, stopped, wire, log, notes) = Default::default();
+        let (cut, cannot_receive, stopped, in_flight, log, records) = Default::default();
         Self {
             now,
             nodes,
             cut,
-            deaf,
+            cannot_receive,
             stopped,
-            wire,
+            in_flight,
             log,
-            notes,
+            records,
         }
     }
 
-    fn elect(&mut self, term: u64, leader: u32, told: &[u32]) {
+    fn elect(&mut self, term: u64, leader: u32, notified: &[u32]) {
         let all: BTreeSet<NodeId> = (1..=self.nodes.len() as u32).map(NodeId).collect();
-        for id in told {
+        for id in notified {
             let event = Event::Leadership {
                 term: Term(term),
                 leader: Some(NodeId(leader)),
@@ -61,7 +61,7 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Ask(to, renewal) => {
-                    self.wire
+                    self.in_flight
                         .push((self.now.plus(1), id, to.0, Event::Renewal(renewal)));
                 }
                 Effect::Answer(to, grant) => {
@@ -69,22 +69,23 @@ impl World {
                         from: NodeId(id),
                         grant,
                     };
-                    self.wire.push((self.now.plus(1), id, to.0, event));
+                    self.in_flight.push((self.now.plus(1), id, to.0, event));
                 }
-                Effect::Question(to, question) => {
-                    self.wire
-                        .push((self.now.plus(1), id, to.0, Event::Question(question)));
+                Effect::Question(to, heartbeat) => {
+                    self.in_flight
+                        .push((self.now.plus(1), id, to.0, Event::Question(heartbeat)));
                 }
-                Effect::Note(note) => {
-                    self.notes.insert(id, note);
-                    self.wire.push((self.now.plus(1), id, id, Event::Noted));
+                Effect::Note(record) => {
+                    self.records.insert(id, record);
+                    self.in_flight
+                        .push((self.now.plus(1), id, id, Event::Noted));
                 }
-                Effect::Reply(to, answer) => {
+                Effect::Reply(to, response) => {
                     let event = Event::Answer {
                         from: NodeId(id),
-                        answer,
+                        answer: response,
                     };
-                    self.wire.push((self.now.plus(1), id, to.0, event));
+                    self.in_flight.push((self.now.plus(1), id, to.0, event));
                 }
                 other => self.log.push((self.now, id, other)),
             }
@@ -95,12 +96,12 @@ impl World {
         for _ in 0..ms {
             self.now = self.now.plus(1);
             let due: Vec<_> = self
-                .wire
+                .in_flight
                 .extract_if(.., |(at, ..)| *at <= self.now)
                 .collect();
             for (_, from, to, event) in due {
                 let cut = self.cut.contains(&(from, to)) || self.cut.contains(&(to, from));
-                if !cut && !self.deaf.contains(&to) && !self.stopped.contains(&to) {
+                if !cut && !self.cannot_receive.contains(&to) && !self.stopped.contains(&to) {
                     self.step(to, event);
                 }
             }
@@ -125,15 +126,15 @@ impl World {
     }
 
     /// Returns the incarnations of a node that node 1 reported as alive, in order.
-    fn lives_heard(&self, id: u32) -> Vec<u64> {
+    fn reported_incarnations(&self, id: u32) -> Vec<u64> {
         let of = |effect: &Effect| match effect {
             Effect::Peer(node, PeerState::Alive { incarnation }) if node.0 == id => {
                 Some(*incarnation)
             }
             _ => None,
         };
-        let told = self.log.iter().filter(|(_, by, _)| *by == 1);
-        told.filter_map(|(.., effect)| of(effect)).collect()
+        let reports = self.log.iter().filter(|(_, by, _)| *by == 1);
+        reports.filter_map(|(.., effect)| of(effect)).collect()
     }
 
     fn when(&self, id: u32, effect: &Effect) -> Option<Mono> {
@@ -290,7 +291,7 @@ fn paused_leader_does_not_revive_lost_peer() {
     w.run(300);
     w.stopped.clear();
     w.run(2000);
-    assert_eq!(w.lives_heard(3), [300]);
+    assert_eq!(w.reported_incarnations(3), [300]);
 }
 
 #[test]
@@ -314,13 +315,16 @@ fn node_that_lost_its_lease_rejoins_with_new_incarnation() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
-    assert_eq!(w.lives_heard(3), [300]);
+    assert_eq!(w.reported_incarnations(3), [300]);
     w.isolate(3);
     w.run(3000);
     w.cut.clear();
     w.run(300);
-    let lives = w.lives_heard(3);
-    assert!(lives.len() == 2 && lives[1] != 300, "{lives:?}");
+    let incarnations = w.reported_incarnations(3);
+    assert!(
+        incarnations.len() == 2 && incarnations[1] != 300,
+        "{incarnations:?}"
+    );
 }
 
 #[test]
@@ -328,21 +332,24 @@ fn node_that_cannot_receive_counts_as_unresponsive() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(500);
-    w.deaf.insert(3);
+    w.cannot_receive.insert(3);
     let since = w.now;
     w.run(10_000);
     assert!(!w.held(3));
-    assert_eq!(w.lives_heard(3), [300], "nobody comes and goes");
+    assert_eq!(w.reported_incarnations(3), [300], "nobody comes and goes");
     let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     let suspected = w.when(1, &suspect).expect("suspected").since(since);
     assert!(suspected <= 3 * T.suspect_ms, "after {suspected} ms");
     let lost = w.when(1, &Effect::Peer(NodeId(3), PeerState::Expired));
     assert!(lost.is_some(), "no lease is given that may not arrive");
-    w.deaf.clear();
+    w.cannot_receive.clear();
     w.run(2 * T.renew_ms);
     assert!(w.held(3));
-    let lives = w.lives_heard(3);
-    assert!(lives.len() == 2 && lives[1] != 300, "{lives:?}");
+    let incarnations = w.reported_incarnations(3);
+    assert!(
+        incarnations.len() == 2 && incarnations[1] != 300,
+        "{incarnations:?}"
+    );
 }
 
 #[test]
@@ -359,7 +366,7 @@ fn incarnation_lost_before_its_first_lease_ends() {
     w.stopped.clear();
     w.run(300);
     assert!(w.held(3));
-    assert_eq!(w.lives_heard(3), [300, 301]);
+    assert_eq!(w.reported_incarnations(3), [300, 301]);
 }
 
 #[test]
@@ -534,7 +541,7 @@ fn renewals_continue_while_raft_briefly_loses_leader() {
 
 #[test]
 fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
-    let keeps = |lets_go| {
+    let policy = |lets_go| {
         Event::Pledge(LeaseExpiryPolicy {
             lets_go,
             watchdog_ms: 0,
@@ -543,9 +550,9 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     };
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
-    w.step(3, keeps(false));
+    w.step(3, policy(false));
     w.run(500);
-    let pledged = |lets_go| {
+    let policy_reported = |lets_go| {
         let watchdog_ms = 0;
         Effect::Pledged(
             NodeId(3),
@@ -556,23 +563,26 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
             },
         )
     };
-    assert!(w.when(1, &pledged(false)).is_some(), "{:?}", w.log);
+    assert!(w.when(1, &policy_reported(false)).is_some(), "{:?}", w.log);
     let may_keep = |w: &World| w.nodes[2].view(w.now).may_keep;
     assert!(may_keep(&w));
     // The node cannot know whether the leader received this promise, so it is bound by it from now
     // on.
     w.isolate(3);
-    w.step(3, keeps(true));
+    w.step(3, policy(true));
     w.run(300);
     assert!(!may_keep(&w));
     // A later policy change has no effect until the leader grants a lease under it.
-    w.step(3, keeps(false));
+    w.step(3, policy(false));
     w.run(3_000);
     assert!(!may_keep(&w) && !w.held(3));
     w.cut.clear();
     w.run(500);
     assert!(may_keep(&w) && w.held(3));
-    assert!(w.when(1, &pledged(true)).is_none(), "it never got there");
+    assert!(
+        w.when(1, &policy_reported(true)).is_none(),
+        "it never got there"
+    );
 }
 
 #[test]
@@ -607,13 +617,13 @@ fn node_with_watchdog_expires_after_watchdog_timeout() {
 }
 
 /// Delivers a renewal from node 2 to the leader and returns the effects.
-fn heard(leader: &mut Machine, now: Mono, renewal: &RenewalRequest) -> Vec<Effect> {
+fn deliver_renewal(leader: &mut Machine, now: Mono, renewal: &RenewalRequest) -> Vec<Effect> {
     let mut effects = Vec::new();
     leader.step(now, Event::Renewal(renewal.clone()), &mut effects);
     effects
 }
 
-fn asked(incarnation: u64, ask: u64) -> RenewalRequest {
+fn renewal_request(incarnation: u64, ask: u64) -> RenewalRequest {
     RenewalRequest {
         term: Term(1),
         node: NodeId(2),
@@ -636,12 +646,17 @@ fn leader_of_two(now: Mono) -> (Machine, u64) {
         members: all,
     };
     leader.step(now, elected, &mut Vec::new());
-    let grant = granted(&heard(&mut leader, now, &asked(7, 5_000))).expect("answered");
+    let grant = granted(&deliver_renewal(
+        &mut leader,
+        now,
+        &renewal_request(7, 5_000),
+    ))
+    .expect("answered");
     let echoed = RenewalRequest {
         echo: Some(grant.grant),
-        ..asked(7, 5_001)
+        ..renewal_request(7, 5_001)
     };
-    let grant = granted(&heard(&mut leader, now.plus(1), &echoed)).expect("answered");
+    let grant = granted(&deliver_renewal(&mut leader, now.plus(1), &echoed)).expect("answered");
     assert!(grant.valid_ms > 0, "a majority follows");
     (leader, grant.grant)
 }
@@ -658,7 +673,7 @@ fn duplicate_request_is_answered_once() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
     let before = leader.view(now.plus(2));
-    let again = heard(&mut leader, now.plus(2), &asked(7, 5_001));
+    let again = deliver_renewal(&mut leader, now.plus(2), &renewal_request(7, 5_001));
     assert_eq!(granted(&again), None);
     assert_eq!(
         leader.view(now.plus(2)),
@@ -675,7 +690,7 @@ fn delayed_duplicate_request_is_no_sign_of_life() {
     for ms in 1..=T.suspect_ms + 10 {
         let at = now.plus(1 + ms);
         // The node's last request keeps arriving, as if delayed on another path.
-        effects.extend(heard(&mut leader, at, &asked(7, 5_001)));
+        effects.extend(deliver_renewal(&mut leader, at, &renewal_request(7, 5_001)));
     }
     let suspect = Effect::Peer(NodeId(2), PeerState::Lost { heard: true });
     assert!(effects.contains(&suspect), "{effects:?}");
@@ -686,51 +701,55 @@ fn delayed_duplicate_request_is_no_sign_of_life() {
 fn delayed_request_of_earlier_incarnation_is_ignored() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
-    let holds_on = RenewalRequest {
+    let keeps_running = RenewalRequest {
         pledge: Some(LeaseExpiryPolicy {
             lets_go: false,
             watchdog_ms: 0,
             disks: Disks::NONE,
         }),
-        ..asked(8, 6_000)
+        ..renewal_request(8, 6_000)
     };
-    assert!(granted(&heard(&mut leader, now.plus(5), &holds_on)).is_some());
-    let let_go = RenewalRequest {
+    assert!(granted(&deliver_renewal(&mut leader, now.plus(5), &keeps_running)).is_some());
+    let stops = RenewalRequest {
         pledge: Some(LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 9,
             disks: Disks::NONE,
         }),
-        ..asked(7, 5_002)
+        ..renewal_request(7, 5_002)
     };
     assert_eq!(
-        heard(&mut leader, now.plus(6), &let_go),
+        deliver_renewal(&mut leader, now.plus(6), &stops),
         [],
         "a former life"
     );
     let unheard = RenewalRequest {
         incarnation: 6,
-        ..let_go.clone()
+        ..stops.clone()
     };
     assert_eq!(
-        heard(&mut leader, now.plus(7), &unheard),
+        deliver_renewal(&mut leader, now.plus(7), &unheard),
         [],
         "older, though unknown"
     );
     let view = leader.view(now.plus(8));
     assert_eq!(view.peers[0].1, PeerState::Alive { incarnation: 8 });
-    assert!(view.pledges.iter().all(|(_, pledge)| !pledge.lets_go));
+    assert!(
+        view.pledges
+            .iter()
+            .all(|(_, expiry_policy)| !expiry_policy.lets_go)
+    );
 
     // After a reboot the sequence numbers start low again, and are accepted only after the
     // suspicion timeout.
-    let booted = asked(9, 40);
+    let booted = renewal_request(9, 40);
     let mut later = now.plus(8);
-    assert_eq!(heard(&mut leader, later, &booted), []);
+    assert_eq!(deliver_renewal(&mut leader, later, &booted), []);
     while later < now.plus(5 + T.suspect_ms) {
         later = later.plus(50);
         leader.step(later, Event::Tick, &mut Vec::new());
     }
-    assert!(granted(&heard(&mut leader, later, &booted)).is_some());
+    assert!(granted(&deliver_renewal(&mut leader, later, &booted)).is_some());
 }
 
 #[test]
@@ -746,17 +765,17 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
         members: all,
     };
     follower.step(now, elected, &mut effects);
-    let asked = effects.iter().find_map(|effect| match effect {
+    let seq = effects.iter().find_map(|effect| match effect {
         Effect::Ask(_, renewal) => Some(renewal.ask),
         _ => None,
     });
     let grant = LeaderGrant {
         term: Term(1),
-        ask: asked.expect("asks its leader"),
+        ask: seq.expect("asks its leader"),
         grant: 1,
         valid_ms: 500,
     };
-    let told = |at: Mono, follower: &mut Machine| {
+    let deliver_grant = |at: Mono, follower: &mut Machine| {
         let event = Event::Grant {
             from: NodeId(1),
             grant: grant.clone(),
@@ -764,21 +783,27 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
         follower.step(at, event, &mut Vec::new());
         follower.view(at)
     };
-    assert_eq!(told(now.plus(3), &mut follower).until, now.plus(500));
+    assert_eq!(
+        deliver_grant(now.plus(3), &mut follower).until,
+        now.plus(500)
+    );
     let near_misses = follower.view(now).near_misses;
     for late in [4, 100, 200, 300, 400, 499] {
-        let view = told(now.plus(late), &mut follower);
+        let view = deliver_grant(now.plus(late), &mut follower);
         assert_eq!(view.until, now.plus(500), "counted from the question");
         assert_eq!(view.near_misses, near_misses, "no renewal");
-        assert_eq!(follower.last_answer, Some((NodeId(1), now.plus(3))));
+        assert_eq!(
+            follower.last_leader_response,
+            Some((NodeId(1), now.plus(3)))
+        );
     }
-    let view = told(now.plus(501), &mut follower);
+    let view = deliver_grant(now.plus(501), &mut follower);
     assert!(!view.held, "a copy gives nothing back");
 }
 
 #[test]
 fn later_incarnation_uses_higher_sequence_numbers() {
-    let first_ask = |now: Mono| {
+    let first_seq = |now: Mono| {
         let mut machine = Machine::new(NodeId(2), 7, T);
         let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
         let mut effects = Vec::new();
@@ -794,5 +819,5 @@ fn later_incarnation_uses_higher_sequence_numbers() {
             _ => None,
         })
     };
-    assert!(first_ask(Mono(30_000)) > first_ask(Mono(29_000)));
+    assert!(first_seq(Mono(30_000)) > first_seq(Mono(29_000)));
 }

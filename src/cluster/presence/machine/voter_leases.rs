@@ -12,40 +12,40 @@ pub const PROMISES: u32 = 2;
 #[derive(Debug)]
 pub(super) struct QuorumLeaseState {
     /// The voter configuration that this node uses.
-    pub(super) roll: VoterConfigId,
+    pub(super) voter_config: VoterConfigId,
     /// The newest voter configuration in its log.
-    pub(super) roll_seen: VoterConfigId,
+    pub(super) logged_voter_config: VoterConfigId,
     /// Whether a fence device can prove the loss of this node.
-    pub(super) is_fenced: bool,
+    pub(super) has_fence_device: bool,
     pub(super) holder: LeaseHolder,
     pub(super) voter: Voter,
-    pub(super) judge: RefusalTracker,
+    pub(super) refusals: RefusalTracker,
     /// This voter's persistent state.
-    pub(super) notes: VoterRecordTracker,
+    pub(super) records: VoterRecordTracker,
     /// The newest heartbeat that each voter has answered.
     pub(super) answered: BTreeMap<NodeId, u64>,
-    pub(super) ears: BTreeMap<NodeId, PeerTracker>,
+    pub(super) peers: BTreeMap<NodeId, PeerTracker>,
     /// The last time at which this node had no contact with a majority. Peer silence before it does
     /// not count.
-    pub(super) deaf_until: Mono,
+    pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
-    pub(super) slept_until: Mono,
+    pub(super) paused_until: Mono,
     /// When this daemon started. It may have renewed any lease until then.
-    pub(super) began: Mono,
-    /// Tracks last renewals as `judge` tracks lease ends: a renewal is a promise of length zero.
+    pub(super) started_at: Mono,
+    /// Tracks last renewals as `refusals` tracks lease ends: a renewal is a promise of length zero.
     pub(super) renewals: RefusalTracker,
     /// Nodes that hold addresses under the short lease.
     pub(super) short_leases: BTreeSet<NodeId>,
     /// A voter configuration that is newer than this node's log.
-    pub(super) borrowed: Option<LearnedVoterConfig>,
-    pub(super) lead: Option<DetectorState>,
+    pub(super) learned_config: Option<LearnedVoterConfig>,
+    pub(super) detector: Option<DetectorState>,
 }
 
 /// A voter configuration learned from a lease response, so that a stalled disk does not cost the
 /// lease.
 #[derive(Debug)]
 pub(super) struct LearnedVoterConfig {
-    roll: VoterConfigId,
+    voter_config: VoterConfigId,
     voters: Vec<BTreeSet<NodeId>>,
     /// When a voter last confirmed that it uses this configuration. Its log entry may have been
     /// truncated since.
@@ -61,21 +61,21 @@ const RENEWAL_LENGTHS: LeaseDurations = LeaseDurations {
 /// A voter's state for one peer.
 #[derive(Debug, Default)]
 pub(super) struct PeerTracker {
-    pub(super) lives: SeenIncarnations,
+    pub(super) incarnations: SeenIncarnations,
     /// Time and incarnation of the last heartbeat. Updated only while the peer is known to receive
     /// our responses.
-    pub(super) heard: Option<(Mono, u64)>,
+    pub(super) last_heard: Option<(Mono, u64)>,
     /// The newest term in the peer's heartbeats.
     pub(super) term: Term,
     /// Send time of the newest response known to have arrived.
-    pub(super) reached: Option<Mono>,
+    pub(super) last_delivered: Option<Mono>,
     /// Recently answered heartbeats.
     pub(super) replies: VecDeque<(u64, Mono)>,
     /// The peer's lease-expiry policy and when it was reported, to this voter or to another that
     /// relayed it.
-    pub(super) said: Option<(AdvertisedPolicy, Mono)>,
+    pub(super) advertised: Option<(AdvertisedPolicy, Mono)>,
     /// An incarnation of the peer that is proven dead.
-    pub(super) dead: Option<u64>,
+    pub(super) dead_incarnation: Option<u64>,
     /// When this voter last made the peer a promise.
     pub(super) renewed: Mono,
 }
@@ -88,12 +88,12 @@ pub(super) struct DetectorState {
     pub(super) followed: BTreeMap<NodeId, Mono>,
     /// Unresponsive nodes, which a voter should refuse if they have been silent to it too for this
     /// many milliseconds.
-    pub(super) doubted: BTreeMap<NodeId, u64>,
+    pub(super) refusal_thresholds: BTreeMap<NodeId, u64>,
     /// Suspected nodes that a fence device reports as off.
     pub(super) powered_off: BTreeSet<NodeId>,
     pub(super) startups: BTreeMap<NodeId, Startup>,
-    pub(super) told: BTreeMap<NodeId, PeerState>,
-    pub(super) pledges: BTreeMap<NodeId, LeaseExpiryPolicy>,
+    pub(super) reported: BTreeMap<NodeId, PeerState>,
+    pub(super) policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
     pub(super) majority: bool,
 }
 
@@ -101,33 +101,37 @@ impl PeerTracker {
     /// Returns how long the node needs to stop its resources after its lease expires.
     pub(super) fn stop_duration_ms(&self, timing: &Timing) -> u64 {
         let own = timing.drift_ms + timing.stop_deadline_ms;
-        let said = self.said.map_or(0, |(word, _)| {
-            let watchdog_ms = word.pledge.map_or(0, |pledge| pledge.watchdog_ms);
-            word.drift_ms + word.stop_ms.max(watchdog_ms)
+        let advertised = self.advertised.map_or(0, |(policy, _)| {
+            let watchdog_ms = policy
+                .pledge
+                .map_or(0, |expiry_policy| expiry_policy.watchdog_ms);
+            policy.drift_ms + policy.stop_ms.max(watchdog_ms)
         });
-        own.max(said)
+        own.max(advertised)
     }
 
     /// Returns the node's suspicion timeout. A node with a slower profile sends heartbeats less
     /// often.
     pub(super) fn suspicion_timeout_ms(&self, timing: &Timing) -> u64 {
-        let said = self.said.map_or(0, |(word, _)| word.suspect_ms);
-        timing.suspect_ms.max(said)
+        let advertised = self.advertised.map_or(0, |(policy, _)| policy.suspect_ms);
+        timing.suspect_ms.max(advertised)
     }
 
     /// Returns when an incarnation that sent heartbeats but never obtained a lease ends
     /// automatically.
     pub(super) fn first_lease_deadline(&self, timing: &Timing) -> Mono {
-        let Some((heard, _)) = self.heard else {
+        let Some((heard, _)) = self.last_heard else {
             return Mono(0);
         };
-        let drift_ms = self.said.map_or(timing.drift_ms, |(word, _)| word.drift_ms);
+        let drift_ms = self
+            .advertised
+            .map_or(timing.drift_ms, |(policy, _)| policy.drift_ms);
         heard.plus(unleased_timeout_ms(self.suspicion_timeout_ms(timing)) + drift_ms)
     }
 
-    fn update_policy(&mut self, word: AdvertisedPolicy, at: Mono) {
-        if self.said.is_none_or(|(_, known)| at >= known) {
-            self.said = Some((word, at));
+    fn update_policy(&mut self, policy: AdvertisedPolicy, at: Mono) {
+        if self.advertised.is_none_or(|(_, previous)| at >= previous) {
+            self.advertised = Some((policy, at));
         }
     }
 }
@@ -135,72 +139,75 @@ impl PeerTracker {
 impl QuorumLeaseState {
     pub(super) fn new() -> Self {
         Self {
-            roll: VoterConfigId::default(),
-            roll_seen: VoterConfigId::default(),
-            is_fenced: false,
+            voter_config: VoterConfigId::default(),
+            logged_voter_config: VoterConfigId::default(),
+            has_fence_device: false,
             holder: LeaseHolder::default(),
             voter: Voter::new(Mono(0), LeaseDurations::STANDARD, None),
-            judge: RefusalTracker::new(Mono(0), LeaseDurations::STANDARD, None),
-            notes: VoterRecordTracker::default(),
+            refusals: RefusalTracker::new(Mono(0), LeaseDurations::STANDARD, None),
+            records: VoterRecordTracker::default(),
             answered: BTreeMap::new(),
-            ears: BTreeMap::new(),
-            deaf_until: Mono(0),
-            slept_until: Mono(0),
-            began: Mono(0),
+            peers: BTreeMap::new(),
+            isolated_until: Mono(0),
+            paused_until: Mono(0),
+            started_at: Mono(0),
             renewals: RefusalTracker::new(Mono(0), RENEWAL_LENGTHS, None),
             short_leases: BTreeSet::new(),
-            borrowed: None,
-            lead: None,
+            learned_config: None,
+            detector: None,
         }
     }
 
     /// Initializes the state at daemon start.
     pub(super) fn initialize(&mut self, now: Mono) {
-        let found = self.notes.durable();
+        let found = self.records.durable();
         self.voter = Voter::new(now, LeaseDurations::STANDARD, found);
-        self.judge = RefusalTracker::new(now, LeaseDurations::STANDARD, found);
+        self.refusals = RefusalTracker::new(now, LeaseDurations::STANDARD, found);
         self.renewals = RefusalTracker::new(now, RENEWAL_LENGTHS, None);
-        self.began = now;
+        self.started_at = now;
     }
 
-    pub(super) fn set_voter_config(&mut self, roll: VoterConfigId) {
-        self.roll = roll;
-        self.judge.set_voter_config(roll);
+    pub(super) fn set_voter_config(&mut self, voter_config: VoterConfigId) {
+        self.voter_config = voter_config;
+        self.refusals.set_voter_config(voter_config);
     }
 
     pub(super) fn on_record_persisted(&mut self) {
-        self.notes.on_persisted(&mut self.voter);
+        self.records.on_persisted(&mut self.voter);
     }
 
     /// Returns the note to write to disk now, if any.
     pub(super) fn next_record(&mut self, now: Mono) -> Option<VoterRecord> {
-        let rolls = (self.roll, self.newest_voter_config());
-        let about = (&mut self.voter, &self.judge);
-        self.notes
-            .next_to_write(now, LeaseDurations::STANDARD, about, rolls)
+        let voter_configs = (self.voter_config, self.newest_voter_config());
+        let trackers = (&mut self.voter, &self.refusals);
+        self.records
+            .next_to_write(now, LeaseDurations::STANDARD, trackers, voter_configs)
     }
 
     /// Returns the newest voter configuration that this voter knows.
     pub(super) fn newest_voter_config(&self) -> VoterConfigId {
-        self.roll.max(self.roll_seen)
+        self.voter_config.max(self.logged_voter_config)
     }
 
     pub(super) fn mark_powered_off(&mut self, node: NodeId) {
         // The report may be older than a heartbeat that has arrived since.
-        if let Some(lead) = &mut self.lead
-            && matches!(lead.told.get(&node), Some(PeerState::Suspect { .. }))
+        if let Some(detector) = &mut self.detector
+            && matches!(
+                detector.reported.get(&node),
+                Some(PeerState::Suspect { .. })
+            )
         {
-            lead.powered_off.insert(node);
+            detector.powered_off.insert(node);
         }
     }
 
     pub(super) fn startups(&self) -> Vec<(NodeId, Startup)> {
-        let all = self.lead.iter().flat_map(|lead| &lead.startups);
+        let all = self.detector.iter().flat_map(|detector| &detector.startups);
         all.map(|(id, startup)| (*id, *startup)).collect()
     }
 
-    pub(super) fn mark_fenced(&mut self, node: NodeId, life: u64) {
-        self.ears.entry(node).or_default().dead = Some(life);
+    pub(super) fn mark_fenced(&mut self, node: NodeId, incarnation: u64) {
+        self.peers.entry(node).or_default().dead_incarnation = Some(incarnation);
     }
 
     pub(super) fn reset_for_new_incarnation(&mut self) {
@@ -210,7 +217,7 @@ impl QuorumLeaseState {
 
     /// Records a pause of this thread, during which peer silence does not cause suspicion.
     pub(super) fn record_pause(&mut self, now: Mono) {
-        self.slept_until = now;
+        self.paused_until = now;
     }
 
     /// Returns the leader's peer states and lease-expiry policies, for the snapshot.
@@ -222,22 +229,22 @@ impl QuorumLeaseState {
         Vec<(NodeId, PeerState, u64)>,
         Vec<(NodeId, LeaseExpiryPolicy)>,
     ) {
-        let Some(lead) = &self.lead else {
+        let Some(detector) = &self.detector else {
             return Default::default();
         };
-        let silent = |id: &NodeId| now.since(self.last_heartbeat(*id, lead.since));
-        let others = lead.told.iter().filter(|(id, _)| **id != me);
+        let silent = |id: &NodeId| now.since(self.last_heartbeat(*id, detector.since));
+        let others = detector.reported.iter().filter(|(id, _)| **id != me);
         (
             others
                 .map(|(id, state)| (*id, *state, silent(id)))
                 .collect(),
-            lead.pledges.iter().map(|(id, p)| (*id, *p)).collect(),
+            detector.policies.iter().map(|(id, p)| (*id, *p)).collect(),
         )
     }
 
     /// Returns the time of a node's last heartbeat, or the start of the term if there was none.
     pub(super) fn last_heartbeat(&self, node: NodeId, since: Mono) -> Mono {
-        let heard = self.ears.get(&node).and_then(|ear| ear.heard);
+        let heard = self.peers.get(&node).and_then(|tracker| tracker.last_heard);
         heard.map_or(since, |(at, _)| at)
     }
 }
@@ -254,49 +261,55 @@ pub(super) fn announce_quorum_leases(
     term: Term,
     effects: &mut Vec<Effect>,
 ) {
-    let answer = VoterResponse {
+    let response = VoterResponse {
         number: renewal.ask,
         term,
         ..VoterResponse::default()
     };
-    effects.push(Effect::Reply(renewal.node, answer));
+    effects.push(Effect::Reply(renewal.node, response));
 }
 
 impl Machine {
     /// Switches to quorum leases. The current lease and the leader's peer state carry over.
     pub(super) fn switch_to_quorum_leases(&mut self, now: Mono) {
-        if self.promises {
+        if self.uses_quorum_leases {
             return;
         }
-        self.promises = true;
-        self.ask_at = now;
-        if self.promised.notes.durable().is_none() {
-            self.promised.voter.start_granting(now);
+        self.uses_quorum_leases = true;
+        self.next_heartbeat_at = now;
+        if self.quorum.records.durable().is_none() {
+            self.quorum.voter.start_granting(now);
         }
-        let Some(reign) = self.reign.take() else {
+        let Some(leader_leases) = self.leader_leases.take() else {
             return;
         };
-        let mut lead = DetectorState {
-            since: reign.since,
-            followed: reign.followed,
-            majority: reign.majority,
+        let mut detector = DetectorState {
+            since: leader_leases.since,
+            followed: leader_leases.followed,
+            majority: leader_leases.majority,
             ..DetectorState::default()
         };
-        for (id, peer) in reign.peers {
-            let ear = self.promised.ears.entry(id).or_default();
-            ear.lives = peer.lives;
-            ear.heard = peer.life.map(|life| (peer.heard, life));
-            ear.reached = Some(peer.reached);
-            ear.dead = peer.condemned;
-            lead.told.extend(peer.state.map(|state| (id, state)));
-            lead.pledges.extend(peer.pledge.map(|pledge| (id, pledge)));
+        for (id, peer) in leader_leases.peers {
+            let tracker = self.quorum.peers.entry(id).or_default();
+            tracker.incarnations = peer.incarnations;
+            tracker.last_heard = peer
+                .incarnation
+                .map(|incarnation| (peer.last_heard, incarnation));
+            tracker.last_delivered = Some(peer.last_delivered);
+            tracker.dead_incarnation = peer.fenced_incarnation;
+            detector
+                .reported
+                .extend(peer.state.map(|state| (id, state)));
+            detector
+                .policies
+                .extend(peer.expiry_policy.map(|expiry_policy| (id, expiry_policy)));
         }
-        self.promised.lead = Some(lead);
+        self.quorum.detector = Some(detector);
     }
 
     /// Returns the time after which an incarnation without a first lease ends.
     pub(super) fn first_lease_timeout_ms(&self) -> u64 {
-        match self.promises {
+        match self.uses_quorum_leases {
             true => unleased_timeout_ms(self.timing.suspect_ms),
             false => self.timing.suspect_ms,
         }
@@ -307,18 +320,18 @@ impl Machine {
     pub(super) fn check_majority_contact(&mut self, now: Mono) {
         let heard = majority_value(&self.voters, |voter| match voter == self.me {
             true => Some(now),
-            false => Some(self.promised.ears.get(&voter)?.heard?.0),
+            false => Some(self.quorum.peers.get(&voter)?.last_heard?.0),
         });
         let limit_ms = match self.loss_ms {
             0 => self.timing.lease_ms,
             _ => {
-                let ears = self.promised.ears.values();
-                let each = ears.map(|ear| ear.suspicion_timeout_ms(&self.timing));
+                let peers = self.quorum.peers.values();
+                let each = peers.map(|tracker| tracker.suspicion_timeout_ms(&self.timing));
                 each.fold(self.timing.suspect_ms, u64::max)
             }
         };
         if heard.is_none_or(|at| now.since(at) > limit_ms) {
-            self.promised.deaf_until = now;
+            self.quorum.isolated_until = now;
         }
     }
 
@@ -326,28 +339,24 @@ impl Machine {
     /// voter's limit covers the recent requests, and a node requests more only after a
     /// configuration change that the leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
-        self.promised.renewals.record_voter_change(now);
+        self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
-            return self.promised.judge.record_voter_change(now);
+            return self.quorum.refusals.record_voter_change(now);
         }
-        let promised_ms = self
-            .promised
-            .voter
-            .limit_ms()
-            .max(self.requested_lease_ms());
+        let promised_ms = self.quorum.voter.limit_ms().max(self.requested_lease_ms());
         let votes = self.voters.iter().any(|set| set.contains(&self.me));
         match votes {
             true => self
-                .promised
-                .judge
+                .quorum
+                .refusals
                 .record_voter_change_within(now, promised_ms),
-            false => self.promised.judge.record_voter_change(now),
+            false => self.quorum.refusals.record_voter_change(now),
         }
     }
 
     /// Returns the lease length that this node requests.
     fn requested_lease_ms(&self) -> u64 {
-        match self.promised.is_fenced {
+        match self.quorum.has_fence_device {
             true => LeaseDurations::STANDARD.longest_ms,
             false if seeded(Bug::ShortRunLease) => self.timing.lease_ms,
             false => self.timing.run_lease_ms(self.loss_ms),
@@ -356,211 +365,226 @@ impl Machine {
 
     /// Returns the voter configuration from which this node computes its own lease.
     fn lease_voters(&self) -> (VoterConfigId, &[BTreeSet<NodeId>]) {
-        match &self.promised.borrowed {
-            Some(newer) if newer.roll > self.promised.roll => (newer.roll, &newer.voters),
-            _ => (self.promised.roll, &self.voters),
+        match &self.quorum.learned_config {
+            Some(newer) if newer.voter_config > self.quorum.voter_config => {
+                (newer.voter_config, &newer.voters)
+            }
+            _ => (self.quorum.voter_config, &self.voters),
         }
     }
 
-    fn learn_voter_config(&mut self, now: Mono, answer: &VoterResponse) {
-        if !answer.voters.is_empty() && answer.roll > self.lease_voters().0 {
-            self.promised.borrowed = Some(LearnedVoterConfig {
-                roll: answer.roll,
-                voters: answer.voters.clone(),
+    fn learn_voter_config(&mut self, now: Mono, response: &VoterResponse) {
+        if !response.voters.is_empty() && response.roll > self.lease_voters().0 {
+            self.quorum.learned_config = Some(LearnedVoterConfig {
+                voter_config: response.roll,
+                voters: response.voters.clone(),
                 confirmed: now,
             });
-            self.ask_at = now;
+            self.next_heartbeat_at = now;
         }
-        if let Some(borrowed) = &mut self.promised.borrowed
-            && answer.roll >= borrowed.roll
+        if let Some(learned_config) = &mut self.quorum.learned_config
+            && response.roll >= learned_config.voter_config
         {
-            borrowed.confirmed = now;
+            learned_config.confirmed = now;
         }
         let is_stale = |it: &mut LearnedVoterConfig| {
             now.since(it.confirmed) > LeaseDurations::STANDARD.longest_ms
         };
-        self.promised.borrowed.take_if(is_stale);
+        self.quorum.learned_config.take_if(is_stale);
     }
 
     /// Handles a heartbeat from another node.
     pub(super) fn on_heartbeat(
         &mut self,
         now: Mono,
-        question: QuorumHeartbeat,
+        heartbeat: QuorumHeartbeat,
         effects: &mut Vec<Effect>,
     ) {
         self.switch_to_quorum_leases(now);
-        let roll = self.promised.newest_voter_config();
-        let node = question.node;
+        let voter_config = self.quorum.newest_voter_config();
+        let node = heartbeat.node;
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
         // they wake less often.
-        if self.ask_at.since(now) * 2 <= self.timing.renew_ms {
-            self.ask_at = now;
+        if self.next_heartbeat_at.since(now) * 2 <= self.timing.renew_ms {
+            self.next_heartbeat_at = now;
         }
-        let ear = self.promised.ears.entry(node).or_default();
-        let recent = ear
-            .heard
+        let tracker = self.quorum.peers.entry(node).or_default();
+        let recent = tracker
+            .last_heard
             .is_some_and(|(at, _)| now.since(at) < self.timing.suspect_ms);
-        if !ear
-            .lives
-            .record_heartbeat(question.life, question.number, recent)
+        if !tracker
+            .incarnations
+            .record_heartbeat(heartbeat.life, heartbeat.number, recent)
         {
             return;
         }
-        let mut answer = VoterResponse {
-            number: question.number,
+        let mut response = VoterResponse {
+            number: heartbeat.number,
             term: self.term,
-            roll: self.promised.roll,
+            roll: self.quorum.voter_config,
             ..VoterResponse::default()
         };
-        if self.loss_ms > 0 && question.roll < answer.roll {
-            answer.voters.clone_from(&self.voters);
+        if self.loss_ms > 0 && heartbeat.roll < response.roll {
+            response.voters.clone_from(&self.voters);
         }
-        let arrived = ear
+        let arrived = tracker
             .replies
             .iter()
-            .find(|(number, _)| *number == question.heard);
-        ear.reached = arrived.map(|(_, at)| *at).or(ear.reached);
-        ear.update_policy(question.word, now);
-        ear.term = ear.term.max(question.term);
-        if question.term >= self.term {
-            for (node, life) in question.dead {
-                if (node, life) == (self.me, self.incarnation) {
-                    self.lets_go_until = now.plus(self.timing.stop_deadline_ms);
+            .find(|(number, _)| *number == heartbeat.heard);
+        tracker.last_delivered = arrived.map(|(_, at)| *at).or(tracker.last_delivered);
+        tracker.update_policy(heartbeat.word, now);
+        tracker.term = tracker.term.max(heartbeat.term);
+        if heartbeat.term >= self.term {
+            for (node, incarnation) in heartbeat.dead {
+                if (node, incarnation) == (self.me, self.incarnation) {
+                    self.stopping_until = now.plus(self.timing.stop_deadline_ms);
                 }
-                self.promised.mark_fenced(node, life);
+                self.quorum.mark_fenced(node, incarnation);
             }
-            let suspects = question.suspects.iter();
+            let suspects = heartbeat.suspects.iter();
             let agreed = suspects.filter(|(node, ms)| self.is_unresponsive_for(now, *node, *ms));
             let agreed: Vec<NodeId> = agreed.map(|(node, _)| *node).collect();
-            let doubts = question.doubts.into_iter().chain(agreed);
-            answer.refusals = doubts.map(|node| self.refuse(now, node)).collect();
+            let to_refuse = heartbeat.doubts.into_iter().chain(agreed);
+            response.refusals = to_refuse.map(|node| self.refuse(now, node)).collect();
         }
-        let ear = self.promised.ears.entry(node).or_default();
-        if ear.dead == Some(question.life) {
-            answer.is_over = true;
+        let tracker = self.quorum.peers.entry(node).or_default();
+        if tracker.dead_incarnation == Some(heartbeat.life) {
+            response.is_over = true;
         } else {
             // A node that sends but cannot receive (a one-way link) counts as unresponsive, because
             // it cannot take commands.
-            let patience = 2 * ear.suspicion_timeout_ms(&self.timing);
-            let hears_us = |at: Mono| now.since(at) <= patience;
-            if ear.reached.is_some_and(hears_us) {
-                ear.heard = Some((now, question.life));
-                self.hung_up.remove(&node);
-                self.promised.judge.clear_refusals(node);
-                self.promised.renewals.clear_refusals(node);
+            let timeout_ms = 2 * tracker.suspicion_timeout_ms(&self.timing);
+            let hears_us = |at: Mono| now.since(at) <= timeout_ms;
+            if tracker.last_delivered.is_some_and(hears_us) {
+                tracker.last_heard = Some((now, heartbeat.life));
+                self.daemon_exits.remove(&node);
+                self.quorum.refusals.clear_refusals(node);
+                self.quorum.renewals.clear_refusals(node);
             }
             // A promise that cannot arrive would only delay the recovery by one more lease.
-            let is_deaf = self.loss_ms > 0 && ear.reached.is_some_and(|at| !hears_us(at));
+            let cannot_receive =
+                self.loss_ms > 0 && tracker.last_delivered.is_some_and(|at| !hears_us(at));
             // A node that was removed from the cluster gets no promise and so runs nothing.
-            if self.members.contains(&node) && !is_deaf {
-                let rolls = (question.roll, roll);
-                self.promised
-                    .notes
-                    .record_requested_length(now, node, question.wanted_ms);
-                let voter = &mut self.promised.voter;
-                answer.promise_ms = voter.grant(now, node, question.wanted_ms, rolls);
+            if self.members.contains(&node) && !cannot_receive {
+                let voter_configs = (heartbeat.roll, voter_config);
+                self.quorum
+                    .records
+                    .record_requested_length(now, node, heartbeat.wanted_ms);
+                let voter = &mut self.quorum.voter;
+                response.promise_ms = voter.grant(now, node, heartbeat.wanted_ms, voter_configs);
             }
-            if answer.promise_ms > 0 {
-                ear.renewed = now;
+            if response.promise_ms > 0 {
+                tracker.renewed = now;
             }
         }
-        ear.replies.push_back((question.number, now));
-        while ear.replies.len() > MAX_TRACKED_HEARTBEATS {
-            ear.replies.pop_front();
+        tracker.replies.push_back((heartbeat.number, now));
+        while tracker.replies.len() > MAX_TRACKED_HEARTBEATS {
+            tracker.replies.pop_front();
         }
-        effects.push(Effect::Reply(node, answer));
+        effects.push(Effect::Reply(node, response));
     }
 
     /// Whether this voter agrees that another node has been silent for this long.
     fn is_unresponsive_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
-        let heard = self.promised.ears.get(&node).and_then(|ear| ear.heard);
+        let heard = self
+            .quorum
+            .peers
+            .get(&node)
+            .and_then(|tracker| tracker.last_heard);
         node != self.me && heard.is_none_or(|(at, _)| now.since(at) >= silent_ms)
     }
 
     /// Returns the latest time at which this voter may have made a promise to a node.
     fn last_grant_time(&self, node: NodeId) -> Mono {
         let renewed = match node == self.me {
-            true => self.asks.back().map(|(_, asked)| *asked).or(self.last_step),
-            false => self.promised.ears.get(&node).map(|ear| ear.renewed),
+            true => self
+                .sent_heartbeats
+                .back()
+                .map(|(_, sent_at)| *sent_at)
+                .or(self.last_step),
+            false => self.quorum.peers.get(&node).map(|tracker| tracker.renewed),
         };
-        renewed.unwrap_or_default().max(self.promised.began)
+        renewed.unwrap_or_default().max(self.quorum.started_at)
     }
 
     fn refuse(&mut self, now: Mono, node: NodeId) -> LeaseRefusal {
-        let ends = self.promised.voter.refuse(now, node);
-        let said = self.promised.ears.get(&node).and_then(|ear| ear.said);
+        let ends = self.quorum.voter.refuse(now, node);
+        let advertised = self
+            .quorum
+            .peers
+            .get(&node)
+            .and_then(|tracker| tracker.advertised);
         LeaseRefusal {
             node,
             ends_in_ms: ends.0.cast_signed() - now.0.cast_signed(),
-            said: said.map(|(word, at)| (word, now.since(at))),
+            said: advertised.map(|(policy, at)| (policy, now.since(at))),
             renewed_ago_ms: Some(now.since(self.last_grant_time(node))),
         }
     }
 
     /// Handles a voter's response.
-    pub(super) fn on_voter_response(&mut self, now: Mono, from: NodeId, answer: &VoterResponse) {
+    pub(super) fn on_voter_response(&mut self, now: Mono, from: NodeId, response: &VoterResponse) {
         self.switch_to_quorum_leases(now);
-        let asked = self
-            .asks
+        let sent_at = self
+            .sent_heartbeats
             .iter()
-            .find(|(number, _)| *number == answer.number);
-        let Some((_, asked)) = asked.copied() else {
+            .find(|(number, _)| *number == response.number);
+        let Some((_, sent_at)) = sent_at.copied() else {
             return; // The response is for an earlier incarnation.
         };
-        if answer.is_over {
-            self.lets_go_until = now.plus(self.timing.stop_deadline_ms);
+        if response.is_over {
+            self.stopping_until = now.plus(self.timing.stop_deadline_ms);
             return;
         }
-        let known = self.promised.answered.insert(from, answer.number);
-        match known {
+        let previous = self.quorum.answered.insert(from, response.number);
+        match previous {
             // The voter counts this node as alive only once it knows that its responses arrive, so
             // confirm that immediately.
-            None => self.ask_at = now,
-            Some(newer) if newer > answer.number => {
-                self.promised.answered.insert(from, newer);
+            None => self.next_heartbeat_at = now,
+            Some(newer) if newer > response.number => {
+                self.quorum.answered.insert(from, newer);
             }
             // Likewise after an interruption.
             Some(older)
                 if self.loss_ms > 0
-                    && answer.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
+                    && response.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
             {
-                self.ask_at = now;
+                self.next_heartbeat_at = now;
             }
             Some(_) => {}
         }
-        self.learn_voter_config(now, answer);
+        self.learn_voter_config(now, response);
         if !self.held {
-            self.unheeded_since.get_or_insert(now);
+            self.unleased_since.get_or_insert(now);
         }
-        let (number, ms) = (answer.number, answer.promise_ms);
-        self.promised.holder.record_grant(from, number, asked, ms);
+        let (number, ms) = (response.number, response.promise_ms);
+        self.quorum.holder.record_grant(from, number, sent_at, ms);
         self.recompute_lease(now);
-        let Some(lead) = &mut self.promised.lead else {
+        let Some(detector) = &mut self.quorum.detector else {
             return;
         };
-        if answer.term <= self.term {
-            let followed = lead.followed.entry(from).or_insert(asked);
-            *followed = (*followed).max(asked);
+        if response.term <= self.term {
+            let followed = detector.followed.entry(from).or_insert(sent_at);
+            *followed = (*followed).max(sent_at);
         }
-        for refusal in &answer.refusals {
+        for refusal in &response.refusals {
             let ends = Mono(now.0.saturating_add_signed(refusal.ends_in_ms));
-            let judge = &mut self.promised.judge;
-            judge.record_refusal(refusal.node, from, asked, ends);
+            let refusals = &mut self.quorum.refusals;
+            refusals.record_refusal(refusal.node, from, sent_at, ends);
             if let Some(ago_ms) = refusal.renewed_ago_ms {
-                let renewals = &mut self.promised.renewals;
-                renewals.record_refusal(refusal.node, from, asked, now.minus(ago_ms));
+                let renewals = &mut self.quorum.renewals;
+                renewals.record_refusal(refusal.node, from, sent_at, now.minus(ago_ms));
             }
-            if let Some((word, ago_ms)) = refusal.said {
-                let ear = self.promised.ears.entry(refusal.node).or_default();
-                ear.update_policy(word, now.minus(ago_ms));
+            if let Some((policy, ago_ms)) = refusal.said {
+                let tracker = self.quorum.peers.entry(refusal.node).or_default();
+                tracker.update_policy(policy, now.minus(ago_ms));
             }
         }
     }
 
     /// Recomputes the lease from the promises of all voters.
     fn recompute_lease(&mut self, now: Mono) {
-        let (holder, (_, voters)) = (&self.promised.holder, self.lease_voters());
+        let (holder, (_, voters)) = (&self.quorum.holder, self.lease_voters());
         let (Some(until), heard) = (
             holder.valid_until(voters),
             holder.last_granted_heartbeat(voters),
@@ -576,92 +600,96 @@ impl Machine {
         // The next leader gets this node's latest policy from a majority. The current leader has it
         // recorded.
         let heard = heard.unwrap_or(0);
-        if let Some((_, asked)) = self.asks.iter().find(|(number, _)| *number == heard) {
-            self.heard_at = self.heard_at.max(*asked);
+        if let Some((_, sent_at)) = self
+            .sent_heartbeats
+            .iter()
+            .find(|(number, _)| *number == heard)
+        {
+            self.renewed_at = self.renewed_at.max(*sent_at);
         }
         let leader = self.leader.filter(|leader| *leader != self.me);
         let by_leader = leader.map_or(heard, |leader| {
-            self.promised.answered.get(&leader).copied().unwrap_or(0)
+            self.quorum.answered.get(&leader).copied().unwrap_or(0)
         });
-        self.granted = self.granted.max(heard.min(by_leader));
+        self.last_granted_seq = self.last_granted_seq.max(heard.min(by_leader));
     }
 
     /// Sends a heartbeat to all voters, including this node.
     pub(super) fn send_heartbeats(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        if now < self.ask_at {
+        if now < self.next_heartbeat_at {
             return;
         }
-        let (roll, voters) = self.lease_voters();
+        let (voter_config, voters) = self.lease_voters();
         let voters: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         if voters.is_empty() {
-            self.ask_at = now.plus(self.timing.renew_ms);
+            self.next_heartbeat_at = now.plus(self.timing.renew_ms);
             return;
         }
         if voters.iter().eq([&self.me]) {
-            self.promised.voter.skip_startup_wait();
+            self.quorum.voter.skip_startup_wait();
         }
         let number = self.next_heartbeat_seq(now);
-        let accused = self.leader_heartbeat_fields();
-        let renew_ms = match accused.doubts.is_empty() && accused.suspects.is_empty() {
+        let leader_fields = self.leader_heartbeat_fields();
+        let renew_ms = match leader_fields.doubts.is_empty() && leader_fields.suspects.is_empty() {
             true => self.timing.renew_ms,
             false => self
                 .timing
                 .renew_ms
                 .min(LeaseDurations::STANDARD.refusal_ms / 3),
         };
-        self.ask_at = now.plus(renew_ms);
-        let question = QuorumHeartbeat {
+        self.next_heartbeat_at = now.plus(renew_ms);
+        let heartbeat = QuorumHeartbeat {
             node: self.me,
             life: self.incarnation,
             number,
             heard: 0,
             term: self.term,
-            roll,
+            roll: voter_config,
             wanted_ms: self.requested_lease_ms(),
             word: AdvertisedPolicy {
-                pledge: self.pledge,
+                pledge: self.expiry_policy,
                 drift_ms: self.timing.drift_ms,
                 stop_ms: self.timing.stop_deadline_ms,
                 suspect_ms: self.timing.suspect_ms,
                 loss_ms: self.loss_ms,
                 startup: self.startup,
             },
-            ..accused
+            ..leader_fields
         };
         for voter in voters.iter().filter(|voter| **voter != self.me) {
-            let heard = self.promised.answered.get(voter).copied().unwrap_or(0);
-            let question = QuorumHeartbeat {
+            let heard = self.quorum.answered.get(voter).copied().unwrap_or(0);
+            let heartbeat = QuorumHeartbeat {
                 heard,
-                ..question.clone()
+                ..heartbeat.clone()
             };
-            effects.push(Effect::Question(*voter, question));
+            effects.push(Effect::Question(*voter, heartbeat));
         }
         if voters.contains(&self.me) {
-            self.process_own_heartbeat(now, &question);
+            self.process_own_heartbeat(now, &heartbeat);
         }
     }
 
     /// Processes this node's heartbeat as its own voter.
-    fn process_own_heartbeat(&mut self, now: Mono, question: &QuorumHeartbeat) {
-        let rolls = (question.roll, self.promised.newest_voter_config());
-        self.promised
-            .notes
-            .record_requested_length(now, self.me, question.wanted_ms);
-        let voter = &mut self.promised.voter;
-        let ms = voter.grant(now, self.me, question.wanted_ms, rolls);
-        self.promised
+    fn process_own_heartbeat(&mut self, now: Mono, heartbeat: &QuorumHeartbeat) {
+        let voter_configs = (heartbeat.roll, self.quorum.newest_voter_config());
+        self.quorum
+            .records
+            .record_requested_length(now, self.me, heartbeat.wanted_ms);
+        let voter = &mut self.quorum.voter;
+        let ms = voter.grant(now, self.me, heartbeat.wanted_ms, voter_configs);
+        self.quorum
             .holder
-            .record_grant(self.me, question.number, now, ms);
+            .record_grant(self.me, heartbeat.number, now, ms);
         self.recompute_lease(now);
-        let suspects = question.suspects.iter().map(|(node, _)| node);
-        for node in question.doubts.iter().chain(suspects) {
+        let suspects = heartbeat.suspects.iter().map(|(node, _)| node);
+        for node in heartbeat.doubts.iter().chain(suspects) {
             let renewed = self.last_grant_time(*node);
-            self.promised
+            self.quorum
                 .renewals
                 .record_refusal(*node, self.me, now, renewed);
-            let ends = self.promised.voter.refuse(now, *node);
-            let judge = &mut self.promised.judge;
-            judge.record_refusal(*node, self.me, now, ends);
+            let ends = self.quorum.voter.refuse(now, *node);
+            let refusals = &mut self.quorum.refusals;
+            refusals.record_refusal(*node, self.me, now, ends);
         }
     }
 }

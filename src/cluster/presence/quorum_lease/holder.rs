@@ -16,26 +16,26 @@ pub(crate) struct LeaseHolder {
 struct VoterGrant {
     until: Mono,
     /// The newest heartbeat that was answered with a promise.
-    question: u64,
+    seq: u64,
 }
 
 impl LeaseHolder {
-    /// Records a voter's promise for heartbeat `question`, sent at `asked`. The promise counts from
+    /// Records a voter's promise for heartbeat `seq`, sent at `sent_at`. The promise counts from
     /// the send time, so duplicate and late responses do not extend it.
-    pub(crate) fn record_grant(&mut self, voter: NodeId, question: u64, asked: Mono, ms: u64) {
+    pub(crate) fn record_grant(&mut self, voter: NodeId, seq: u64, sent_at: Mono, ms: u64) {
         if ms == 0 {
             return;
         }
         let (until, new) = (
-            asked.plus(ms),
+            sent_at.plus(ms),
             VoterGrant {
-                until: asked,
-                question,
+                until: sent_at,
+                seq,
             },
         );
         let promise = self.promises.entry(voter).or_insert(new);
         promise.until = promise.until.max(until);
-        promise.question = promise.question.max(question);
+        promise.seq = promise.seq.max(seq);
     }
 
     /// Returns the time until which a majority supports this incarnation.
@@ -45,14 +45,14 @@ impl LeaseHolder {
 
     /// Returns the newest heartbeat that a majority answered with a promise.
     pub(crate) fn last_granted_heartbeat(&self, voters: &[BTreeSet<NodeId>]) -> Option<u64> {
-        majority_value(voters, |voter| Some(self.promises.get(&voter)?.question))
+        majority_value(voters, |voter| Some(self.promises.get(&voter)?.seq))
     }
 
     /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
-    pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
+    pub(super) fn for_each_timestamp(&mut self, visit: &mut impl FnMut(&mut Mono, super::Past)) {
         for promise in self.promises.values_mut() {
-            change(&mut promise.until, super::Past::Over);
+            visit(&mut promise.until, super::Past::Over);
         }
     }
 }

@@ -55,19 +55,19 @@
 //!   reported.
 
 mod holder;
-mod judge;
-mod notes;
+mod refusals;
 mod voter;
+mod voter_record;
 
 use std::collections::BTreeSet;
 
 use crate::terms::NodeId;
 
 pub(super) use holder::LeaseHolder;
-pub(super) use judge::RefusalTracker;
-pub use notes::VoterRecord;
-pub(super) use notes::VoterRecordTracker;
+pub(super) use refusals::RefusalTracker;
 pub(super) use voter::Voter;
+pub use voter_record::VoterRecord;
+pub(super) use voter_record::VoterRecordTracker;
 
 #[cfg(test)]
 mod model_check;

@@ -47,47 +47,47 @@ struct Bound {
     /// Whether node 1 becomes the only voter, by joint consensus.
     changes: bool,
     /// Whether the cluster has just switched from leader-granted leases to promises.
-    older: bool,
+    leader_granted: bool,
     /// Whether the leader persists notes and reads them after a restart. Only the leader restarts
     /// then.
-    notes: bool,
+    records: bool,
     /// The voters that node 0 can reach, and those that the leader's refusal requests can reach.
     reached: (&'static [usize], &'static [usize]),
 }
 
-const CALM: Bound = Bound {
+const NO_FAULTS: Bound = Bound {
     late: 0,
     lengths: false,
     restarts: 0,
     elections: 0,
     changes: false,
-    older: false,
-    notes: false,
+    leader_granted: false,
+    records: false,
     reached: (&[0, 1, 2], &[0, 1, 2]),
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Message {
-    Question {
+    LeaseRequest {
         voter: usize,
-        asked: Mono,
-        roll: u8,
+        sent_at: Mono,
+        voter_config: u8,
         wanted: u64,
     },
     Promise {
         voter: usize,
-        asked: Mono,
+        sent_at: Mono,
         ms: u64,
     },
-    Doubt {
-        judge: usize,
+    RefusalRequest {
+        requester: usize,
         voter: usize,
-        asked: Mono,
+        sent_at: Mono,
     },
     Refusal {
-        judge: usize,
+        requester: usize,
         voter: usize,
-        asked: Mono,
+        sent_at: Mono,
         ends: Mono,
     },
 }
@@ -97,31 +97,31 @@ struct World {
     voters: [Voter; 3],
     /// The voter configuration that each node knows: all three, joint, or node 1 alone. A follower
     /// uses the one in its log.
-    rolls: [u8; 3],
+    voter_configs: [u8; 3],
     /// The newest configuration in the leader's log, which its own lease module may learn of
     /// slightly later.
-    newest_roll: u8,
+    newest_config: u8,
     /// Which nodes have switched to promises.
     promises: [bool; 3],
-    notes: [VoterRecordTracker; 3],
+    records: [VoterRecordTracker; 3],
     /// Each node's note on disk, and the note being written.
     disks: [(Option<VoterRecord>, Option<VoterRecord>); 3],
     holder: LeaseHolder,
-    judges: [RefusalTracker; 3],
+    refusal_trackers: [RefusalTracker; 3],
     leader: usize,
-    wire: BTreeSet<Message>,
+    in_flight: BTreeSet<Message>,
     /// When the last lease of node 0 ends, or ended.
     held_until: Mono,
-    left: Bound,
+    budget: Bound,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Wait,
     /// Node 0 requests a promise: the voter, the length, and whether the request is delayed.
-    Ask(usize, u64, bool),
+    RequestLease(usize, u64, bool),
     /// The leader requests a refusal: the voter, and whether the request is delayed.
-    Doubt(usize, bool),
+    RefusalRequest(usize, bool),
     Arrive(Message),
     Restart(usize),
     Elect,
@@ -130,29 +130,29 @@ enum Step {
     /// The leader grants a lease under the older protocol.
     Grant,
     /// A node switches to promises.
-    Hear(usize),
+    SwitchToPromises(usize),
     /// A note reaches the disk; its node may be notified afterwards.
     Write(usize),
-    Noted(usize),
+    RecordPersisted(usize),
 }
 
 struct Report {
     states: usize,
-    wrong: Option<Vec<Step>>,
+    violation: Option<Vec<Step>>,
     proven: bool,
 }
 
-fn sets(roll: u8) -> Vec<BTreeSet<NodeId>> {
+fn sets(voter_config: u8) -> Vec<BTreeSet<NodeId>> {
     let all: BTreeSet<NodeId> = (0..3).map(NodeId).collect();
     let one = BTreeSet::from([NodeId(1)]);
-    match roll {
+    match voter_config {
         0 => vec![all],
         1 => vec![all, one],
         _ => vec![one],
     }
 }
 
-fn roll(number: u8) -> VoterConfigId {
+fn voter_config(number: u8) -> VoterConfigId {
     VoterConfigId {
         term: 1,
         index: u64::from(number),
@@ -161,10 +161,10 @@ fn roll(number: u8) -> VoterConfigId {
 
 /// Explores all states within the bound. Only a 64-bit hash of each visited state is kept.
 fn explore(bound: Bound) -> Report {
-    let mut known: IndexSet<u64> = IndexSet::new();
+    let mut visited: IndexSet<u64> = IndexSet::new();
     let mut from: Vec<(usize, Step)> = vec![(0, Step::Wait)];
     let mut next = VecDeque::from([World::new(bound)]);
-    known.insert(next[0].number());
+    visited.insert(next[0].state_hash());
     let (mut at, mut proven) = (0, false);
     while let Some(world) = next.pop_front() {
         if world.is_proven() {
@@ -176,8 +176,8 @@ fn explore(bound: Bound) -> Report {
                     at = from[at].0;
                 }
                 return Report {
-                    states: known.len(),
-                    wrong: Some(steps.into()),
+                    states: visited.len(),
+                    violation: Some(steps.into()),
                     proven,
                 };
             }
@@ -185,7 +185,7 @@ fn explore(bound: Bound) -> Report {
         for step in world.steps() {
             let mut then = world.clone();
             then.take(step);
-            if known.insert(then.number()) {
+            if visited.insert(then.state_hash()) {
                 from.push((at, step));
                 next.push_back(then);
             }
@@ -194,15 +194,15 @@ fn explore(bound: Bound) -> Report {
         assert!(at < STATES, "the search does not end: {bound:?}");
     }
     Report {
-        states: known.len(),
-        wrong: None,
+        states: visited.len(),
+        violation: None,
         proven,
     }
 }
 
 impl World {
     /// Returns the initial state, in which all nodes have been up for a long time.
-    fn new(left: Bound) -> Self {
+    fn new(budget: Bound) -> Self {
         let long_ago = NOW.minus(LATER);
         let mut world = Self {
             voters: std::array::from_fn(|_| {
@@ -210,23 +210,23 @@ impl World {
                 voter.refuse(long_ago, NodeId(0));
                 voter
             }),
-            rolls: [0; 3],
-            newest_roll: 0,
-            promises: [!left.older; 3],
-            notes: std::array::from_fn(|_| VoterRecordTracker::default()),
+            voter_configs: [0; 3],
+            newest_config: 0,
+            promises: [!budget.leader_granted; 3],
+            records: std::array::from_fn(|_| VoterRecordTracker::default()),
             disks: [(None, None); 3],
             holder: LeaseHolder::default(),
-            judges: std::array::from_fn(|_| RefusalTracker::new(long_ago, LENGTHS, None)),
-            leader: if left.changes { 2 } else { 1 },
-            wire: BTreeSet::new(),
+            refusal_trackers: std::array::from_fn(|_| RefusalTracker::new(long_ago, LENGTHS, None)),
+            leader: if budget.changes { 2 } else { 1 },
+            in_flight: BTreeSet::new(),
             held_until: NOW.minus(STOP),
-            left,
+            budget,
         };
         world.age(0);
         world
     }
 
-    fn number(&self) -> u64 {
+    fn state_hash(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);
         hasher.finish()
@@ -235,50 +235,56 @@ impl World {
     /// Whether the leader considers the loss of node 0 proven. A deposed leader's conclusion is
     /// never committed.
     fn is_proven(&self) -> bool {
-        let (judge, voters) = (&self.judges[self.leader], sets(self.rolls[self.leader]));
-        let rolls = (roll(self.rolls[self.leader]), roll(self.newest_roll));
-        let free = judge.lease_free_from(NOW, NodeId(0), &voters, rolls);
+        let (tracker, voters) = (
+            &self.refusal_trackers[self.leader],
+            sets(self.voter_configs[self.leader]),
+        );
+        let voter_configs = (
+            voter_config(self.voter_configs[self.leader]),
+            voter_config(self.newest_config),
+        );
+        let free = tracker.lease_free_from(NOW, NodeId(0), &voters, voter_configs);
         free.is_some_and(|free| free.plus(STOP) <= NOW)
     }
 
     fn steps(&self) -> Vec<Step> {
         let mut steps = vec![Step::Wait];
-        steps.extend(self.wire.iter().map(|message| Step::Arrive(*message)));
-        let late = self.left.late > 0;
-        let lengths = match self.left.lengths {
+        steps.extend(self.in_flight.iter().map(|message| Step::Arrive(*message)));
+        let late = self.budget.late > 0;
+        let lengths = match self.budget.lengths {
             true => 1..=LENGTHS.longest_ms,
             false => LENGTHS.longest_ms..=LENGTHS.longest_ms,
         };
         for voter in 0..3 {
-            let asks = self.promises[0] && self.left.reached.0.contains(&voter);
-            for ms in lengths.clone().filter(|_| asks) {
-                steps.push(Step::Ask(voter, ms, false));
-                steps.extend((late && voter != 0).then_some(Step::Ask(voter, ms, true)));
+            let can_request = self.promises[0] && self.budget.reached.0.contains(&voter);
+            for ms in lengths.clone().filter(|_| can_request) {
+                steps.push(Step::RequestLease(voter, ms, false));
+                steps.extend((late && voter != 0).then_some(Step::RequestLease(voter, ms, true)));
             }
-            if self.promises[self.leader] && self.left.reached.1.contains(&voter) {
+            if self.promises[self.leader] && self.budget.reached.1.contains(&voter) {
                 let far = late && voter != self.leader;
-                steps.push(Step::Doubt(voter, false));
-                steps.extend(far.then_some(Step::Doubt(voter, true)));
+                steps.push(Step::RefusalRequest(voter, false));
+                steps.extend(far.then_some(Step::RefusalRequest(voter, true)));
             }
-            if self.left.restarts > 0 && (voter == self.leader || !self.left.notes) {
+            if self.budget.restarts > 0 && (voter == self.leader || !self.budget.records) {
                 steps.push(Step::Restart(voter));
             }
             if !self.promises[voter] {
-                steps.push(Step::Hear(voter));
+                steps.push(Step::SwitchToPromises(voter));
             }
             match self.disks[voter] {
                 (_, None) => {}
-                (found, writing) if found == writing => steps.push(Step::Noted(voter)),
+                (found, writing) if found == writing => steps.push(Step::RecordPersisted(voter)),
                 _ => steps.push(Step::Write(voter)),
             }
-            if self.rolls[voter] < self.newest_roll {
+            if self.voter_configs[voter] < self.newest_config {
                 steps.push(Step::Learn(voter));
             }
         }
         if self.may_change() {
             steps.push(Step::Propose);
         }
-        if self.left.elections > 0 {
+        if self.budget.elections > 0 {
             steps.push(Step::Elect);
         }
         if self.promises.iter().filter(|knows| !**knows).count() >= 2 {
@@ -290,87 +296,90 @@ impl World {
     /// Node 2 leads the change. It proposes the final configuration once majorities of both voter
     /// sets have the joint one in their logs.
     fn may_change(&self) -> bool {
-        let agreed = self.newest_roll == 0 || self.newest_roll == 1 && self.rolls[1] == 1;
-        self.left.changes && agreed
+        let agreed =
+            self.newest_config == 0 || self.newest_config == 1 && self.voter_configs[1] == 1;
+        self.budget.changes && agreed
     }
 
     fn take(&mut self, step: Step) {
         match step {
             Step::Wait => self.age(1),
-            Step::Ask(voter, wanted, late) => {
-                let question = Message::Question {
+            Step::RequestLease(voter, wanted, late) => {
+                let request = Message::LeaseRequest {
                     voter,
-                    asked: NOW,
-                    roll: self.rolls[0],
+                    sent_at: NOW,
+                    voter_config: self.voter_configs[0],
                     wanted,
                 };
-                self.left.late -= u8::from(late);
-                self.send(question, late);
+                self.budget.late -= u8::from(late);
+                self.send(request, late);
             }
-            Step::Doubt(voter, late) => {
-                let doubt = Message::Doubt {
-                    judge: self.leader,
+            Step::RefusalRequest(voter, late) => {
+                let refusal_request = Message::RefusalRequest {
+                    requester: self.leader,
                     voter,
-                    asked: NOW,
+                    sent_at: NOW,
                 };
-                self.left.late -= u8::from(late);
-                self.send(doubt, late);
+                self.budget.late -= u8::from(late);
+                self.send(refusal_request, late);
             }
             Step::Arrive(message) => {
-                self.wire.remove(&message);
+                self.in_flight.remove(&message);
                 self.arrive(message, true);
             }
             Step::Restart(node) => {
-                self.left.restarts -= 1;
+                self.budget.restarts -= 1;
                 let (found, _) = self.disks[node];
                 self.disks[node] = (found, None);
-                self.notes[node] = VoterRecordTracker::new(found);
+                self.records[node] = VoterRecordTracker::new(found);
                 self.voters[node] = Voter::new(NOW, LENGTHS, found);
-                self.judges[node] = RefusalTracker::new(NOW, LENGTHS, found);
-                self.judges[node].set_voter_config(roll(self.rolls[node]));
+                self.refusal_trackers[node] = RefusalTracker::new(NOW, LENGTHS, found);
+                self.refusal_trackers[node]
+                    .set_voter_config(voter_config(self.voter_configs[node]));
                 if node == 0 {
                     self.holder = LeaseHolder::default();
                 }
             }
             Step::Elect => {
-                self.left.elections -= 1;
+                self.budget.elections -= 1;
                 self.leader = 2;
             }
-            Step::Propose => self.newest_roll += 1,
+            Step::Propose => self.newest_config += 1,
             Step::Learn(node) => {
-                self.rolls[node] += 1;
+                self.voter_configs[node] += 1;
                 if node == self.leader {
-                    self.judges[node].record_voter_change(NOW);
-                    self.judges[node].set_voter_config(roll(self.rolls[node]));
+                    self.refusal_trackers[node].record_voter_change(NOW);
+                    self.refusal_trackers[node]
+                        .set_voter_config(voter_config(self.voter_configs[node]));
                 }
             }
             Step::Grant => self.held_until = self.held_until.max(NOW.plus(LENGTHS.longest_ms)),
-            Step::Hear(node) => self.hears_of_promises(node),
+            Step::SwitchToPromises(node) => self.switch_to_promises(node),
             Step::Write(node) => self.disks[node].0 = self.disks[node].1,
-            Step::Noted(node) => {
+            Step::RecordPersisted(node) => {
                 self.disks[node].1 = None;
-                self.notes[node].on_persisted(&mut self.voters[node]);
+                self.records[node].on_persisted(&mut self.voters[node]);
             }
         }
-        self.note();
-        let until = self.holder.valid_until(&sets(self.rolls[0]));
+        self.write_record_if_due();
+        let until = self.holder.valid_until(&sets(self.voter_configs[0]));
         if let Some(until) = until.filter(|until| *until > NOW) {
             self.held_until = self.held_until.max(until);
         }
     }
 
-    fn note(&mut self) {
-        let (node, own) = (self.leader, roll(self.rolls[self.leader]));
-        if !self.left.notes || !self.promises[node] {
+    fn write_record_if_due(&mut self) {
+        let (node, own) = (self.leader, voter_config(self.voter_configs[self.leader]));
+        if !self.budget.records || !self.promises[node] {
             return;
         }
-        let about = (&mut self.voters[node], &self.judges[node]);
-        if let Some(note) = self.notes[node].next_to_write(NOW, LENGTHS, about, (own, own)) {
-            self.disks[node].1 = Some(note);
+        let trackers = (&mut self.voters[node], &self.refusal_trackers[node]);
+        if let Some(record) = self.records[node].next_to_write(NOW, LENGTHS, trackers, (own, own)) {
+            self.disks[node].1 = Some(record);
         }
     }
 
-    fn hears_of_promises(&mut self, node: usize) {
+    fn switch_to_promises(&mut self, node: usize) {
         if !self.promises[node] {
             self.promises[node] = true;
             self.voters[node].start_granting(NOW);
@@ -379,7 +388,7 @@ impl World {
 
     fn send(&mut self, message: Message, late: bool) {
         match late {
-            true => drop(self.wire.insert(message)),
+            true => drop(self.in_flight.insert(message)),
             false => self.arrive(message, false),
         }
     }
@@ -387,48 +396,52 @@ impl World {
     /// Delivers a message. The response to a delayed request may be delayed too.
     fn arrive(&mut self, message: Message, late: bool) {
         match message {
-            Message::Question {
+            Message::LeaseRequest {
                 voter,
-                asked,
-                roll: theirs,
+                sent_at,
+                voter_config: theirs,
                 wanted,
             } => {
-                self.hears_of_promises(voter);
-                let rolls = (roll(theirs), roll(self.rolls[voter]));
-                if self.left.notes && self.left.lengths && voter == self.leader {
-                    self.notes[voter].record_requested_length(NOW, NodeId(0), wanted);
+                self.switch_to_promises(voter);
+                let voter_configs = (
+                    voter_config(theirs),
+                    voter_config(self.voter_configs[voter]),
+                );
+                if self.budget.records && self.budget.lengths && voter == self.leader {
+                    self.records[voter].record_requested_length(NOW, NodeId(0), wanted);
                 }
-                let ms = self.voters[voter].grant(NOW, NodeId(0), wanted, rolls);
+                let ms = self.voters[voter].grant(NOW, NodeId(0), wanted, voter_configs);
                 if ms > 0 {
-                    self.send(Message::Promise { voter, asked, ms }, late);
+                    self.send(Message::Promise { voter, sent_at, ms }, late);
                 }
             }
-            Message::Promise { voter, asked, ms } => {
-                self.holder.record_grant(NodeId(voter as u32), 0, asked, ms);
+            Message::Promise { voter, sent_at, ms } => {
+                self.holder
+                    .record_grant(NodeId(voter as u32), 0, sent_at, ms);
             }
-            Message::Doubt {
-                judge,
+            Message::RefusalRequest {
+                requester,
                 voter,
-                asked,
+                sent_at,
             } => {
-                self.hears_of_promises(voter);
+                self.switch_to_promises(voter);
                 let ends = self.voters[voter].refuse(NOW, NodeId(0));
                 let refusal = Message::Refusal {
-                    judge,
+                    requester,
                     voter,
-                    asked,
+                    sent_at,
                     ends,
                 };
                 self.send(refusal, late);
             }
             Message::Refusal {
-                judge,
+                requester,
                 voter,
-                asked,
+                sent_at,
                 ends,
             } => {
                 let voter = NodeId(voter as u32);
-                self.judges[judge].record_refusal(NodeId(0), voter, asked, ends);
+                self.refusal_trackers[requester].record_refusal(NodeId(0), voter, sent_at, ends);
             }
         }
     }
@@ -445,17 +458,19 @@ impl World {
         };
         self.voters
             .iter_mut()
-            .for_each(|v| v.each_moment(&mut older));
-        self.judges
+            .for_each(|v| v.for_each_timestamp(&mut older));
+        self.refusal_trackers
             .iter_mut()
-            .for_each(|j| j.each_moment(&mut older));
-        self.notes
+            .for_each(|j| j.for_each_timestamp(&mut older));
+        self.records
             .iter_mut()
-            .for_each(|n| n.each_moment(&mut older));
-        self.holder.each_moment(&mut older);
+            .for_each(|n| n.for_each_timestamp(&mut older));
+        self.holder.for_each_timestamp(&mut older);
         // Dropping expired refusals must not hide the seeded bug that relies on them.
         if !seeded(Bug::OldRefusalCounts) {
-            self.judges.iter_mut().for_each(|j| j.drop_before(NOW));
+            self.refusal_trackers
+                .iter_mut()
+                .for_each(|j| j.drop_before(NOW));
         }
         let held = self.held_until > NOW;
         older(&mut self.held_until, Past::Ended);
@@ -463,107 +478,112 @@ impl World {
             // An incarnation ends with its lease.
             self.holder = LeaseHolder::default();
         }
-        let mut wire = BTreeSet::new();
-        for mut message in std::mem::take(&mut self.wire) {
-            let (asked, matters) = match &mut message {
-                Message::Question { asked, wanted, .. } => (asked, *wanted),
-                Message::Promise { asked, ms, .. } => (asked, *ms),
-                Message::Doubt { asked, .. } => (asked, LENGTHS.refusal_ms),
-                Message::Refusal { asked, ends, .. } => {
+        let mut in_flight = BTreeSet::new();
+        for mut message in std::mem::take(&mut self.in_flight) {
+            let (sent_at, matters) = match &mut message {
+                Message::LeaseRequest {
+                    sent_at, wanted, ..
+                } => (sent_at, *wanted),
+                Message::Promise { sent_at, ms, .. } => (sent_at, *ms),
+                Message::RefusalRequest { sent_at, .. } => (sent_at, LENGTHS.refusal_ms),
+                Message::Refusal { sent_at, ends, .. } => {
                     older(ends, Past::Ended);
-                    (asked, LENGTHS.refusal_ms)
+                    (sent_at, LENGTHS.refusal_ms)
                 }
             };
-            *asked = asked.minus(ms);
-            if asked.plus(matters) > NOW {
-                wire.insert(message);
+            *sent_at = sent_at.minus(ms);
+            if sent_at.plus(matters) > NOW {
+                in_flight.insert(message);
             }
         }
-        self.wire = wire;
+        self.in_flight = in_flight;
     }
 }
 
 /// The fault scenarios to explore.
-const TROUBLES: [Bound; 9] = [
-    CALM,
+const SCENARIOS: [Bound; 9] = [
+    NO_FAULTS,
     Bound {
         lengths: true,
-        ..CALM
+        ..NO_FAULTS
     },
     Bound {
         restarts: 1,
-        ..CALM
+        ..NO_FAULTS
     },
     Bound {
         elections: 1,
-        ..CALM
+        ..NO_FAULTS
     },
     Bound {
-        older: true,
-        ..CALM
+        leader_granted: true,
+        ..NO_FAULTS
     },
     Bound {
         changes: true,
-        ..CALM
+        ..NO_FAULTS
     },
-    Bound { late: 1, ..CALM },
-    NOTED,
+    Bound {
+        late: 1,
+        ..NO_FAULTS
+    },
+    RESTART_WITH_RECORD,
     Bound {
         changes: true,
-        notes: true,
+        records: true,
         restarts: 1,
         reached: (&[0, 2], &[1]),
-        ..CALM
+        ..NO_FAULTS
     },
 ];
 
 /// A restart in which persisted notes make up for the lost memory.
-const NOTED: Bound = Bound {
-    notes: true,
+const RESTART_WITH_RECORD: Bound = Bound {
+    records: true,
     reached: (&[0, 1], &[1, 2]),
     lengths: true,
     restarts: 1,
-    ..CALM
+    ..NO_FAULTS
 };
 
 #[test]
 fn no_lease_is_held_when_the_loss_of_a_node_is_proven() {
-    for bound in TROUBLES {
+    for bound in SCENARIOS {
         let report = explore(bound);
         println!("{bound:?}: {} states", report.states);
-        assert_eq!(report.wrong, None, "{bound:?}");
+        assert_eq!(report.violation, None, "{bound:?}");
         assert!(report.proven, "{bound:?}: no loss is ever proven");
     }
 }
 
 /// Returns the scenario that exposes a seeded bug.
-fn trouble_for(bug: Bug) -> Bound {
+fn scenario_for(bug: Bug) -> Bound {
     match bug {
         Bug::PromiseForgotten | Bug::PromiseAtOnce => Bound {
             restarts: 1,
-            ..CALM
+            ..NO_FAULTS
         },
         Bug::OwnLength => Bound {
             lengths: true,
-            ..CALM
+            ..NO_FAULTS
         },
         Bug::OutdatedVotersCount | Bug::OutdatedJudge | Bug::FormerVotersForgotten => Bound {
             changes: true,
-            ..CALM
+            ..NO_FAULTS
         },
-        Bug::LongerBeforeNoted | Bug::ShorterTooSoon => NOTED,
+        Bug::LongerBeforeNoted | Bug::ShorterTooSoon => RESTART_WITH_RECORD,
         Bug::SettledTooSoon => Bound {
             changes: true,
-            notes: true,
+            records: true,
             restarts: 1,
             reached: (&[0, 2], &[1]),
-            ..CALM
+            ..NO_FAULTS
         },
         Bug::OlderLeasesForgotten => Bound {
-            older: true,
-            ..CALM
+            leader_granted: true,
+            ..NO_FAULTS
         },
-        _ => CALM,
+        _ => NO_FAULTS,
     }
 }
 
@@ -571,7 +591,7 @@ fn trouble_for(bug: Bug) -> Bound {
 fn every_seeded_bug_is_found() {
     for bug in Bug::PROMISES {
         seed(Some(bug));
-        let found = explore(trouble_for(bug)).wrong;
+        let found = explore(scenario_for(bug)).violation;
         seed(None);
         println!("{bug:?}: {found:?}");
         assert!(found.is_some(), "{bug:?}");

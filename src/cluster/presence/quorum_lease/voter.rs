@@ -16,7 +16,7 @@ pub(crate) struct Voter {
     /// Promises made before the restart are unknown and may last until this time.
     forgotten_until: Mono,
     /// A leader may rely on refusals made before the restart until this time.
-    awake: Mono,
+    startup_wait_until: Mono,
     nodes: BTreeMap<NodeId, IssuedGrant>,
 }
 
@@ -30,16 +30,16 @@ struct IssuedGrant {
 impl Voter {
     /// Creates a voter that has just started, with the note found on disk.
     pub(crate) fn new(now: Mono, lengths: LeaseDurations, found: Option<VoterRecord>) -> Self {
-        let awake = match seeded(Bug::PromiseAtOnce) {
+        let startup_wait_until = match seeded(Bug::PromiseAtOnce) {
             true => now,
             false => now.plus(lengths.refusal_ms),
         };
-        let limit_ms = found.map_or(lengths.longest_ms, |note| note.longest_ms);
+        let limit_ms = found.map_or(lengths.longest_ms, |record| record.longest_ms);
         Self {
             lengths,
             limit_ms,
             forgotten_until: now.plus(limit_ms),
-            awake,
+            startup_wait_until,
             nodes: BTreeMap::new(),
         }
     }
@@ -47,7 +47,7 @@ impl Voter {
     /// Skips the startup wait of a sole voter: no other voter can have been refused by it or rely
     /// on it.
     pub(crate) fn skip_startup_wait(&mut self) {
-        self.awake = Mono(0);
+        self.startup_wait_until = Mono(0);
     }
 
     /// Switches to promises. Until now this voter followed a leader that granted leases.
@@ -69,7 +69,7 @@ impl Voter {
 
     /// Returns when the last of this voter's promises ends, or ended.
     pub(super) fn last_grant_expiry(&self) -> Mono {
-        let promised = self.nodes.values().map(|given| given.promised_until);
+        let promised = self.nodes.values().map(|issued| issued.promised_until);
         promised.fold(self.forgotten_until, Mono::max)
     }
 
@@ -81,12 +81,12 @@ impl Voter {
         now: Mono,
         node: NodeId,
         wanted_ms: u64,
-        (theirs, ours): (VoterConfigId, VoterConfigId),
+        (node_config, own_config): (VoterConfigId, VoterConfigId),
     ) -> u64 {
-        let given = self.nodes.entry(node).or_default();
-        let refuses = given.refused_until > now && !seeded(Bug::RefusalForgotten);
-        let outdated = theirs < ours && !seeded(Bug::OutdatedVotersCount);
-        if refuses || outdated || self.awake > now {
+        let issued = self.nodes.entry(node).or_default();
+        let refuses = issued.refused_until > now && !seeded(Bug::RefusalForgotten);
+        let outdated = node_config < own_config && !seeded(Bug::OutdatedVotersCount);
+        if refuses || outdated || self.startup_wait_until > now {
             return 0;
         }
         let ms = wanted_ms.min(self.limit_ms);
@@ -94,37 +94,37 @@ impl Voter {
             true => self.lengths.longest_ms / 2,
             false => ms,
         };
-        given.promised_until = given.promised_until.max(now.plus(remembered));
+        issued.promised_until = issued.promised_until.max(now.plus(remembered));
         ms
     }
 
     /// Refuses a node for one refusal length from now. Returns when the last promise to it ends, or
     /// ended.
     pub(crate) fn refuse(&mut self, now: Mono, node: NodeId) -> Mono {
-        let given = self.nodes.entry(node).or_default();
-        given.refused_until = now.plus(self.lengths.refusal_ms);
+        let issued = self.nodes.entry(node).or_default();
+        issued.refused_until = now.plus(self.lengths.refusal_ms);
         match seeded(Bug::PromiseForgotten) {
-            true => given.promised_until,
+            true => issued.promised_until,
             false => self.granted_until(node),
         }
     }
 
     /// Returns when the last promise to a node ends, or ended.
     pub(crate) fn granted_until(&self, node: NodeId) -> Mono {
-        let given = self.nodes.get(&node).map(|given| given.promised_until);
-        given.map_or(self.forgotten_until, |until| {
+        let issued = self.nodes.get(&node).map(|issued| issued.promised_until);
+        issued.map_or(self.forgotten_until, |until| {
             until.max(self.forgotten_until)
         })
     }
 
     /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
-    pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
-        change(&mut self.forgotten_until, super::Past::Ended);
-        change(&mut self.awake, super::Past::Over);
-        for given in self.nodes.values_mut() {
-            change(&mut given.promised_until, super::Past::Ended);
-            change(&mut given.refused_until, super::Past::Over);
+    pub(super) fn for_each_timestamp(&mut self, visit: &mut impl FnMut(&mut Mono, super::Past)) {
+        visit(&mut self.forgotten_until, super::Past::Ended);
+        visit(&mut self.startup_wait_until, super::Past::Over);
+        for issued in self.nodes.values_mut() {
+            visit(&mut issued.promised_until, super::Past::Ended);
+            visit(&mut issued.refused_until, super::Past::Over);
         }
     }
 }

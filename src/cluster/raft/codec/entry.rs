@@ -9,12 +9,12 @@ use super::super::type_config::{
     Entry, LogId, Membership, Request, SnapshotMeta, StoredMembership, Vote, term_of,
 };
 use super::{
-    Numbered, decode_all, decode_optional, decode_required, decode_uuid, encode_all, require_field,
+    Protobuf, decode_all, decode_optional, decode_required, decode_uuid, encode_all, require_field,
 };
 use crate::terms::NodeId;
 use crate::wire::store;
 
-impl Numbered for LogId {
+impl Protobuf for LogId {
     type Message = store::LogId;
 
     fn to_message(&self) -> store::LogId {
@@ -24,14 +24,14 @@ impl Numbered for LogId {
         }
     }
 
-    fn of_message(message: store::LogId) -> Result<Self, String> {
+    fn from_message(message: store::LogId) -> Result<Self, String> {
         // Only the term is stored, since each term has at most one leader.
         let leader = CommittedLeaderId::new(message.term, NodeId::default());
         Ok(Self::new(leader, message.index))
     }
 }
 
-impl Numbered for Vote {
+impl Protobuf for Vote {
     type Message = store::Vote;
 
     fn to_message(&self) -> store::Vote {
@@ -42,7 +42,7 @@ impl Numbered for Vote {
         }
     }
 
-    fn of_message(message: store::Vote) -> Result<Self, String> {
+    fn from_message(message: store::Vote) -> Result<Self, String> {
         Ok(Self {
             leader_id: LeaderId {
                 term: message.term,
@@ -53,7 +53,7 @@ impl Numbered for Vote {
     }
 }
 
-impl Numbered for Membership {
+impl Protobuf for Membership {
     type Message = store::Membership;
 
     fn to_message(&self) -> store::Membership {
@@ -66,7 +66,7 @@ impl Numbered for Membership {
         }
     }
 
-    fn of_message(message: store::Membership) -> Result<Self, String> {
+    fn from_message(message: store::Membership) -> Result<Self, String> {
         let ids = |voters: store::Voters| voters.ids.into_iter().map(NodeId).collect();
         let voters: Vec<BTreeSet<NodeId>> = message.voters.into_iter().map(ids).collect();
         let nodes = message
@@ -77,23 +77,23 @@ impl Numbered for Membership {
     }
 }
 
-impl Numbered for StoredMembership {
+impl Protobuf for StoredMembership {
     type Message = store::StoredMembership;
 
     fn to_message(&self) -> store::StoredMembership {
         store::StoredMembership {
-            at: self.log_id().as_ref().map(Numbered::to_message),
+            at: self.log_id().as_ref().map(Protobuf::to_message),
             membership: Some(self.membership().to_message()),
         }
     }
 
-    fn of_message(message: store::StoredMembership) -> Result<Self, String> {
+    fn from_message(message: store::StoredMembership) -> Result<Self, String> {
         let membership = decode_required(message.membership, "a membership")?;
         Ok(Self::new(decode_optional(message.at)?, membership))
     }
 }
 
-impl Numbered for Entry {
+impl Protobuf for Entry {
     type Message = store::Entry;
 
     fn to_message(&self) -> store::Entry {
@@ -111,12 +111,12 @@ impl Numbered for Entry {
         }
     }
 
-    fn of_message(message: store::Entry) -> Result<Self, String> {
+    fn from_message(message: store::Entry) -> Result<Self, String> {
         use store::entry::Payload;
         let payload = match require_field(message.payload, "an entry type")? {
             Payload::Blank(store::Nothing {}) => EntryPayload::Blank,
             Payload::Membership(membership) => {
-                EntryPayload::Membership(Numbered::of_message(membership)?)
+                EntryPayload::Membership(Protobuf::from_message(membership)?)
             }
             Payload::Writes(writes) => EntryPayload::Normal(Request(decode_all(writes.writes)?)),
         };
@@ -127,7 +127,7 @@ impl Numbered for Entry {
     }
 }
 
-impl Numbered for Identity {
+impl Protobuf for Identity {
     type Message = store::Identity;
 
     fn to_message(&self) -> store::Identity {
@@ -139,7 +139,7 @@ impl Numbered for Identity {
         }
     }
 
-    fn of_message(message: store::Identity) -> Result<Self, String> {
+    fn from_message(message: store::Identity) -> Result<Self, String> {
         Ok(Self {
             cluster: decode_uuid(&message.cluster)?,
             node: NodeId(message.node),
@@ -150,20 +150,20 @@ impl Numbered for Identity {
 }
 
 /// A snapshot's metadata and its size in bytes.
-impl Numbered for (SnapshotMeta, usize) {
+impl Protobuf for (SnapshotMeta, usize) {
     type Message = store::SnapshotHead;
 
     fn to_message(&self) -> store::SnapshotHead {
         let (meta, bytes) = self;
         store::SnapshotHead {
-            last: meta.last_log_id.as_ref().map(Numbered::to_message),
+            last: meta.last_log_id.as_ref().map(Protobuf::to_message),
             membership: Some(meta.last_membership.to_message()),
             name: meta.snapshot_id.clone(),
             bytes: *bytes as u64,
         }
     }
 
-    fn of_message(message: store::SnapshotHead) -> Result<Self, String> {
+    fn from_message(message: store::SnapshotHead) -> Result<Self, String> {
         let meta = SnapshotMeta {
             last_log_id: decode_optional(message.last)?,
             last_membership: decode_required(message.membership, "a membership")?,

@@ -21,22 +21,22 @@ use crate::wire::store;
 use crate::xml::{self, Element, Limits, write::compact};
 
 /// A type with a protobuf encoding.
-pub(crate) trait Numbered: Sized {
+pub(crate) trait Protobuf: Sized {
     /// The protobuf message type.
     type Message: Message + Default;
     /// Converts the value to its message.
     fn to_message(&self) -> Self::Message;
     /// Converts a message to a value. The error names what this release does not know.
-    fn of_message(message: Self::Message) -> Result<Self, String>;
+    fn from_message(message: Self::Message) -> Result<Self, String>;
 }
 
-pub(crate) fn encode<T: Numbered>(value: &T) -> Vec<u8> {
+pub(crate) fn encode<T: Protobuf>(value: &T) -> Vec<u8> {
     value.to_message().encode_to_vec()
 }
 
-pub(crate) fn decode<T: Numbered>(bytes: &[u8]) -> Result<T, String> {
+pub(crate) fn decode<T: Protobuf>(bytes: &[u8]) -> Result<T, String> {
     let message = T::Message::decode(bytes).map_err(|e| e.to_string())?;
-    T::of_message(message)
+    T::from_message(message)
 }
 
 /// Encoding of records and messages.
@@ -45,7 +45,7 @@ pub(crate) enum RecordEncoding {
     /// JSON, as used by releases that predate levels.
     Json,
     /// Protobuf.
-    Numbered,
+    Protobuf,
 }
 
 impl RecordEncoding {
@@ -53,27 +53,27 @@ impl RecordEncoding {
     pub(crate) fn format_number(self) -> u32 {
         match self {
             Self::Json => 1,
-            Self::Numbered => 2,
+            Self::Protobuf => 2,
         }
     }
 
     /// Returns the encoding for a format number, or `None` if it is newer than this release.
     pub(crate) fn from_format_number(format: u32) -> Option<Self> {
-        [Self::Json, Self::Numbered]
+        [Self::Json, Self::Protobuf]
             .into_iter()
-            .find(|form| form.format_number() == format)
+            .find(|encoding| encoding.format_number() == format)
     }
 
-    pub(crate) fn encode_value<T: Serialize + Numbered>(self, value: &T) -> Vec<u8> {
+    pub(crate) fn encode_value<T: Serialize + Protobuf>(self, value: &T) -> Vec<u8> {
         match self {
             Self::Json => serde_json::to_vec(value).expect("our types have only string map keys"),
-            Self::Numbered => encode(value),
+            Self::Protobuf => encode(value),
         }
     }
 }
 
 /// Decodes either encoding.
-pub(crate) fn decode_any<T: DeserializeOwned + Numbered>(content: &[u8]) -> Result<T, String> {
+pub(crate) fn decode_any<T: DeserializeOwned + Protobuf>(content: &[u8]) -> Result<T, String> {
     match is_json(content) {
         true => serde_json::from_slice(content).map_err(|e| e.to_string()),
         false => decode(content),
@@ -96,12 +96,12 @@ pub(crate) fn encode_format_header(format: u32) -> Vec<u8> {
     store::Head { format }.encode_to_vec()
 }
 
-fn encode_all<'a, T: Numbered + 'a>(values: impl IntoIterator<Item = &'a T>) -> Vec<T::Message> {
+fn encode_all<'a, T: Protobuf + 'a>(values: impl IntoIterator<Item = &'a T>) -> Vec<T::Message> {
     values.into_iter().map(T::to_message).collect()
 }
 
-fn decode_all<T: Numbered>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
-    messages.into_iter().map(T::of_message).collect()
+fn decode_all<T: Protobuf>(messages: Vec<T::Message>) -> Result<Vec<T>, String> {
+    messages.into_iter().map(T::from_message).collect()
 }
 
 /// Returns a required value, or an error that names it.
@@ -109,12 +109,12 @@ fn require_field<T>(value: Option<T>, what: &str) -> Result<T, String> {
     value.ok_or_else(|| format!("it contains {what} that this release does not know"))
 }
 
-fn decode_required<T: Numbered>(message: Option<T::Message>, what: &str) -> Result<T, String> {
-    T::of_message(require_field(message, what)?)
+fn decode_required<T: Protobuf>(message: Option<T::Message>, what: &str) -> Result<T, String> {
+    T::from_message(require_field(message, what)?)
 }
 
-fn decode_optional<T: Numbered>(message: Option<T::Message>) -> Result<Option<T>, String> {
-    message.map(T::of_message).transpose()
+fn decode_optional<T: Protobuf>(message: Option<T::Message>) -> Result<Option<T>, String> {
+    message.map(T::from_message).transpose()
 }
 
 fn decode_uuid(bytes: &[u8]) -> Result<Uuid, String> {

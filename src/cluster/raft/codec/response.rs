@@ -2,25 +2,25 @@
 
 use super::super::types::{Outcome, WriteResponse};
 use super::{
-    Numbered, decode_all, decode_element, decode_required, encode_all, encode_element,
+    Protobuf, decode_all, decode_element, decode_required, encode_all, encode_element,
     require_field,
 };
 use crate::cib::{Error, Version, Violation};
 use crate::terms::{CrmExit, NodeId};
 use crate::wire::store;
 
-impl Numbered for WriteResponse {
+impl Protobuf for WriteResponse {
     type Message = store::Answer;
 
     fn to_message(&self) -> store::Answer {
-        use store::answer::Outcome as Is;
+        use store::answer::Outcome as Proto;
         let outcome = match &self.outcome {
-            Outcome::Done(output) => Is::Done(store::Done {
+            Outcome::Done(output) => Proto::Done(store::Done {
                 output: output.as_ref().map(encode_element),
             }),
-            Outcome::Joined { id } => Is::Joined(id.0),
-            Outcome::Failed(error) => Is::Failed(error.to_message()),
-            Outcome::Refused { exit, message } => Is::Refused(store::Refused {
+            Outcome::Joined { id } => Proto::Joined(id.0),
+            Outcome::Failed(error) => Proto::Failed(error.to_message()),
+            Outcome::Refused { exit, message } => Proto::Refused(store::Refused {
                 exit: exit.0,
                 message: message.clone(),
             }),
@@ -31,15 +31,15 @@ impl Numbered for WriteResponse {
         }
     }
 
-    fn of_message(message: store::Answer) -> Result<Self, String> {
-        use store::answer::Outcome as Is;
+    fn from_message(message: store::Answer) -> Result<Self, String> {
+        use store::answer::Outcome as Proto;
         let outcome = match require_field(message.outcome, "a response")? {
-            Is::Done(done) => {
+            Proto::Done(done) => {
                 Outcome::Done(done.output.as_deref().map(decode_element).transpose()?)
             }
-            Is::Joined(id) => Outcome::Joined { id: NodeId(id) },
-            Is::Failed(error) => Outcome::Failed(Error::of_message(error)?),
-            Is::Refused(refused) => Outcome::Refused {
+            Proto::Joined(id) => Outcome::Joined { id: NodeId(id) },
+            Proto::Failed(error) => Outcome::Failed(Error::from_message(error)?),
+            Proto::Refused(refused) => Outcome::Refused {
                 exit: CrmExit(refused.exit),
                 message: refused.message,
             },
@@ -51,62 +51,62 @@ impl Numbered for WriteResponse {
     }
 }
 
-impl Numbered for Error {
+impl Protobuf for Error {
     type Message = store::CibError;
 
     fn to_message(&self) -> store::CibError {
-        use store::cib_error::Error as Is;
+        use store::cib_error::Error as Proto;
         let error = match self {
-            Self::NoSuch(what) => Is::NoSuch(what.clone()),
-            Self::Exists { what, failed } => Is::Exists(store::Exists {
+            Self::NoSuch(what) => Proto::NoSuch(what.clone()),
+            Self::Exists { what, failed } => Proto::Exists(store::Exists {
                 what: what.clone(),
                 failed: encode_element(failed),
             }),
-            Self::OldData { found, current } => Is::OldData(store::OldData {
+            Self::OldData { found, current } => Proto::OldData(store::OldData {
                 found: Some(found.to_message()),
                 current: Some(current.to_message()),
             }),
-            Self::Denied { user, what } => Is::Denied(store::Denied {
+            Self::Denied { user, what } => Proto::Denied(store::Denied {
                 user: user.clone(),
                 what: what.clone(),
             }),
-            Self::Invalid(why) => Is::Invalid(why.clone()),
-            Self::Schema(violations) => Is::Schema(store::Schema {
+            Self::Invalid(why) => Proto::Invalid(why.clone()),
+            Self::Schema(violations) => Proto::Schema(store::Schema {
                 violations: encode_all(violations),
             }),
-            Self::DiffFailed(why) => Is::DiffFailed(why.clone()),
-            Self::FeatureSet(version) => Is::FeatureSet(version.clone()),
-            Self::AlreadyLatest => Is::AlreadyLatest(store::Nothing {}),
+            Self::DiffFailed(why) => Proto::DiffFailed(why.clone()),
+            Self::FeatureSet(version) => Proto::FeatureSet(version.clone()),
+            Self::AlreadyLatest => Proto::AlreadyLatest(store::Nothing {}),
         };
         store::CibError { error: Some(error) }
     }
 
-    fn of_message(message: store::CibError) -> Result<Self, String> {
-        use store::cib_error::Error as Is;
+    fn from_message(message: store::CibError) -> Result<Self, String> {
+        use store::cib_error::Error as Proto;
         Ok(match require_field(message.error, "a CIB error")? {
-            Is::NoSuch(what) => Self::NoSuch(what),
-            Is::Exists(it) => Self::Exists {
+            Proto::NoSuch(what) => Self::NoSuch(what),
+            Proto::Exists(it) => Self::Exists {
                 what: it.what,
                 failed: decode_element(&it.failed)?,
             },
-            Is::OldData(it) => Self::OldData {
+            Proto::OldData(it) => Self::OldData {
                 found: decode_required(it.found, "a version")?,
                 current: decode_required(it.current, "a version")?,
             },
-            Is::Denied(it) => Self::Denied {
+            Proto::Denied(it) => Self::Denied {
                 user: it.user,
                 what: it.what,
             },
-            Is::Invalid(why) => Self::Invalid(why),
-            Is::Schema(it) => Self::Schema(decode_all(it.violations)?),
-            Is::DiffFailed(why) => Self::DiffFailed(why),
-            Is::FeatureSet(version) => Self::FeatureSet(version),
-            Is::AlreadyLatest(store::Nothing {}) => Self::AlreadyLatest,
+            Proto::Invalid(why) => Self::Invalid(why),
+            Proto::Schema(it) => Self::Schema(decode_all(it.violations)?),
+            Proto::DiffFailed(why) => Self::DiffFailed(why),
+            Proto::FeatureSet(version) => Self::FeatureSet(version),
+            Proto::AlreadyLatest(store::Nothing {}) => Self::AlreadyLatest,
         })
     }
 }
 
-impl Numbered for Version {
+impl Protobuf for Version {
     type Message = store::Version;
 
     fn to_message(&self) -> store::Version {
@@ -117,7 +117,7 @@ impl Numbered for Version {
         }
     }
 
-    fn of_message(message: store::Version) -> Result<Self, String> {
+    fn from_message(message: store::Version) -> Result<Self, String> {
         Ok(Self {
             admin_epoch: message.admin_epoch,
             epoch: message.epoch,
@@ -126,7 +126,7 @@ impl Numbered for Version {
     }
 }
 
-impl Numbered for Violation {
+impl Protobuf for Violation {
     type Message = store::Violation;
 
     fn to_message(&self) -> store::Violation {
@@ -138,7 +138,7 @@ impl Numbered for Violation {
         }
     }
 
-    fn of_message(message: store::Violation) -> Result<Self, String> {
+    fn from_message(message: store::Violation) -> Result<Self, String> {
         Ok(Self {
             element: message.element,
             id: message.id,

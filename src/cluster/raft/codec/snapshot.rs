@@ -9,13 +9,13 @@ use super::super::history::{History, HistoryEntry};
 use super::super::snapshot::SnapshotState;
 use super::super::types::{Credential, Level};
 use super::{
-    Numbered, decode_all, decode_element, decode_required, decode_uuid, encode_all, encode_element,
+    Protobuf, decode_all, decode_element, decode_required, decode_uuid, encode_all, encode_element,
     require_field,
 };
 use crate::terms::NodeId;
 use crate::wire::store;
 
-impl Numbered for SnapshotState {
+impl Protobuf for SnapshotState {
     type Message = store::State;
 
     fn to_message(&self) -> store::State {
@@ -23,11 +23,11 @@ impl Numbered for SnapshotState {
             id: id.as_bytes().to_vec(),
             newest: it.newest,
             answers: it
-                .answers
+                .responses
                 .iter()
-                .map(|(seq, answer)| store::Answered {
+                .map(|(seq, response)| store::Answered {
                     seq: *seq,
-                    answer: Some(answer.to_message()),
+                    answer: Some(response.to_message()),
                 })
                 .collect(),
             floor: it.floor,
@@ -58,21 +58,21 @@ impl Numbered for SnapshotState {
         }
     }
 
-    fn of_message(message: store::State) -> Result<Self, String> {
+    fn from_message(message: store::State) -> Result<Self, String> {
         let mut dedup = Dedup::default();
         for client in message.clients {
-            let answer =
+            let response =
                 |it: store::Answered| Ok((it.seq, decode_required(it.answer, "a response")?));
-            let answered = ClientResponses {
+            let cached = ClientResponses {
                 newest: client.newest,
-                answers: client
+                responses: client
                     .answers
                     .into_iter()
-                    .map(answer)
+                    .map(response)
                     .collect::<Result<_, String>>()?,
                 floor: client.floor,
             };
-            dedup.clients.insert(decode_uuid(&client.id)?, answered);
+            dedup.clients.insert(decode_uuid(&client.id)?, cached);
         }
         let credential = |it: store::Credential| {
             let credential = Credential {
@@ -86,7 +86,7 @@ impl Numbered for SnapshotState {
         };
         let trial = message
             .trial
-            .map(UnconfirmedChange::of_message)
+            .map(UnconfirmedChange::from_message)
             .transpose()?;
         Ok(Self {
             format: message.format,
@@ -107,7 +107,7 @@ impl Numbered for SnapshotState {
     }
 }
 
-impl Numbered for History {
+impl Protobuf for History {
     type Message = store::History;
 
     fn to_message(&self) -> store::History {
@@ -117,13 +117,13 @@ impl Numbered for History {
         }
     }
 
-    fn of_message(message: store::History) -> Result<Self, String> {
+    fn from_message(message: store::History) -> Result<Self, String> {
         let entries: Vec<HistoryEntry> = decode_all(message.entries)?;
         Ok(Self::from_snapshot(message.newest, entries))
     }
 }
 
-impl Numbered for HistoryEntry {
+impl Protobuf for HistoryEntry {
     type Message = store::Changed;
 
     fn to_message(&self) -> store::Changed {
@@ -143,7 +143,7 @@ impl Numbered for HistoryEntry {
         }
     }
 
-    fn of_message(message: store::Changed) -> Result<Self, String> {
+    fn from_message(message: store::Changed) -> Result<Self, String> {
         Ok(Self {
             number: message.number,
             index: message.index,
@@ -161,7 +161,7 @@ impl Numbered for HistoryEntry {
     }
 }
 
-impl Numbered for AffectedObject {
+impl Protobuf for AffectedObject {
     type Message = store::Touched;
 
     fn to_message(&self) -> store::Touched {
@@ -176,7 +176,7 @@ impl Numbered for AffectedObject {
         }
     }
 
-    fn of_message(message: store::Touched) -> Result<Self, String> {
+    fn from_message(message: store::Touched) -> Result<Self, String> {
         let how = match store::How::try_from(message.how).unwrap_or_default() {
             store::How::Unknown => return require_field(None, "a change type"),
             store::How::Added => ObjectChangeKind::Added,
@@ -190,7 +190,7 @@ impl Numbered for AffectedObject {
     }
 }
 
-impl Numbered for UnconfirmedChange {
+impl Protobuf for UnconfirmedChange {
     type Message = store::Trial;
 
     fn to_message(&self) -> store::Trial {
@@ -206,7 +206,7 @@ impl Numbered for UnconfirmedChange {
         }
     }
 
-    fn of_message(message: store::Trial) -> Result<Self, String> {
+    fn from_message(message: store::Trial) -> Result<Self, String> {
         Ok(Self {
             number: message.number,
             since_s: message.since_s,

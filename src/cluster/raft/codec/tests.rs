@@ -14,7 +14,7 @@ use super::*;
 use crate::cib::{self, Command, Op, Origin, Target, Version, Violation};
 use crate::terms::{CrmExit, NodeId, Term};
 
-fn same<T: Numbered + PartialEq + std::fmt::Debug>(value: &T) {
+fn assert_round_trips<T: Protobuf + PartialEq + std::fmt::Debug>(value: &T) {
     let bytes = encode(value);
     assert!(!is_json(&bytes), "{value:?} looks like JSON");
     assert_eq!(decode::<T>(&bytes).as_ref(), Ok(value));
@@ -130,7 +130,7 @@ fn cluster_changes_round_trip() {
         },
     ];
     for change in changes {
-        same(&ClientWrite::cluster(Uuid::from_u128(3), 4, change));
+        assert_round_trips(&ClientWrite::cluster(Uuid::from_u128(3), 4, change));
     }
 }
 
@@ -152,9 +152,9 @@ fn commands_round_trip() {
     for op in ops {
         let target = Target::XPath("//node".into());
         let write = ClientWrite::cib(Uuid::from_u128(3), 0, Command::new(op, target, None));
-        same(&write.in_term(Term(0)));
+        assert_round_trips(&write.in_term(Term(0)));
     }
-    same(&ClientWrite::cib(Uuid::nil(), 0, command()));
+    assert_round_trips(&ClientWrite::cib(Uuid::nil(), 0, command()));
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn responses_round_trip() {
         },
     ];
     for outcome in errors.map(Outcome::Failed).into_iter().chain(others) {
-        same(&WriteResponse { index: 5, outcome });
+        assert_round_trips(&WriteResponse { index: 5, outcome });
     }
 }
 
@@ -208,7 +208,7 @@ fn responses_round_trip() {
 fn unknown_variant_is_named_in_the_error() {
     // Unknown field 99 of a cluster change.
     let change = store::ClusterChange::decode(&[0x9a, 0x06, 0][..]).expect("skipped");
-    let error = ClusterChange::of_message(change).expect_err("no guess");
+    let error = ClusterChange::from_message(change).expect_err("no guess");
     assert!(
         error.contains("a cluster change that this release"),
         "{error}"
@@ -217,17 +217,17 @@ fn unknown_variant_is_named_in_the_error() {
         id: Some(store::LogId { term: 1, index: 1 }),
         payload: None,
     };
-    assert!(Entry::of_message(entry).is_err(), "no blank one");
+    assert!(Entry::from_message(entry).is_err(), "no blank one");
 }
 
 proptest! {
     #[test]
-    fn log_ids_votes_and_proofs_round_trip(term: u64, index: u64, id: Option<u32>, yes: bool, text: String) {
-        let place = LogId::new(openraft::CommittedLeaderId::new(term, NodeId(0)), index);
-        same(&place);
+    fn log_ids_votes_and_proofs_round_trip(term: u64, index: u64, id: Option<u32>, flag: bool, text: String) {
+        let log_id = LogId::new(openraft::CommittedLeaderId::new(term, NodeId(0)), index);
+        assert_round_trips(&log_id);
         let leader_id = openraft::LeaderId { term, voted_for: id.map(NodeId) };
-        same(&Vote { leader_id, committed: yes });
-        let proof = if yes { PeerDownProof::Device(text) } else { PeerDownProof::Human(text) };
-        same(&TwoNodeRecord { peer: NodeId(3), proof, at_s: -1, alone: yes });
+        assert_round_trips(&Vote { leader_id, committed: flag });
+        let proof = if flag { PeerDownProof::Device(text) } else { PeerDownProof::Human(text) };
+        assert_round_trips(&TwoNodeRecord { peer: NodeId(3), proof, at_s: -1, alone: flag });
     }
 }

@@ -7,48 +7,48 @@ use super::super::types::{
     WriteBody,
 };
 use super::{
-    Numbered, decode_all, decode_element, decode_optional, decode_required, decode_uuid,
+    Protobuf, decode_all, decode_element, decode_optional, decode_required, decode_uuid,
     encode_all, encode_element, require_field,
 };
 use crate::cib::{Command, Flags, Op, Origin, Target};
 use crate::terms::{NodeId, NodeName, Term};
 use crate::wire::store;
 
-impl Numbered for ClientWrite {
+impl Protobuf for ClientWrite {
     type Message = store::Write;
 
     fn to_message(&self) -> store::Write {
-        use store::write::Body as Is;
+        use store::write::Body as Proto;
         store::Write {
             client: self.client.as_bytes().to_vec(),
             seq: self.seq,
             term: self.term.map(|term| term.0),
             body: Some(match &self.body {
-                WriteBody::Cib(command) => Is::Cib(command.to_message()),
-                WriteBody::Cluster(change) => Is::Cluster(change.to_message()),
+                WriteBody::Cib(command) => Proto::Cib(command.to_message()),
+                WriteBody::Cluster(change) => Proto::Cluster(change.to_message()),
             }),
         }
     }
 
-    fn of_message(message: store::Write) -> Result<Self, String> {
-        use store::write::Body as Is;
+    fn from_message(message: store::Write) -> Result<Self, String> {
+        use store::write::Body as Proto;
         Ok(Self {
             client: decode_uuid(&message.client)?,
             seq: message.seq,
             term: message.term.map(Term),
             body: match require_field(message.body, "a write type")? {
-                Is::Cib(command) => WriteBody::Cib(Box::new(Command::of_message(command)?)),
-                Is::Cluster(change) => WriteBody::Cluster(ClusterChange::of_message(change)?),
+                Proto::Cib(command) => WriteBody::Cib(Box::new(Command::from_message(command)?)),
+                Proto::Cluster(change) => WriteBody::Cluster(ClusterChange::from_message(change)?),
             },
         })
     }
 }
 
-impl Numbered for Command {
+impl Protobuf for Command {
     type Message = store::Command;
 
     fn to_message(&self) -> store::Command {
-        use store::command::Target as At;
+        use store::command::Target as ProtoTarget;
         let (op, commands) = match &self.op {
             Op::Query => (store::Op::Query, Vec::new()),
             Op::Create => (store::Op::Create, Vec::new()),
@@ -66,8 +66,8 @@ impl Numbered for Command {
             op: op.into(),
             target: match &self.target {
                 Target::Whole => None,
-                Target::Section(name) => Some(At::Section(name.clone())),
-                Target::XPath(path) => Some(At::Xpath(path.clone())),
+                Target::Section(name) => Some(ProtoTarget::Section(name.clone())),
+                Target::XPath(path) => Some(ProtoTarget::Xpath(path.clone())),
             },
             input: self.input.as_ref().map(encode_element),
             flags: Some(self.flags.to_message()),
@@ -77,8 +77,8 @@ impl Numbered for Command {
         }
     }
 
-    fn of_message(message: store::Command) -> Result<Self, String> {
-        use store::command::Target as At;
+    fn from_message(message: store::Command) -> Result<Self, String> {
+        use store::command::Target as ProtoTarget;
         let op = match store::Op::try_from(message.op).unwrap_or_default() {
             store::Op::Unknown => return require_field(None, "a CIB request"),
             store::Op::Query => Op::Query,
@@ -97,18 +97,18 @@ impl Numbered for Command {
             op,
             target: match message.target {
                 None => Target::Whole,
-                Some(At::Section(name)) => Target::Section(name),
-                Some(At::Xpath(path)) => Target::XPath(path),
+                Some(ProtoTarget::Section(name)) => Target::Section(name),
+                Some(ProtoTarget::Xpath(path)) => Target::XPath(path),
             },
             input: message.input.as_deref().map(decode_element).transpose()?,
-            flags: Flags::of_message(message.flags.unwrap_or_default())?,
-            origin: Origin::of_message(message.origin.unwrap_or_default())?,
+            flags: Flags::from_message(message.flags.unwrap_or_default())?,
+            origin: Origin::from_message(message.origin.unwrap_or_default())?,
             time_s: message.time_s,
         })
     }
 }
 
-impl Numbered for Flags {
+impl Protobuf for Flags {
     type Message = store::Flags;
 
     fn to_message(&self) -> store::Flags {
@@ -124,7 +124,7 @@ impl Numbered for Flags {
         }
     }
 
-    fn of_message(message: store::Flags) -> Result<Self, String> {
+    fn from_message(message: store::Flags) -> Result<Self, String> {
         Ok(Self {
             multiple: message.multiple,
             can_create: message.can_create,
@@ -138,7 +138,7 @@ impl Numbered for Flags {
     }
 }
 
-impl Numbered for Origin {
+impl Protobuf for Origin {
     type Message = store::Origin;
 
     fn to_message(&self) -> store::Origin {
@@ -152,7 +152,7 @@ impl Numbered for Origin {
         }
     }
 
-    fn of_message(message: store::Origin) -> Result<Self, String> {
+    fn from_message(message: store::Origin) -> Result<Self, String> {
         Ok(Self {
             node: message.node,
             client: message.client,
@@ -191,7 +191,7 @@ fn decode_role(role: i32) -> Result<MemberRole, String> {
     }
 }
 
-impl Numbered for Member {
+impl Protobuf for Member {
     type Message = store::Member;
 
     fn to_message(&self) -> store::Member {
@@ -204,7 +204,7 @@ impl Numbered for Member {
         }
     }
 
-    fn of_message(message: store::Member) -> Result<Self, String> {
+    fn from_message(message: store::Member) -> Result<Self, String> {
         Ok(Self {
             id: NodeId(message.id),
             name: NodeName::from(message.name),
@@ -215,7 +215,7 @@ impl Numbered for Member {
     }
 }
 
-impl Numbered for TokenRecord {
+impl Protobuf for TokenRecord {
     type Message = store::Token;
 
     fn to_message(&self) -> store::Token {
@@ -232,7 +232,7 @@ impl Numbered for TokenRecord {
         }
     }
 
-    fn of_message(message: store::Token) -> Result<Self, String> {
+    fn from_message(message: store::Token) -> Result<Self, String> {
         Ok(Self {
             hash: message.hash,
             expires_s: message.expires_s,
@@ -243,7 +243,7 @@ impl Numbered for TokenRecord {
     }
 }
 
-impl Numbered for AuthorityRecord {
+impl Protobuf for AuthorityRecord {
     type Message = store::Authority;
 
     fn to_message(&self) -> store::Authority {
@@ -253,7 +253,7 @@ impl Numbered for AuthorityRecord {
         }
     }
 
-    fn of_message(message: store::Authority) -> Result<Self, String> {
+    fn from_message(message: store::Authority) -> Result<Self, String> {
         Ok(Self {
             fingerprint: message.fingerprint,
             pem: message.pem,
@@ -261,7 +261,7 @@ impl Numbered for AuthorityRecord {
     }
 }
 
-impl Numbered for ClusterChange {
+impl Protobuf for ClusterChange {
     type Message = store::ClusterChange;
 
     fn to_message(&self) -> store::ClusterChange {
@@ -345,7 +345,7 @@ impl Numbered for ClusterChange {
         }
     }
 
-    fn of_message(message: store::ClusterChange) -> Result<Self, String> {
+    fn from_message(message: store::ClusterChange) -> Result<Self, String> {
         use store::cluster_change::Change;
         Ok(match require_field(message.change, "a cluster change")? {
             Change::Found(it) => Self::Found {
@@ -354,7 +354,7 @@ impl Numbered for ClusterChange {
                 member: decode_required(it.member, "a member")?,
                 now_s: it.now_s,
             },
-            Change::AddToken(token) => Self::AddToken(Numbered::of_message(token)?),
+            Change::AddToken(token) => Self::AddToken(Protobuf::from_message(token)?),
             Change::DropToken(hash) => Self::DropToken { hash },
             Change::Join(it) => Self::Join {
                 hash: it.hash,

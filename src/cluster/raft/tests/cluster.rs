@@ -28,54 +28,61 @@ mod voters;
 type Filter = Box<dyn Fn(NodeId, NodeId, &[u8]) -> bool + Send>;
 
 #[derive(Default)]
-struct Switchboard {
+struct SimulatedNetwork {
     nodes: Mutex<BTreeMap<NodeId, Raft>>,
-    cut: Mutex<BTreeSet<NodeId>>,
+    disconnected: Mutex<BTreeSet<NodeId>>,
     /// Nodes that process requests but whose responses are lost.
-    mute: Mutex<BTreeSet<NodeId>>,
+    losing_responses: Mutex<BTreeSet<NodeId>>,
     /// Delay of large messages, in milliseconds.
     slow_ms: AtomicU64,
     /// Messages that are not delivered.
     drops: Mutex<Option<Filter>>,
 }
 
-struct Line {
+struct NodeTransport {
     from: NodeId,
-    board: Arc<Switchboard>,
+    network: Arc<SimulatedNetwork>,
 }
 
 #[async_trait::async_trait]
-impl Transport for Line {
+impl Transport for NodeTransport {
     async fn raft(&self, to: NodeId, message: Vec<u8>) -> Result<Vec<u8>, TransportError> {
-        let dead = |why: &str| TransportError::Unreachable {
+        let unreachable = |why: &str| TransportError::Unreachable {
             to,
             why: why.into(),
         };
-        let node = self.board.nodes.lock().expect("ok").get(&to).cloned();
-        let node = node.ok_or_else(|| dead("not running"))?;
-        let cut = |id| self.board.cut.lock().expect("ok").contains(&id);
-        if cut(to) || cut(self.from) {
-            return Err(dead("cut"));
+        let node = self.network.nodes.lock().expect("ok").get(&to).cloned();
+        let node = node.ok_or_else(|| unreachable("not running"))?;
+        let is_disconnected = |id| self.network.disconnected.lock().expect("ok").contains(&id);
+        if is_disconnected(to) || is_disconnected(self.from) {
+            return Err(unreachable("cut"));
         }
         let from = self.from;
         let matches = |filter: &Filter| filter(from, to, &message);
-        if self.board.drops.lock().expect("ok").iter().any(matches) {
-            return Err(dead("dropped"));
+        if self.network.drops.lock().expect("ok").iter().any(matches) {
+            return Err(unreachable("dropped"));
         }
-        let slow_ms = self.board.slow_ms.load(Ordering::SeqCst);
+        let slow_ms = self.network.slow_ms.load(Ordering::SeqCst);
         if slow_ms > 0 && message.len() > 200_000 {
             sleep(Duration::from_millis(slow_ms)).await;
         }
         // As on a real network, the receiver continues if the sender times out.
-        let answer = tokio::spawn(async move { node.receive(from, &message).await });
-        let answer = answer.await.map_err(|_| dead("stopped"))?;
-        if cut(to) || self.board.mute.lock().expect("ok").contains(&to) {
+        let response = tokio::spawn(async move { node.receive(from, &message).await });
+        let response = response.await.map_err(|_| unreachable("stopped"))?;
+        if is_disconnected(to)
+            || self
+                .network
+                .losing_responses
+                .lock()
+                .expect("ok")
+                .contains(&to)
+        {
             return Err(TransportError::Lost {
                 to,
                 why: "cut".into(),
             });
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn members(&self, _: &BTreeMap<NodeId, Member>) {}
@@ -84,28 +91,28 @@ impl Transport for Line {
 struct Cluster {
     /// Timeouts long enough for a machine that is busy with a build.
     timing: Timing,
-    board: Arc<Switchboard>,
+    network: Arc<SimulatedNetwork>,
     dirs: BTreeMap<NodeId, TempDir>,
 }
 
 impl Cluster {
     /// Bootstraps a single-node cluster.
-    async fn found() -> Self {
+    async fn bootstrap() -> Self {
         let cluster = Self {
             timing: Timing::scaled(3),
-            board: Arc::default(),
+            network: Arc::default(),
             dirs: BTreeMap::new(),
         };
         let cluster = cluster.with_dir(NodeId(1));
         let first = cluster.start(NodeId(1)).await;
         cluster
-            .until("founded", || first.local().uuid.is_some())
+            .wait_until("founded", || first.local().uuid.is_some())
             .await;
         cluster
     }
 
-    async fn of_three() -> Self {
-        let mut cluster = Self::found().await;
+    async fn with_three_voters() -> Self {
+        let mut cluster = Self::bootstrap().await;
         for _ in 0..2 {
             cluster = cluster.join(MemberRole::Voter).await;
         }
@@ -133,17 +140,17 @@ impl Cluster {
             .await
             .expect("written");
         let name = format!("n{}", self.dirs.len() + 1);
-        let answer = any
+        let response = any
             .change(join(&hash, 99, &name, "key"))
             .await
             .expect("written");
-        let Outcome::Joined { id } = answer.outcome else {
-            panic!("{answer:?}");
+        let Outcome::Joined { id } = response.outcome else {
+            panic!("{response:?}");
         };
         let cluster = self.with_dir(id);
         let node = cluster.start(id).await;
         cluster
-            .until("the new member knows itself", || {
+            .wait_until("the new member knows itself", || {
                 node.local().members.contains_key(&id)
             })
             .await;
@@ -159,7 +166,7 @@ impl Cluster {
                     .clone();
                 joint.len() == 1 && joint[0].contains(&id)
             };
-            cluster.until("the new member votes", votes).await;
+            cluster.wait_until("the new member votes", votes).await;
         }
         cluster
     }
@@ -182,12 +189,12 @@ impl Cluster {
             },
             snapshot_every: 50,
         };
-        let line = Line {
+        let transport = NodeTransport {
             from: id,
-            board: Arc::clone(&self.board),
+            network: Arc::clone(&self.network),
         };
-        let raft = Raft::start(config, Arc::new(line)).await?;
-        self.board
+        let raft = Raft::start(config, Arc::new(transport)).await?;
+        self.network
             .nodes
             .lock()
             .expect("ok")
@@ -197,26 +204,26 @@ impl Cluster {
 
     /// Stops a node as if it had crashed, without notifying the others.
     async fn kill(&self, id: NodeId) {
-        let node = self.board.nodes.lock().expect("ok").remove(&id);
+        let node = self.network.nodes.lock().expect("ok").remove(&id);
         node.expect("running").shutdown().await;
     }
 
     fn node(&self, id: NodeId) -> Raft {
-        self.board.nodes.lock().expect("ok")[&id].clone()
+        self.network.nodes.lock().expect("ok")[&id].clone()
     }
 
     fn any(&self) -> Raft {
-        let nodes = self.board.nodes.lock().expect("ok");
+        let nodes = self.network.nodes.lock().expect("ok");
         nodes.values().next().expect("one runs").clone()
     }
 
     fn leader(&self) -> Option<NodeId> {
-        let nodes = self.board.nodes.lock().expect("ok");
+        let nodes = self.network.nodes.lock().expect("ok");
         let leads = |node: &&Raft| node.leadership().borrow().mine;
         nodes.values().find(leads).map(Raft::node)
     }
 
-    async fn until(&self, what: &str, mut done: impl FnMut() -> bool) {
+    async fn wait_until(&self, what: &str, mut done: impl FnMut() -> bool) {
         let deadline = Instant::now() + Duration::from_secs(10);
         while !done() {
             assert!(Instant::now() < deadline, "{what}: not within 10 s");
@@ -225,7 +232,8 @@ impl Cluster {
     }
 
     async fn wait_leader(&self) -> NodeId {
-        self.until("a leader", || self.leader().is_some()).await;
+        self.wait_until("a leader", || self.leader().is_some())
+            .await;
         self.leader().expect("just seen")
     }
 }
@@ -269,13 +277,13 @@ fn value(raft: &Raft, id: &str) -> Option<String> {
     pair.get("value").map(str::to_owned)
 }
 
-fn done(answer: &WriteResponse) -> bool {
-    matches!(answer.outcome, Outcome::Done(_))
+fn done(response: &WriteResponse) -> bool {
+    matches!(response.outcome, Outcome::Done(_))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_nodes_read_and_write_and_survive_leader_loss() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     for id in 1..=3 {
         let node = cluster.node(NodeId(id));
         let written = node
@@ -347,11 +355,11 @@ async fn all_nodes_read_and_write_and_survive_leader_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn message_slower_than_a_lease_arrives_without_leader_change() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
     let term = node.leadership().borrow().term;
-    cluster.board.slow_ms.store(2500, Ordering::SeqCst);
+    cluster.network.slow_ms.store(2500, Ordering::SeqCst);
     let long = "x".repeat(1 << 20);
     let (long, short) = tokio::join!(node.propose(set("long", &long)), async {
         sleep(Duration::from_millis(500)).await;
@@ -364,34 +372,39 @@ async fn message_slower_than_a_lease_arrives_without_leader_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let old = cluster.wait_leader().await;
     let node = cluster.node(old);
     let first = node.propose(set("count", "0")).await;
     assert!(done(&first.expect("written")));
     let before = node.inner.log.last();
-    let hangs = &node.inner.store.health().hangs;
+    let hangs = &node.inner.store.faults().hangs;
     hangs.store(true, Ordering::SeqCst);
     let writer = node.clone();
     let writing = tokio::spawn(async move { writer.propose(count()).await });
     let others = (1..=3).map(NodeId).filter(|id| *id != old);
     let others: Vec<Raft> = others.map(|id| cluster.node(id)).collect();
-    let have = || others.iter().all(|other| other.inner.log.last() > before);
-    cluster.until("the others have the entry", have).await;
+    let is_replicated = || others.iter().all(|other| other.inner.log.last() > before);
+    cluster
+        .wait_until("the others have the entry", is_replicated)
+        .await;
     // Long enough for their acknowledgements to arrive, and far too short for an election.
     sleep(Duration::from_millis(300)).await;
-    let counted = Some("1".to_owned());
+    let incremented = Some("1".to_owned());
     assert!(
-        !writing.is_finished() && others.iter().all(|other| value(other, "count") != counted),
+        !writing.is_finished()
+            && others
+                .iter()
+                .all(|other| value(other, "count") != incremented),
         "counted before it is on the leader's disk"
     );
     cluster
-        .until("another leader", || {
+        .wait_until("another leader", || {
             others.iter().any(|other| other.leadership().borrow().mine)
         })
         .await;
     cluster
-        .until("the old one sees that nobody follows", || {
+        .wait_until("the old one sees that nobody follows", || {
             !node.leadership().borrow().mine
         })
         .await;
@@ -408,7 +421,7 @@ async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_with_a_restored_disk_catches_up() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
     assert!(done(
@@ -435,7 +448,7 @@ async fn member_with_a_restored_disk_catches_up() {
     copy(older.path(), dir);
     let back = cluster.start(other).await;
     let newest = || value(&back, "word").as_deref() == Some("19");
-    cluster.until("it has caught up", newest).await;
+    cluster.wait_until("it has caught up", newest).await;
     let written = node.propose(set("word", "new")).await;
     assert!(done(&written.expect("the leader still leads")));
     assert!(node.leadership().borrow().mine);
@@ -445,12 +458,12 @@ async fn member_with_a_restored_disk_catches_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_stops_with_the_reason_when_its_disk_fails() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let old = cluster.wait_leader().await;
     let node = cluster.node(old);
     node.inner
         .store
-        .health()
+        .faults()
         .fails
         .store(true, Ordering::SeqCst);
     let writer = node.clone();
@@ -467,7 +480,7 @@ async fn leader_stops_with_the_reason_when_its_disk_fails() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_retried_across_leader_changes_is_applied_once() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let first = cluster.any();
     assert!(done(
         &first.propose(set("count", "0")).await.expect("written")
@@ -478,45 +491,65 @@ async fn write_retried_across_leader_changes_is_applied_once() {
         let leader = cluster.wait_leader().await;
         let other = NodeId(leader.0 % 3 + 1);
         // The leader applies the write, but its responses are lost; then it is disconnected.
-        cluster.board.mute.lock().expect("ok").insert(leader);
+        cluster
+            .network
+            .losing_responses
+            .lock()
+            .expect("ok")
+            .insert(leader);
         let writer = cluster.node(other);
         let write = ClientWrite::cib(client, round + 1, count());
         let again = writer.clone();
         let repeated = write.clone();
         let task = tokio::spawn(async move { again.write(repeated).await });
         sleep(Duration::from_millis(50)).await;
-        cluster.board.cut.lock().expect("ok").insert(leader);
-        let answer = task.await.expect("no panic").expect("another one leads");
-        assert!(done(&answer), "{answer:?}");
+        cluster
+            .network
+            .disconnected
+            .lock()
+            .expect("ok")
+            .insert(leader);
+        let response = task.await.expect("no panic").expect("another one leads");
+        assert!(done(&response), "{response:?}");
         written += 1;
         // The client retries once more after the response.
-        assert_eq!(writer.write(write).await.expect("remembered"), answer);
+        assert_eq!(writer.write(write).await.expect("remembered"), response);
         assert_eq!(value(&writer, "count"), Some(written.to_string()));
-        cluster.board.cut.lock().expect("ok").clear();
-        cluster.board.mute.lock().expect("ok").clear();
+        cluster.network.disconnected.lock().expect("ok").clear();
+        cluster.network.losing_responses.lock().expect("ok").clear();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
-    let lonely = cluster.node(NodeId(leader.0 % 3 + 1));
-    cluster.board.cut.lock().expect("ok").insert(lonely.node());
+    let isolated = cluster.node(NodeId(leader.0 % 3 + 1));
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("ok")
+        .insert(isolated.node());
     sleep(Duration::from_millis(3000)).await;
     let term = cluster.node(leader).leadership().borrow().term;
-    assert_eq!(lonely.leadership().borrow().leader, None);
-    cluster.board.cut.lock().expect("ok").clear();
-    lonely.barrier().await.expect("it is back");
+    assert_eq!(isolated.leadership().borrow().leader, None);
+    cluster.network.disconnected.lock().expect("ok").clear();
+    isolated.barrier().await.expect("it is back");
     assert_eq!(cluster.leader(), Some(leader));
     assert_eq!(
-        lonely.leadership().borrow().term,
+        isolated.leadership().borrow().term,
         term,
         "no election for nothing"
     );
 
     // A partitioned leader steps down by itself, and its writes are not acknowledged.
-    cluster.board.cut.lock().expect("ok").insert(leader);
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("ok")
+        .insert(leader);
     let deposed = cluster.node(leader);
     let write = deposed.propose(set("lost", "1")).await;
     assert!(matches!(write, Err(Error::Unknown(_))), "{write:?}");
@@ -527,29 +560,32 @@ async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
     assert!(done(
         &other.propose(set("kept", "1")).await.expect("written")
     ));
-    cluster.board.cut.lock().expect("ok").clear();
+    cluster.network.disconnected.lock().expect("ok").clear();
     deposed.barrier().await.expect("it is back");
     assert_eq!(value(&deposed, "kept"), Some("1".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn join_tokens_are_single_use_and_members_can_be_removed() {
-    let cluster = Cluster::of_three().await.join(MemberRole::Learner).await;
+    let cluster = Cluster::with_three_voters()
+        .await
+        .join(MemberRole::Learner)
+        .await;
     let node = cluster.node(NodeId(2));
-    let refused = |answer: WriteResponse, text: &str| {
-        let message = answer.outcome.message().expect("refused");
+    let refused = |response: WriteResponse, text: &str| {
+        let message = response.outcome.message().expect("refused");
         assert!(message.contains(text), "{message}");
     };
-    let ask = async |change| node.change(change).await.expect("answered");
+    let submit = async |change| node.change(change).await.expect("answered");
     refused(
-        ask(join("no such", 1, "n9", "k")).await,
+        submit(join("no such", 1, "n9", "k")).await,
         "does not know the token",
     );
     refused(
-        ask(join("hash 1", 1, "n9", "another key")).await,
+        submit(join("hash 1", 1, "n9", "another key")).await,
         "was used by node 2",
     );
-    let again = ask(join("hash 1", 1, "n2", "key")).await;
+    let again = submit(join("hash 1", 1, "n2", "key")).await;
     assert_eq!(again.outcome, Outcome::Joined { id: NodeId(2) });
     let token = TokenRecord {
         hash: "late".into(),
@@ -558,8 +594,8 @@ async fn join_tokens_are_single_use_and_members_can_be_removed() {
         used: None,
         remote: None,
     };
-    ask(ClusterChange::AddToken(token)).await;
-    refused(ask(join("late", 15, "n9", "k")).await, "expired 5 s ago");
+    submit(ClusterChange::AddToken(token)).await;
+    refused(submit(join("late", 15, "n9", "k")).await, "expired 5 s ago");
     let voters = || {
         cluster
             .node(NodeId(2))
@@ -598,7 +634,7 @@ async fn join_tokens_are_single_use_and_members_can_be_removed() {
             .collect::<Vec<_>>()
     };
     cluster
-        .until("it is out", || !nodes().contains(&leader))
+        .wait_until("it is out", || !nodes().contains(&leader))
         .await;
     cluster.kill(leader).await;
     let state = stays.barrier().await.expect("the others go on");
@@ -616,7 +652,7 @@ async fn join_tokens_are_single_use_and_members_can_be_removed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_learner_and_restarted_node_start_from_a_snapshot() {
-    let cluster = Cluster::found().await;
+    let cluster = Cluster::bootstrap().await;
     let first = cluster.node(NodeId(1));
     for round in 0..1400 {
         first
@@ -625,7 +661,7 @@ async fn new_learner_and_restarted_node_start_from_a_snapshot() {
             .expect("written");
     }
     let purged = || first.inner.core().metrics().borrow().purged.is_some();
-    cluster.until("the log is cut", purged).await;
+    cluster.wait_until("the log is cut", purged).await;
     let cluster = cluster.join(MemberRole::Learner).await;
     let learner = cluster.node(NodeId(2));
     assert_eq!(value(&learner, "round"), Some("1399".into()));
@@ -647,7 +683,7 @@ async fn new_learner_and_restarted_node_start_from_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_is_transferred_on_request() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let to = NodeId(leader.0 % 3 + 1);
     let began = Instant::now();
@@ -658,7 +694,7 @@ async fn leadership_is_transferred_on_request() {
         .expect("taken over");
     println!("handed over in {:?}", began.elapsed());
     cluster
-        .until("the new one leads", || cluster.leader() == Some(to))
+        .wait_until("the new one leads", || cluster.leader() == Some(to))
         .await;
     assert!(cluster.node(leader).step_down(None).await.is_err());
 }

@@ -34,7 +34,7 @@ fn entry(index: u64) -> (u64, Vec<u8>) {
     (index, serde_json::to_vec(&entry).expect("serialises"))
 }
 
-async fn filled(dir: &Path) {
+async fn fill_store(dir: &Path) {
     Store::create(dir, identity(1)).expect("created");
     let store = Store::open(dir, Some(&identity(1))).expect("opened");
     store
@@ -72,28 +72,28 @@ fn copy(from: &Path) -> TempDir {
 
 #[tokio::test]
 async fn any_flipped_bit_is_reported_or_harmless() {
-    let whole = TempDir::new().expect("a temporary directory");
-    filled(whole.path()).await;
-    let sound = contents(copy(whole.path()).path()).expect("sound");
-    let bytes = std::fs::metadata(whole.path().join("raft.redb"))
+    let original = TempDir::new().expect("a temporary directory");
+    fill_store(original.path()).await;
+    let expected = contents(copy(original.path()).path()).expect("sound");
+    let bytes = std::fs::metadata(original.path().join("raft.redb"))
         .expect("there")
         .len();
     // redb panics on some of these flips; silence the panic output.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
-    let (mut named, mut place) = (0, 12_345_u64);
-    let mut wrong = Vec::new();
-    for turn in 0..300_u64 {
-        place = place
+    let (mut detected, mut random) = (0, 12_345_u64);
+    let mut undetected = Vec::new();
+    for round in 0..300_u64 {
+        random = random
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         // Aim a share of the flips at redb's header.
-        let at = if turn % 4 == 0 {
-            (place >> 20) % 320
+        let at = if round % 4 == 0 {
+            (random >> 20) % 320
         } else {
-            (place >> 20) % bytes
+            (random >> 20) % bytes
         };
-        let dir = copy(whole.path());
+        let dir = copy(original.path());
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -101,37 +101,37 @@ async fn any_flipped_bit_is_reported_or_harmless() {
         let file = file.expect("there");
         let mut byte = [0];
         file.read_exact_at(&mut byte, at).expect("read");
-        file.write_all_at(&[byte[0] ^ (1 << (turn % 8))], at)
+        file.write_all_at(&[byte[0] ^ (1 << (round % 8))], at)
             .expect("written");
         match contents(dir.path()) {
-            Ok(text) if text == sound => {}
-            Ok(text) => wrong.push(format!("flip at {at}: {}", &text[..200])),
+            Ok(text) if text == expected => {}
+            Ok(text) => undetected.push(format!("flip at {at}: {}", &text[..200])),
             Err(e @ Error::Damaged { .. }) => {
-                named += 1;
+                detected += 1;
                 let text = e.to_string();
                 assert!(
                     text.contains("raft.redb") && text.contains("join again"),
                     "{text}"
                 );
             }
-            Err(e) => wrong.push(format!("flip at {at}: {e}")),
+            Err(e) => undetected.push(format!("flip at {at}: {e}")),
         }
     }
     std::panic::set_hook(hook);
-    assert_eq!(wrong, Vec::<String>::new());
-    assert!(named > 20, "only {named} of 300 flips were noticed");
+    assert_eq!(undetected, Vec::<String>::new());
+    assert!(detected > 20, "only {detected} of 300 flips were noticed");
 }
 
 #[tokio::test]
 async fn truncated_file_is_reported() {
-    let whole = TempDir::new().expect("a temporary directory");
-    filled(whole.path()).await;
-    let path = whole.path().join("raft.redb");
+    let original = TempDir::new().expect("a temporary directory");
+    fill_store(original.path()).await;
+    let path = original.path().join("raft.redb");
     let bytes = std::fs::metadata(&path).expect("there").len();
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     for part in [0, 100, bytes / 3, bytes / 2, bytes - 4096] {
-        let dir = copy(whole.path());
+        let dir = copy(original.path());
         let file = OpenOptions::new()
             .write(true)
             .open(dir.path().join("raft.redb"));
@@ -202,15 +202,15 @@ async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     );
 
     // The snapshot, the purge and the append are committed together.
-    let follows = store.clone();
+    let appender = store.clone();
     let after =
-        tokio::spawn(async move { follows.write_wait(Write::Append(vec![entry(31)])).await });
-    let about = SnapshotMeta {
+        tokio::spawn(async move { appender.write_wait(Write::Append(vec![entry(31)])).await });
+    let meta = SnapshotMeta {
         last_log_id: Some(upto),
         ..SnapshotMeta::default()
     };
     let data = snapshot::save(&State::default(), &Dedup::default());
-    let snapshot = Write::Snapshot(about, Arc::new(data));
+    let snapshot = Write::Snapshot(meta, Arc::new(data));
     store.write_wait(snapshot).await.expect("written");
     after.await.expect("no panic").expect("written");
     store.close();
@@ -223,7 +223,7 @@ async fn log_is_kept_until_its_replacement_snapshot_is_written() {
 async fn purged_log_without_a_snapshot_is_reported() {
     let dir = TempDir::new().expect("a temporary directory");
     Store::create(dir.path(), identity(1)).expect("created");
-    super::super::records::cut_without_snapshot(dir.path(), 30);
+    super::super::records::purge_without_snapshot(dir.path(), 30);
     let error = contents(dir.path()).expect_err("nothing holds what was in it");
     let text = error.to_string();
     assert!(
@@ -235,9 +235,9 @@ async fn purged_log_without_a_snapshot_is_reported() {
 #[tokio::test]
 async fn newer_store_is_not_reported_as_damaged() {
     let dir = TempDir::new().expect("a temporary directory");
-    filled(dir.path()).await;
+    fill_store(dir.path()).await;
     let newer = copy(dir.path());
-    super::super::records::raise_beyond(newer.path());
+    super::super::records::set_future_format(newer.path());
     let error = contents(newer.path())
         .expect_err("of another release")
         .to_string();
@@ -252,8 +252,8 @@ async fn newer_store_is_not_reported_as_damaged() {
         let other = copy(dir.path());
         let path = other.path().join("raft.redb");
         let file = OpenOptions::new().write(true).open(path).expect("there");
-        for place in [64, 192] {
-            file.write_all_at(&[layout], place).expect("written");
+        for random in [64, 192] {
+            file.write_all_at(&[layout], random).expect("written");
         }
         let error = contents(other.path()).expect_err("foreign").to_string();
         assert!(
@@ -268,7 +268,7 @@ async fn newer_store_is_not_reported_as_damaged() {
 #[tokio::test]
 async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let dir = TempDir::new().expect("a temporary directory");
-    filled(dir.path()).await;
+    fill_store(dir.path()).await;
     let before = contents(dir.path()).expect("sound");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
     store.upgrade_encoding();
@@ -277,9 +277,9 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     assert_eq!(contents(crashed.path()).expect("sound"), before);
     let (_, json) = entry(40);
     let next: Entry = serde_json::from_slice(&json).expect("an entry");
-    let numbered = store.encoding().encode_value(&next);
-    assert_ne!(numbered, json);
-    let append = Write::Append(vec![(40, numbered)]);
+    let protobuf = store.encoding().encode_value(&next);
+    assert_ne!(protobuf, json);
+    let append = Write::Append(vec![(40, protobuf)]);
     store.write_wait(append).await.expect("written");
     store.close();
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
@@ -288,7 +288,7 @@ async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     assert_eq!(log[1].0, next);
     assert_eq!(
         store.encoding(),
-        super::super::codec::RecordEncoding::Numbered
+        super::super::codec::RecordEncoding::Protobuf
     );
     store.close();
 }

@@ -36,33 +36,33 @@ use crate::seeded::{Bug, seeded};
 /// The state of one of the two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Machine {
-    life: u64,
-    seat: VotingStatus,
-    place: LogPosition,
+    incarnation: u64,
+    voting_status: VotingStatus,
+    membership_position: LogPosition,
     phase: Phase,
     /// The latest incarnation of the peer that was heard.
     peer: Option<u64>,
     /// The incarnation being fenced, and the number of the attempt.
     target: (Option<u64>, u64),
     /// Whether the last fencing attempt failed and the peer has not been heard since.
-    missed: bool,
+    fencing_failed: bool,
     /// Whether the peer has responded since the pending fencing request, and has not timed out
     /// again.
-    returned: bool,
+    peer_responding: bool,
 }
 
 impl Machine {
     /// Creates the state of a node whose daemon has just started.
-    pub fn new(life: u64) -> Self {
+    pub fn new(incarnation: u64) -> Self {
         Self {
-            life,
-            seat: VotingStatus::Other,
-            place: LogPosition::default(),
+            incarnation,
+            voting_status: VotingStatus::Other,
+            membership_position: LogPosition::default(),
             phase: Phase::Off,
             peer: None,
             target: (None, 0),
-            missed: false,
-            returned: false,
+            fencing_failed: false,
+            peer_responding: false,
         }
     }
 
@@ -72,12 +72,14 @@ impl Machine {
     /// Only for [`Event::Confirmed`]: why it was rejected, and what to do instead.
     pub fn step(&mut self, event: Event, effects: &mut Vec<Effect>) -> Result<(), String> {
         match event {
-            Event::Seated(seat, place) => self.on_voters_changed(seat, place),
+            Event::Seated(voting_status, position) => {
+                self.on_voters_changed(voting_status, position)
+            }
             Event::Answered(hello) => self.on_peer_message(hello, true, effects),
             Event::Asked(hello) => self.on_peer_message(hello, false, effects),
             Event::Silent => self.on_peer_unresponsive(effects),
             Event::Fenced { number, result } => self.on_fencing_result(number, result, effects),
-            Event::Confirmed(who) => self.on_manual_confirmation(who, effects)?,
+            Event::Confirmed(user) => self.on_manual_confirmation(user, effects)?,
             Event::ProofWritten => {
                 if self.phase == Phase::Deciding {
                     effects.push(Effect::GoOnAlone);
@@ -89,7 +91,7 @@ impl Machine {
                 }
             }
         }
-        self.returned &= self.phase == Phase::Fencing;
+        self.peer_responding &= self.phase == Phase::Fencing;
         Ok(())
     }
 
@@ -105,7 +107,7 @@ impl Machine {
 
     /// Returns the number of the pending fencing request if its target answers again.
     pub(crate) fn withdrawable_request(&self) -> Option<u64> {
-        self.returned.then_some(self.target.1)
+        self.peer_responding.then_some(self.target.1)
     }
 
     /// Returns whether Raft may send messages, campaign and lead.
@@ -122,7 +124,7 @@ impl Machine {
 
     /// Returns the state that this node reports to its peer.
     pub fn hello(&self, term: u64) -> Hello {
-        let says = match (self.phase, self.seat) {
+        let state = match (self.phase, self.voting_status) {
             (Phase::Deciding, _) if !seeded(Bug::TwoNodeSilentDecision) => ReportedState::Deciding,
             (Phase::Leaving, _) => ReportedState::Leaving,
             (_, VotingStatus::Other) => ReportedState::Other,
@@ -131,21 +133,21 @@ impl Machine {
             (_, VotingStatus::Outside) => ReportedState::Outside,
         };
         Hello {
-            life: self.life,
-            says,
-            place: self.place,
+            life: self.incarnation,
+            state,
+            membership_position: self.membership_position,
             term,
         }
     }
 
     /// Handles a change of the voters in the log.
-    fn on_voters_changed(&mut self, seat: VotingStatus, place: LogPosition) {
-        let before = std::mem::replace(&mut self.seat, seat);
-        self.place = place;
+    fn on_voters_changed(&mut self, voting_status: VotingStatus, position: LogPosition) {
+        let before = std::mem::replace(&mut self.voting_status, voting_status);
+        self.membership_position = position;
         if matches!(self.phase, Phase::Superseded | Phase::Leaving) {
             return;
         }
-        self.phase = match (seat, self.phase) {
+        self.phase = match (voting_status, self.phase) {
             (VotingStatus::Other, _) => Phase::Off,
             (VotingStatus::Sole, _) => Phase::Alone,
             (VotingStatus::Outside, _) => Phase::Following,
@@ -163,19 +165,19 @@ impl Machine {
 
     /// Handles a message from the peer. A response shows that the peer hears this node too; a
     /// request shows only that it is alive.
-    fn on_peer_message(&mut self, hello: Hello, answer: bool, effects: &mut Vec<Effect>) {
-        self.missed = false;
-        let new_life = self.peer.replace(hello.life) != Some(hello.life);
+    fn on_peer_message(&mut self, hello: Hello, is_response: bool, effects: &mut Vec<Effect>) {
+        self.fencing_failed = false;
+        let is_new_incarnation = self.peer.replace(hello.life) != Some(hello.life);
         match self.phase {
             Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
             Phase::Alone => return self.on_split_brain(hello, effects),
             // A request may have been delayed, so its content grants no right to fence.
-            Phase::Waiting | Phase::Following if !answer => return,
+            Phase::Waiting | Phase::Following if !is_response => return,
             Phase::Fencing if self.target.0 == Some(hello.life) => {
                 // Only a response shows that both directions work.
-                if answer {
-                    self.returned =
-                        matches!(hello.says, ReportedState::Both | ReportedState::Outside);
+                if is_response {
+                    self.peer_responding =
+                        matches!(hello.state, ReportedState::Both | ReportedState::Outside);
                 }
                 return;
             }
@@ -187,12 +189,17 @@ impl Machine {
             )),
             Phase::Waiting | Phase::Following | Phase::Together => {}
         }
-        self.apply_peer_state(hello, new_life, effects);
+        self.apply_peer_state(hello, is_new_incarnation, effects);
     }
 
     /// Applies the peer's reported state to a node that is not alone.
-    fn apply_peer_state(&mut self, hello: Hello, new_life: bool, effects: &mut Vec<Effect>) {
-        if hello.says == ReportedState::Leaving {
+    fn apply_peer_state(
+        &mut self,
+        hello: Hello,
+        is_new_incarnation: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        if hello.state == ReportedState::Leaving {
             // Only a node that may fence the peer may accept its shutdown notice as proof.
             if self.phase == Phase::Together {
                 self.declare_peer_dead(PeerDownProof::Left, effects);
@@ -201,9 +208,9 @@ impl Machine {
         }
         let newer = match seeded(Bug::TwoNodeAnyLog) {
             true => false,
-            false => hello.place > self.place,
+            false => hello.membership_position > self.membership_position,
         };
-        let next = match (self.seat, hello.says) {
+        let next = match (self.voting_status, hello.state) {
             (VotingStatus::Outside, _)
             | (VotingStatus::Both, ReportedState::Sole | ReportedState::Both)
                 if newer =>
@@ -213,7 +220,8 @@ impl Machine {
             (VotingStatus::Outside, _) => Phase::Following,
             // The peer had started to make this node a voter again, and lost that entry in a crash.
             (VotingStatus::Both, ReportedState::Sole)
-                if self.phase == Phase::Waiting && hello.place < self.place =>
+                if self.phase == Phase::Waiting
+                    && hello.membership_position < self.membership_position =>
             {
                 Phase::Following
             }
@@ -225,7 +233,9 @@ impl Machine {
             (VotingStatus::Both, ReportedState::Deciding) => Phase::Following,
             // The message predates this node's return as a voter, or is from outside this mode. For
             // a new incarnation, assume the worst and follow it.
-            (VotingStatus::Both, _) if new_life && self.phase != Phase::Waiting => Phase::Following,
+            (VotingStatus::Both, _) if is_new_incarnation && self.phase != Phase::Waiting => {
+                Phase::Following
+            }
             (VotingStatus::Both, _) if self.phase == Phase::Fencing => Phase::Following,
             _ => self.phase,
         };
@@ -240,7 +250,9 @@ impl Machine {
 
     /// Handles a second sole voter, which means that an operator wrongly confirmed a node as off.
     fn on_split_brain(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
-        if hello.says == ReportedState::Sole && hello.place > self.place {
+        if hello.state == ReportedState::Sole
+            && hello.membership_position > self.membership_position
+        {
             self.phase = Phase::Superseded;
             effects.push(Effect::Say(
                 "stopping: the peer continued alone after this node did, so this node's data is \
@@ -252,8 +264,8 @@ impl Machine {
     }
 
     fn on_peer_unresponsive(&mut self, effects: &mut Vec<Effect>) {
-        self.returned = false;
-        if self.phase != Phase::Together || self.seat != VotingStatus::Both {
+        self.peer_responding = false;
+        if self.phase != Phase::Together || self.voting_status != VotingStatus::Both {
             return;
         }
         let number = self.target.1 + 1;
@@ -277,7 +289,7 @@ impl Machine {
                 self.declare_peer_dead(PeerDownProof::Device("nobody".into()), effects);
             }
             Err(why) => {
-                (self.phase, self.missed) = (Phase::Together, true);
+                (self.phase, self.fencing_failed) = (Phase::Together, true);
                 effects.push(Effect::Say(format!(
                     "failed to fence the peer, so this node will not continue alone: {why}"
                 )));
@@ -287,16 +299,16 @@ impl Machine {
 
     fn on_manual_confirmation(
         &mut self,
-        who: String,
+        user: String,
         effects: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        match (self.phase, self.seat) {
+        match (self.phase, self.voting_status) {
             (Phase::Waiting | Phase::Fencing, VotingStatus::Both) => {
-                self.declare_peer_dead(PeerDownProof::Human(who), effects);
+                self.declare_peer_dead(PeerDownProof::Human(user), effects);
                 Ok(())
             }
-            (Phase::Together, VotingStatus::Both) if self.missed => {
-                self.declare_peer_dead(PeerDownProof::Human(who), effects);
+            (Phase::Together, VotingStatus::Both) if self.fencing_failed => {
+                self.declare_peer_dead(PeerDownProof::Human(user), effects);
                 Ok(())
             }
             (Phase::Deciding | Phase::Alone, _) => Ok(()),
@@ -326,7 +338,7 @@ impl Machine {
         )));
         effects.push(Effect::WriteProof(proof));
         if seeded(Bug::TwoNodeActsBeforeDisk) {
-            (self.seat, self.phase) = (VotingStatus::Sole, Phase::Alone);
+            (self.voting_status, self.phase) = (VotingStatus::Sole, Phase::Alone);
         }
     }
 }

@@ -23,15 +23,15 @@ pub(super) struct Bound {
     /// Node crashes or power losses.
     pub(super) crashes: u8,
     /// One-way link failures (two for a full partition).
-    pub(super) cuts: u8,
+    pub(super) link_failures: u8,
     /// Client writes.
     pub(super) writes: u8,
     /// Elections.
     pub(super) elections: u8,
     /// Fencing attempts.
-    pub(super) shots: u8,
+    pub(super) fencing_attempts: u8,
     /// Fencing attempts with an unknown result; they may take effect at once, later or never.
-    pub(super) lost_shots: u8,
+    pub(super) unknown_fencing_results: u8,
     /// Fencing attempts against a peer that is responding.
     pub(super) false_alarms: u8,
     /// Manual confirmations that a node is off. They are always true.
@@ -48,11 +48,11 @@ impl Bound {
     /// No faults.
     pub(super) const NONE: Self = Self {
         crashes: 0,
-        cuts: 0,
+        link_failures: 0,
         writes: 0,
         elections: 1,
-        shots: 0,
-        lost_shots: 0,
+        fencing_attempts: 0,
+        unknown_fencing_results: 0,
         false_alarms: 0,
         confirmations: 0,
         leaves: 0,
@@ -69,13 +69,13 @@ pub(super) struct Report {
     /// Whether every state within the bound was visited.
     pub(super) complete: bool,
     /// The violation, if any, and the steps that lead to it.
-    pub(super) wrong: Option<(String, Vec<String>)>,
+    pub(super) violation: Option<(String, Vec<String>)>,
     /// The phases that any node reached.
     pub(super) phases: BTreeSet<Phase>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum What {
+enum Payload {
     Blank,
     Write(u8),
     Both,
@@ -85,7 +85,7 @@ enum What {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Entry {
     term: u8,
-    what: What,
+    payload: Payload,
 }
 
 /// The pending disk write.
@@ -105,7 +105,7 @@ struct Node {
     vote: u8,
     /// `None` while the node is down.
     machine: Option<Machine>,
-    life: u8,
+    incarnation: u8,
     disk: Disk,
     leads: bool,
     /// The leader and term that allowed this node to run resources.
@@ -116,10 +116,10 @@ struct Node {
 
 /// A fencing attempt in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Shot {
-    life: u8,
+struct FencingAttempt {
+    incarnation: u8,
     number: u64,
-    fired: bool,
+    executed: bool,
     /// Whether the requester has stopped waiting for the result.
     orphan: bool,
 }
@@ -130,34 +130,34 @@ struct World {
     /// Whether the link from this node to the other is down.
     cut: [bool; 2],
     /// A response in flight to this node, with the incarnation that it is for.
-    answers: [Option<(u8, Hello)>; 2],
-    shots: [Vec<Shot>; 2],
+    responses: [Option<(u8, Hello)>; 2],
+    fencing_attempts: [Vec<FencingAttempt>; 2],
     acked: u8,
     written: u8,
-    left: Bound,
+    budget: Bound,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
-    Ask(usize),
-    Answer(usize),
-    Silent(usize),
-    Fire(usize, usize),
-    Hit(usize, usize),
-    Unknown(usize, usize),
-    Misses(usize, usize),
+    SendHello(usize),
+    DeliverResponse(usize),
+    PeerTimeout(usize),
+    PowerOff(usize, usize),
+    FencingSucceeded(usize, usize),
+    FencingUnknown(usize, usize),
+    FencingDropped(usize, usize),
     /// The peer answers again, and the request is cancelled before the device acts.
     Withdraw(usize, usize),
-    Disk(usize),
+    CompleteDiskWrite(usize),
     Sync(usize),
     Elect(usize),
     LostVote(usize),
     Write(usize),
     Replicate(usize),
-    TakeIn(usize),
+    PromotePeer(usize),
     Crash(usize),
     Boot(usize),
-    Cut(usize),
+    CutLink(usize),
     Heal(usize),
     Confirm(usize),
     Leave(usize),
@@ -165,15 +165,15 @@ enum Step {
 
 /// Explores every state within the bound, stopping at the first violation.
 pub(super) fn explore(bound: Bound) -> Report {
-    let mut known: IndexSet<World> = IndexSet::new();
+    let mut visited: IndexSet<World> = IndexSet::new();
     let mut from: Vec<(usize, Option<Step>)> = vec![(0, None)];
     let mut phases = BTreeSet::new();
-    known.insert(World::new(bound));
+    visited.insert(World::new(bound));
     let mut at = 0;
-    while let Some(world) = known.get_index(at).cloned() {
+    while let Some(world) = visited.get_index(at).cloned() {
         phases.extend(world.nodes.iter().filter_map(Node::phase));
-        let wrong = world.wrong().or_else(|| world.stuck());
-        if let Some(wrong) = wrong {
+        let violation = world.violation().or_else(|| world.liveness_violation());
+        if let Some(violation) = violation {
             let mut steps = Vec::new();
             let mut back = at;
             while let (before, Some(step)) = from[back] {
@@ -182,28 +182,28 @@ pub(super) fn explore(bound: Bound) -> Report {
             }
             steps.reverse();
             return Report {
-                states: known.len(),
+                states: visited.len(),
                 complete: false,
-                wrong: Some((wrong, steps)),
+                violation: Some((violation, steps)),
                 phases,
             };
         }
-        if known.len() > bound.states {
+        if visited.len() > bound.states {
             break;
         }
         for step in world.steps() {
             let mut next = world.clone();
             next.take(step);
-            if known.insert(next) {
+            if visited.insert(next) {
                 from.push((at, Some(step)));
             }
         }
         at += 1;
     }
     Report {
-        states: known.len(),
-        complete: at == known.len(),
-        wrong: None,
+        states: visited.len(),
+        complete: at == visited.len(),
+        violation: None,
         phases,
     }
 }
@@ -217,7 +217,7 @@ impl Node {
         self.machine.is_some()
     }
 
-    fn open(&self) -> bool {
+    fn is_raft_enabled(&self) -> bool {
         self.machine.as_ref().is_some_and(Machine::is_raft_enabled)
     }
 
@@ -237,11 +237,11 @@ impl Node {
         self.synced == self.log.len()
     }
 
-    fn config_on_disk(&self) -> What {
+    fn config_on_disk(&self) -> Payload {
         let found = self.log[..self.synced]
             .iter()
-            .rfind(|e| matches!(e.what, What::Both | What::Sole(_)));
-        found.map_or(What::Both, |entry| entry.what)
+            .rfind(|e| matches!(e.payload, Payload::Both | Payload::Sole(_)));
+        found.map_or(Payload::Both, |entry| entry.payload)
     }
 
     /// Returns the state that this node reports to its peer.
@@ -256,40 +256,40 @@ impl Node {
     }
 
     /// Returns the latest membership entry.
-    fn config(&self) -> (What, LogPosition) {
+    fn config(&self) -> (Payload, LogPosition) {
         let found = self
             .log
             .iter()
             .enumerate()
-            .rfind(|(_, e)| matches!(e.what, What::Both | What::Sole(_)));
+            .rfind(|(_, e)| matches!(e.payload, Payload::Both | Payload::Sole(_)));
         let (index, entry) = found.expect("the first entry is one");
-        let place = LogPosition {
+        let position = LogPosition {
             term: u64::from(entry.term),
             index: index as u64,
         };
-        (entry.what, place)
+        (entry.payload, position)
     }
 }
 
 fn writes(log: &[Entry]) -> u8 {
-    log.iter().fold(0, |all, entry| match entry.what {
-        What::Write(number) => all | 1 << number,
+    log.iter().fold(0, |all, entry| match entry.payload {
+        Payload::Write(number) => all | 1 << number,
         _ => all,
     })
 }
 
 impl World {
     /// Creates a world in which both nodes are up, in contact and have a leader.
-    fn new(left: Bound) -> Self {
+    fn new(budget: Bound) -> Self {
         let node = || Node {
             log: vec![Entry {
                 term: 1,
-                what: What::Both,
+                payload: Payload::Both,
             }],
             synced: 1,
             vote: 1,
             machine: None,
-            life: 0,
+            incarnation: 0,
             disk: Disk::Nothing,
             leads: false,
             runs: None,
@@ -298,18 +298,18 @@ impl World {
         let mut world = Self {
             nodes: [node(), node()],
             cut: [false; 2],
-            answers: [None, None],
-            shots: [Vec::new(), Vec::new()],
+            responses: [None, None],
+            fencing_attempts: [Vec::new(), Vec::new()],
             acked: 0,
             written: 0,
-            left,
+            budget,
         };
         for x in 0..2 {
             world.take(Step::Boot(x));
         }
         for x in 0..2 {
-            world.take(Step::Ask(x));
-            world.take(Step::Answer(x));
+            world.take(Step::SendHello(x));
+            world.take(Step::DeliverResponse(x));
         }
         if world.can_elect(0) {
             world.take(Step::Elect(0));
@@ -318,11 +318,11 @@ impl World {
         world
     }
 
-    fn wired(&self) -> bool {
+    fn is_connected(&self) -> bool {
         !self.cut[0] && !self.cut[1]
     }
 
-    fn tell(&mut self, x: usize, event: Event) {
+    fn deliver(&mut self, x: usize, event: Event) {
         let Some(machine) = &mut self.nodes[x].machine else {
             return;
         };
@@ -332,11 +332,11 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Fence(number) => {
-                    let life = self.nodes[x].life;
-                    self.shots[x].push(Shot {
-                        life,
+                    let incarnation = self.nodes[x].incarnation;
+                    self.fencing_attempts[x].push(FencingAttempt {
+                        incarnation,
                         number,
-                        fired: false,
+                        executed: false,
                         orphan: false,
                     });
                 }
@@ -347,14 +347,14 @@ impl World {
         }
     }
 
-    fn reseat(&mut self, x: usize) {
-        let (what, place) = self.nodes[x].config();
-        let seat = match what {
-            What::Sole(who) if who == x => VotingStatus::Sole,
-            What::Sole(_) => VotingStatus::Outside,
+    fn update_voting_status(&mut self, x: usize) {
+        let (payload, position) = self.nodes[x].config();
+        let voting_status = match payload {
+            Payload::Sole(voter) if voter == x => VotingStatus::Sole,
+            Payload::Sole(_) => VotingStatus::Outside,
             _ => VotingStatus::Both,
         };
-        self.tell(x, Event::Seated(seat, place));
+        self.deliver(x, Event::Seated(voting_status, position));
     }
 
     fn crash(&mut self, x: usize) {
@@ -362,16 +362,16 @@ impl World {
         node.log.truncate(node.synced);
         (node.machine, node.disk, node.leads, node.runs) = (None, Disk::Nothing, false, None);
         node.peer_term = 0;
-        for shot in &mut self.shots[x] {
-            shot.orphan = true;
+        for attempt in &mut self.fencing_attempts[x] {
+            attempt.orphan = true;
         }
     }
 
-    fn append(&mut self, x: usize, what: What) {
+    fn append(&mut self, x: usize, payload: Payload) {
         let node = &mut self.nodes[x];
         let term = node.vote;
         let in_order = node.is_synced();
-        node.log.push(Entry { term, what });
+        node.log.push(Entry { term, payload });
         if in_order {
             node.synced = node.log.len();
         }
@@ -381,12 +381,14 @@ impl World {
     /// peer's.
     fn can_elect(&self, x: usize) -> bool {
         let (node, peer) = (&self.nodes[x], &self.nodes[1 - x]);
-        if self.left.elections == 0 || !node.open() || node.leads {
+        if self.budget.elections == 0 || !node.is_raft_enabled() || node.leads {
             return false;
         }
         match node.config().0 {
             _ if node.alone() => true,
-            What::Both => self.wired() && peer.open() && node.last() >= peer.last(),
+            Payload::Both => {
+                self.is_connected() && peer.is_raft_enabled() && node.last() >= peer.last()
+            }
             _ => false,
         }
     }
@@ -395,59 +397,72 @@ impl World {
         let mut steps = Vec::new();
         for x in 0..2 {
             let y = 1 - x;
-            let (node, peer, left) = (&self.nodes[x], &self.nodes[y], &self.left);
-            let mut may = |possible: bool, step: Step| {
+            let (node, peer, budget) = (&self.nodes[x], &self.nodes[y], &self.budget);
+            let mut push_if = |possible: bool, step: Step| {
                 if possible {
                     steps.push(step);
                 }
             };
-            may(node.up() && peer.up() && !self.cut[x], Step::Ask(x));
-            may(self.answers[x].is_some(), Step::Answer(x));
-            let reached = self.wired() && peer.up() && peer.open();
-            may(
+            push_if(node.up() && peer.up() && !self.cut[x], Step::SendHello(x));
+            push_if(self.responses[x].is_some(), Step::DeliverResponse(x));
+            let reached = self.is_connected() && peer.up() && peer.is_raft_enabled();
+            push_if(
                 node.phase() == Some(Phase::Together)
-                    && left.shots > 0
-                    && (!reached || left.false_alarms > 0),
-                Step::Silent(x),
+                    && budget.fencing_attempts > 0
+                    && (!reached || budget.false_alarms > 0),
+                Step::PeerTimeout(x),
             );
-            for (at, shot) in self.shots[x].iter().enumerate() {
-                may(!shot.fired, Step::Fire(x, at));
-                may(shot.fired && !shot.orphan, Step::Hit(x, at));
-                may(!shot.orphan && left.lost_shots > 0, Step::Unknown(x, at));
-                may(shot.orphan, Step::Misses(x, at));
+            for (at, attempt) in self.fencing_attempts[x].iter().enumerate() {
+                push_if(!attempt.executed, Step::PowerOff(x, at));
+                push_if(
+                    attempt.executed && !attempt.orphan,
+                    Step::FencingSucceeded(x, at),
+                );
+                push_if(
+                    !attempt.orphan && budget.unknown_fencing_results > 0,
+                    Step::FencingUnknown(x, at),
+                );
+                push_if(attempt.orphan, Step::FencingDropped(x, at));
                 let obsolete = node
                     .machine
                     .as_ref()
                     .and_then(Machine::withdrawable_request);
-                let pending = !shot.fired && !shot.orphan && shot.life == node.life;
-                may(
-                    pending && obsolete == Some(shot.number),
+                let pending =
+                    !attempt.executed && !attempt.orphan && attempt.incarnation == node.incarnation;
+                push_if(
+                    pending && obsolete == Some(attempt.number),
                     Step::Withdraw(x, at),
                 );
             }
-            may(node.disk != Disk::Nothing, Step::Disk(x));
-            may(!node.is_synced(), Step::Sync(x));
-            may(self.can_elect(x), Step::Elect(x));
-            may(
-                left.lost_votes > 0 && node.open() && node.config().0 == What::Both,
+            push_if(node.disk != Disk::Nothing, Step::CompleteDiskWrite(x));
+            push_if(!node.is_synced(), Step::Sync(x));
+            push_if(self.can_elect(x), Step::Elect(x));
+            push_if(
+                budget.lost_votes > 0 && node.is_raft_enabled() && node.config().0 == Payload::Both,
                 Step::LostVote(x),
             );
-            may(left.writes > 0 && node.leads && node.open(), Step::Write(x));
-            let reachable = node.leads && node.open() && peer.open() && self.wired();
-            may(reachable && self.replicates(x), Step::Replicate(x));
-            may(reachable && node.alone(), Step::TakeIn(x));
-            may(node.up() && left.crashes > 0, Step::Crash(x));
-            may(!node.up(), Step::Boot(x));
-            may(!self.cut[x] && left.cuts > 0, Step::Cut(x));
-            may(self.cut[x], Step::Heal(x));
+            push_if(
+                budget.writes > 0 && node.leads && node.is_raft_enabled(),
+                Step::Write(x),
+            );
+            let reachable = node.leads
+                && node.is_raft_enabled()
+                && peer.is_raft_enabled()
+                && self.is_connected();
+            push_if(reachable && self.replicates(x), Step::Replicate(x));
+            push_if(reachable && node.alone(), Step::PromotePeer(x));
+            push_if(node.up() && budget.crashes > 0, Step::Crash(x));
+            push_if(!node.up(), Step::Boot(x));
+            push_if(!self.cut[x] && budget.link_failures > 0, Step::CutLink(x));
+            push_if(self.cut[x], Step::Heal(x));
             // A confirmation is true if the peer is off and has not continued alone since their
             // last contact.
-            let true_word = !peer.up() && peer.config().1 <= node.config().1;
-            may(
-                node.up() && left.confirmations > 0 && true_word,
+            let is_confirmation_true = !peer.up() && peer.config().1 <= node.config().1;
+            push_if(
+                node.up() && budget.confirmations > 0 && is_confirmation_true,
                 Step::Confirm(x),
             );
-            may(node.up() && left.leaves > 0, Step::Leave(x));
+            push_if(node.up() && budget.leaves > 0, Step::Leave(x));
         }
         steps
     }
@@ -466,139 +481,139 @@ impl World {
 
     fn take(&mut self, step: Step) {
         match step {
-            Step::Ask(x) => self.ask(x),
-            Step::Answer(x) => {
-                let Some((life, hello)) = self.answers[x].take() else {
+            Step::SendHello(x) => self.send_hello(x),
+            Step::DeliverResponse(x) => {
+                let Some((incarnation, hello)) = self.responses[x].take() else {
                     return;
                 };
                 let node = &self.nodes[x];
-                if node.up() && node.life == life && !self.cut[1 - x] {
+                if node.up() && node.incarnation == incarnation && !self.cut[1 - x] {
                     self.nodes[x].peer_term = self.nodes[x].peer_term.max(hello.term as u8);
-                    self.tell(x, Event::Answered(hello));
+                    self.deliver(x, Event::Answered(hello));
                 }
             }
-            Step::Silent(x) => {
+            Step::PeerTimeout(x) => {
                 let peer = &self.nodes[1 - x];
-                if self.wired() && peer.up() && peer.open() {
-                    self.left.false_alarms -= 1;
+                if self.is_connected() && peer.up() && peer.is_raft_enabled() {
+                    self.budget.false_alarms -= 1;
                 }
-                self.left.shots = self.left.shots.saturating_sub(1);
-                self.tell(x, Event::Silent);
+                self.budget.fencing_attempts = self.budget.fencing_attempts.saturating_sub(1);
+                self.deliver(x, Event::Silent);
             }
-            Step::Fire(x, at) => {
-                self.shots[x][at].fired = true;
-                if self.shots[x][at].orphan {
-                    self.shots[x].remove(at);
+            Step::PowerOff(x, at) => {
+                self.fencing_attempts[x][at].executed = true;
+                if self.fencing_attempts[x][at].orphan {
+                    self.fencing_attempts[x].remove(at);
                 }
                 self.crash(1 - x);
             }
-            Step::Hit(x, at) => {
-                let shot = self.shots[x].remove(at);
+            Step::FencingSucceeded(x, at) => {
+                let attempt = self.fencing_attempts[x].remove(at);
                 let result = Ok(PeerDownProof::Device("device".into()));
-                let number = shot.number;
-                self.tell(x, Event::Fenced { number, result });
+                let number = attempt.number;
+                self.deliver(x, Event::Fenced { number, result });
             }
-            Step::Unknown(x, at) => {
-                self.left.lost_shots -= 1;
-                let number = self.shots[x][at].number;
-                self.shots[x][at].orphan = true;
-                if self.shots[x][at].fired {
-                    self.shots[x].remove(at);
+            Step::FencingUnknown(x, at) => {
+                self.budget.unknown_fencing_results -= 1;
+                let number = self.fencing_attempts[x][at].number;
+                self.fencing_attempts[x][at].orphan = true;
+                if self.fencing_attempts[x][at].executed {
+                    self.fencing_attempts[x].remove(at);
                 }
                 let result = Err("no result".into());
-                self.tell(x, Event::Fenced { number, result });
+                self.deliver(x, Event::Fenced { number, result });
             }
-            Step::Misses(x, at) => drop(self.shots[x].remove(at)),
+            Step::FencingDropped(x, at) => drop(self.fencing_attempts[x].remove(at)),
             Step::Withdraw(x, at) => {
-                let number = self.shots[x].remove(at).number;
+                let number = self.fencing_attempts[x].remove(at).number;
                 let result = Err("withdrawn".into());
-                self.tell(x, Event::Fenced { number, result });
+                self.deliver(x, Event::Fenced { number, result });
             }
-            Step::Disk(x) => self.disk(x),
+            Step::CompleteDiskWrite(x) => self.disk(x),
             Step::Sync(x) => self.nodes[x].synced = self.nodes[x].log.len(),
             Step::Elect(x) => self.elect(x),
             Step::LostVote(x) => {
-                self.left.lost_votes -= 1;
+                self.budget.lost_votes -= 1;
                 self.nodes[x].vote += 1;
                 self.nodes[x].leads = false;
             }
             Step::Write(x) => {
-                self.left.writes -= 1;
+                self.budget.writes -= 1;
                 let number = self.written;
                 self.written += 1;
-                self.append(x, What::Write(number));
+                self.append(x, Payload::Write(number));
                 if self.nodes[x].alone() {
                     self.acked |= 1 << number;
                 }
             }
             Step::Replicate(x) => self.replicate(x),
-            Step::TakeIn(x) => {
+            Step::PromotePeer(x) => {
                 let before = self.nodes[x].synced;
-                self.append(x, What::Both);
+                self.append(x, Payload::Both);
                 self.nodes[x].synced = before;
-                self.reseat(x);
+                self.update_voting_status(x);
             }
             Step::Crash(x) => {
-                self.left.crashes -= 1;
+                self.budget.crashes -= 1;
                 self.crash(x);
             }
             Step::Boot(x) => {
                 let node = &mut self.nodes[x];
-                node.life += 1;
-                node.machine = Some(Machine::new(u64::from(node.life)));
-                self.reseat(x);
+                node.incarnation += 1;
+                node.machine = Some(Machine::new(u64::from(node.incarnation)));
+                self.update_voting_status(x);
             }
-            Step::Cut(x) => {
-                self.left.cuts -= 1;
+            Step::CutLink(x) => {
+                self.budget.link_failures -= 1;
                 self.cut[x] = true;
             }
             Step::Heal(x) => self.cut[x] = false,
             Step::Confirm(x) => {
-                self.left.confirmations -= 1;
-                self.tell(x, Event::Confirmed("root".into()));
+                self.budget.confirmations -= 1;
+                self.deliver(x, Event::Confirmed("root".into()));
             }
             Step::Leave(x) => {
-                self.left.leaves -= 1;
+                self.budget.leaves -= 1;
                 self.nodes[x].runs = None;
                 self.nodes[x].leads = false;
-                self.tell(x, Event::Leave);
+                self.deliver(x, Event::Leave);
                 if !self.cut[x] {
-                    self.ask(x);
+                    self.send_hello(x);
                 }
                 self.crash(x);
             }
         }
     }
 
-    fn ask(&mut self, x: usize) {
+    fn send_hello(&mut self, x: usize) {
         let y = 1 - x;
         let vote = self.nodes[x].vote;
-        let (Some(question), true) = (self.nodes[x].hello(), self.nodes[y].up()) else {
+        let (Some(request), true) = (self.nodes[x].hello(), self.nodes[y].up()) else {
             return;
         };
-        let life = self.nodes[x].life;
+        let incarnation = self.nodes[x].incarnation;
         self.nodes[y].peer_term = self.nodes[y].peer_term.max(vote);
-        self.tell(y, Event::Asked(question));
-        self.answers[x] = self.nodes[y].hello().map(|hello| (life, hello));
+        self.deliver(y, Event::Asked(request));
+        self.responses[x] = self.nodes[y].hello().map(|hello| (incarnation, hello));
     }
 
     fn disk(&mut self, x: usize) {
         match std::mem::replace(&mut self.nodes[x].disk, Disk::Nothing) {
             Disk::Nothing => {}
-            Disk::Proof => self.tell(x, Event::ProofWritten),
+            Disk::Proof => self.deliver(x, Event::ProofWritten),
             Disk::Decision => {
                 let node = &mut self.nodes[x];
                 node.vote = next_term(node.vote.into(), node.peer_term.into()) as u8;
                 node.leads = false;
                 node.synced = node.log.len();
-                self.append(x, What::Sole(x));
-                self.reseat(x);
+                self.append(x, Payload::Sole(x));
+                self.update_voting_status(x);
             }
         }
     }
 
     fn elect(&mut self, x: usize) {
-        self.left.elections -= 1;
+        self.budget.elections -= 1;
         let y = 1 - x;
         if self.nodes[x].alone() {
             self.nodes[x].vote += 1;
@@ -608,7 +623,7 @@ impl World {
             (self.nodes[x].vote, self.nodes[y].vote) = (term, term);
         }
         self.nodes[x].leads = true;
-        self.append(x, What::Blank);
+        self.append(x, Payload::Blank);
         if self.nodes[x].alone() {
             self.nodes[x].runs = Some((x, self.nodes[x].vote));
         }
@@ -625,7 +640,10 @@ impl World {
         }
         let mine = self.nodes[x].log.clone();
         let node = &self.nodes[x];
-        let (term, both) = (node.vote, node.config().0 == What::Both && node.is_synced());
+        let (term, both) = (
+            node.vote,
+            node.config().0 == Payload::Both && node.is_synced(),
+        );
         let peer = &mut self.nodes[y];
         (peer.vote, peer.leads) = (term, false);
         let same = mine
@@ -639,7 +657,7 @@ impl World {
         }
         peer.synced = peer.log.len();
         let held = peer.log.clone();
-        self.reseat(y);
+        self.update_voting_status(y);
         if both && held.last().is_some_and(|entry| entry.term == term) {
             self.acked |= writes(&held);
         }
@@ -648,15 +666,15 @@ impl World {
     }
 
     /// Checks the safety properties.
-    fn wrong(&self) -> Option<String> {
+    fn violation(&self) -> Option<String> {
         // This applies even to a node that is down, since it continues alone as soon as it starts.
-        let sole = |x: usize| self.nodes[x].config_on_disk() == What::Sole(x);
+        let sole = |x: usize| self.nodes[x].config_on_disk() == Payload::Sole(x);
         if sole(0) && sole(1) {
             return Some("both nodes are sole voters according to their disks".into());
         }
         for x in 0..2 {
             let (node, peer) = (&self.nodes[x], &self.nodes[1 - x]);
-            if !node.leads || !node.open() {
+            if !node.leads || !node.is_raft_enabled() {
                 continue;
             }
             if node.writes() & self.acked != self.acked {
@@ -682,25 +700,30 @@ impl World {
     }
 
     /// Checks the liveness properties.
-    fn stuck(&self) -> Option<String> {
+    fn liveness_violation(&self) -> Option<String> {
         for x in 0..2 {
             let node = &self.nodes[x];
-            let may_fence = node.phase() == Some(Phase::Together) && self.shots[x].is_empty();
-            let sole = !node.up() && node.config().0 == What::Sole(x);
+            let may_fence =
+                node.phase() == Some(Phase::Together) && self.fencing_attempts[x].is_empty();
+            let sole = !node.up() && node.config().0 == Payload::Sole(x);
             if !may_fence && !sole {
                 continue;
             }
             let mut world = self.clone();
-            world.left.elections = 2;
+            world.budget.elections = 2;
             world.crash(1 - x);
             if sole {
                 world.take(Step::Boot(x));
             } else {
-                for step in [Step::Silent(x), Step::Fire(x, 0), Step::Hit(x, 0)] {
+                for step in [
+                    Step::PeerTimeout(x),
+                    Step::PowerOff(x, 0),
+                    Step::FencingSucceeded(x, 0),
+                ] {
                     world.take(step);
                 }
-                world.take(Step::Disk(x));
-                world.take(Step::Disk(x));
+                world.take(Step::CompleteDiskWrite(x));
+                world.take(Step::CompleteDiskWrite(x));
             }
             if world.can_elect(x) {
                 world.take(Step::Elect(x));
@@ -710,17 +733,20 @@ impl World {
             }
         }
         let mut world = self.clone();
-        world.left.elections = 20;
-        world.left.writes = 0;
+        world.budget.elections = 20;
+        world.budget.writes = 0;
         world.cut = [false; 2];
         for x in 0..2 {
             if !world.nodes[x].up() {
                 world.take(Step::Boot(x));
             }
-            let orphans: Vec<Shot> = world.shots[x].drain(..).filter(|s| !s.orphan).collect();
-            for shot in orphans {
-                let (number, result) = (shot.number, Err("no result".into()));
-                world.tell(x, Event::Fenced { number, result });
+            let orphans: Vec<FencingAttempt> = world.fencing_attempts[x]
+                .drain(..)
+                .filter(|s| !s.orphan)
+                .collect();
+            for attempt in orphans {
+                let (number, result) = (attempt.number, Err("no result".into()));
+                world.deliver(x, Event::Fenced { number, result });
             }
         }
         for _ in 0..30 {
@@ -742,20 +768,20 @@ impl World {
 
     fn fair_round(&mut self) {
         for x in 0..2 {
-            self.take(Step::Ask(x));
-            self.take(Step::Answer(x));
-            self.take(Step::Disk(x));
+            self.take(Step::SendHello(x));
+            self.take(Step::DeliverResponse(x));
+            self.take(Step::CompleteDiskWrite(x));
             self.take(Step::Sync(x));
         }
         for x in 0..2 {
-            let led = self.nodes.iter().any(|n| n.leads && n.open());
+            let led = self.nodes.iter().any(|n| n.leads && n.is_raft_enabled());
             if !led && self.can_elect(x) {
                 self.take(Step::Elect(x));
             }
             let (node, peer) = (&self.nodes[x], &self.nodes[1 - x]);
-            if node.leads && node.open() && peer.open() {
+            if node.leads && node.is_raft_enabled() && peer.is_raft_enabled() {
                 if node.alone() && peer.log == node.log {
-                    self.take(Step::TakeIn(x));
+                    self.take(Step::PromotePeer(x));
                 }
                 self.take(Step::Replicate(x));
             }

@@ -14,35 +14,35 @@ const CRASH: Bound = Bound {
     crashes: 1,
     writes: 1,
     elections: 2,
-    shots: 1,
+    fencing_attempts: 1,
     ..Bound::NONE
 };
 /// One direction of the link fails, and both nodes try to fence.
-const CUT: Bound = Bound {
-    cuts: 1,
+const LINK_FAILURE: Bound = Bound {
+    link_failures: 1,
     elections: 1,
-    shots: 2,
+    fencing_attempts: 2,
     ..Bound::NONE
 };
 /// The result of a fencing attempt is unknown.
-const LOST_SHOT: Bound = Bound {
-    cuts: 1,
+const UNKNOWN_FENCING_RESULT: Bound = Bound {
+    link_failures: 1,
     elections: 2,
-    shots: 1,
-    lost_shots: 1,
+    fencing_attempts: 1,
+    unknown_fencing_results: 1,
     ..Bound::NONE
 };
 /// A sole voter loses power while making its peer a voter again.
-const TAKEN_IN: Bound = Bound {
+const CRASH_DURING_REJOIN: Bound = Bound {
     crashes: 1,
-    cuts: 1,
+    link_failures: 1,
     elections: 2,
-    shots: 2,
+    fencing_attempts: 2,
     states: LARGEST,
     ..Bound::NONE
 };
 /// An operator confirms that a node is off, and a node shuts down cleanly.
-const PEOPLE: Bound = Bound {
+const OPERATOR_ACTIONS: Bound = Bound {
     crashes: 1,
     elections: 2,
     confirmations: 1,
@@ -54,21 +54,21 @@ const LARGEST: usize = 2_000_000;
 /// Bounds explored only with `SYSTOLE_EXPLORE=large`, as far as memory allows. They take several
 /// minutes in an unoptimised build.
 const LARGE: [Bound; 5] = [
-    TAKEN_IN,
+    CRASH_DURING_REJOIN,
     Bound {
-        cuts: 1,
+        link_failures: 1,
         writes: 1,
         elections: 2,
-        shots: 2,
+        fencing_attempts: 2,
         states: LARGEST,
         ..Bound::NONE
     },
     Bound {
         crashes: 1,
-        cuts: 2,
+        link_failures: 2,
         writes: 1,
         elections: 2,
-        shots: 1,
+        fencing_attempts: 1,
         states: LARGEST,
         ..Bound::NONE
     },
@@ -76,8 +76,8 @@ const LARGE: [Bound; 5] = [
         crashes: 1,
         writes: 1,
         elections: 2,
-        shots: 1,
-        lost_shots: 1,
+        fencing_attempts: 1,
+        unknown_fencing_results: 1,
         false_alarms: 1,
         lost_votes: 1,
         states: LARGEST,
@@ -87,7 +87,7 @@ const LARGE: [Bound; 5] = [
         crashes: 2,
         writes: 1,
         elections: 2,
-        shots: 1,
+        fencing_attempts: 1,
         confirmations: 1,
         leaves: 1,
         states: LARGEST,
@@ -95,7 +95,7 @@ const LARGE: [Bound; 5] = [
     },
 ];
 
-fn nothing_is_wrong(bounds: &[Bound]) -> BTreeSet<Phase> {
+fn assert_no_violation(bounds: &[Bound]) -> BTreeSet<Phase> {
     let mut phases = BTreeSet::new();
     for bound in bounds {
         let report = explore(*bound);
@@ -103,7 +103,7 @@ fn nothing_is_wrong(bounds: &[Bound]) -> BTreeSet<Phase> {
             "{} states, all: {}: {bound:?}",
             report.states, report.complete
         );
-        assert_eq!(report.wrong, None);
+        assert_eq!(report.violation, None);
         let large = bound.states == LARGEST;
         assert!(
             report.complete || large,
@@ -116,11 +116,16 @@ fn nothing_is_wrong(bounds: &[Bound]) -> BTreeSet<Phase> {
 
 #[test]
 fn no_interleaving_violates_an_invariant() {
-    let mut bounds = vec![CRASH, CUT, LOST_SHOT, PEOPLE];
+    let mut bounds = vec![
+        CRASH,
+        LINK_FAILURE,
+        UNKNOWN_FENCING_RESULT,
+        OPERATOR_ACTIONS,
+    ];
     if std::env::var("SYSTOLE_EXPLORE").is_ok_and(|how| how == "large") {
         bounds.extend(LARGE);
     }
-    let phases = nothing_is_wrong(&bounds);
+    let phases = assert_no_violation(&bounds);
     for phase in [
         Phase::Waiting,
         Phase::Following,
@@ -137,20 +142,20 @@ fn no_interleaving_violates_an_invariant() {
 fn each_seeded_bug_is_found() {
     let bounds = |bug| match bug {
         Bug::TwoNodeOldTerm | Bug::TwoNodeAnyLog | Bug::TwoNodeActsBeforeDisk => CRASH,
-        Bug::TwoNodeUnknownIsDead => LOST_SHOT,
-        Bug::TwoNodeWordBeforeDisk => TAKEN_IN,
-        _ => CUT,
+        Bug::TwoNodeUnknownIsDead => UNKNOWN_FENCING_RESULT,
+        Bug::TwoNodeWordBeforeDisk => CRASH_DURING_REJOIN,
+        _ => LINK_FAILURE,
     };
     for bug in Bug::TWO_NODE {
         seed(Some(bug));
         let report = explore(bounds(bug));
         seed(None);
-        let Some((wrong, steps)) = report.wrong else {
+        let Some((violation, steps)) = report.violation else {
             panic!("{bug:?} was not found in {} states", report.states);
         };
-        let wrong: String = wrong.chars().take(60).collect();
+        let violation: String = violation.chars().take(60).collect();
         println!(
-            "{bug:?}: {} states, {wrong}: {}",
+            "{bug:?}: {} states, {violation}: {}",
             report.states,
             steps.join(" ")
         );
@@ -164,28 +169,31 @@ fn step(machine: &mut Machine, event: Event) -> Vec<Effect> {
     effects
 }
 
-fn place(term: u64, index: u64) -> LogPosition {
+fn position(term: u64, index: u64) -> LogPosition {
     LogPosition { term, index }
 }
 
-fn peer(says: ReportedState, place: LogPosition) -> Hello {
+fn peer(state: ReportedState, position: LogPosition) -> Hello {
     Hello {
         life: 7,
-        says,
-        place,
-        term: place.term,
+        state,
+        membership_position: position,
+        term: position.term,
     }
 }
 
 /// Returns a node that is in contact with its peer.
 fn together() -> Machine {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(VotingStatus::Both, place(2, 5)));
+    step(
+        &mut machine,
+        Event::Seated(VotingStatus::Both, position(2, 5)),
+    );
     assert_eq!(machine.phase(), Phase::Waiting);
     assert!(!machine.is_raft_enabled());
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Both, place(2, 5))),
+        Event::Answered(peer(ReportedState::Both, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Together);
     machine
@@ -200,20 +208,23 @@ fn survivor_continues_only_after_the_proof_is_persisted() {
         "nothing that the peer says counts now"
     );
     let device = PeerDownProof::Device("h1".into());
-    let hit = Event::Fenced {
+    let fenced = Event::Fenced {
         number: 1,
         result: Ok(device.clone()),
     };
-    assert_eq!(step(&mut machine, hit), [Effect::WriteProof(device)]);
-    assert_eq!(machine.hello(2).says, ReportedState::Deciding);
+    assert_eq!(step(&mut machine, fenced), [Effect::WriteProof(device)]);
+    assert_eq!(machine.hello(2).state, ReportedState::Deciding);
     assert_eq!(step(&mut machine, Event::ProofWritten), [Effect::GoOnAlone]);
     assert!(!machine.is_raft_enabled(), "not before that is on disk");
-    step(&mut machine, Event::Seated(VotingStatus::Sole, place(3, 9)));
+    step(
+        &mut machine,
+        Event::Seated(VotingStatus::Sole, position(3, 9)),
+    );
     assert!(machine.is_raft_enabled());
     // The peer is a voter again.
     step(
         &mut machine,
-        Event::Seated(VotingStatus::Both, place(4, 20)),
+        Event::Seated(VotingStatus::Both, position(4, 20)),
     );
     assert_eq!(machine.phase(), Phase::Together);
 }
@@ -221,10 +232,10 @@ fn survivor_continues_only_after_the_proof_is_persisted() {
 #[test]
 fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
     let mut machine = together();
-    let mut refused = Vec::new();
-    let answers = machine.step(Event::Confirmed("ann".into()), &mut refused);
+    let mut rejected_effects = Vec::new();
+    let result = machine.step(Event::Confirmed("ann".into()), &mut rejected_effects);
     assert!(
-        answers
+        result
             .expect_err("the peer is responding")
             .contains("the peer is responding")
     );
@@ -235,9 +246,9 @@ fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
     };
     assert_eq!(step(&mut machine, lost), []);
     assert_eq!(machine.phase(), Phase::Together);
-    let word = step(&mut machine, Event::Confirmed("ann".into()));
+    let effects = step(&mut machine, Event::Confirmed("ann".into()));
     assert_eq!(
-        word,
+        effects,
         [Effect::WriteProof(PeerDownProof::Human("ann".into()))]
     );
 }
@@ -245,7 +256,10 @@ fn unknown_fencing_result_is_no_proof_but_an_operator_may_confirm() {
 #[test]
 fn later_of_two_sole_voters_supersedes_the_other() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(VotingStatus::Sole, place(3, 9)));
+    step(
+        &mut machine,
+        Event::Seated(VotingStatus::Sole, position(3, 9)),
+    );
     assert_eq!(
         machine.phase(),
         Phase::Alone,
@@ -253,12 +267,12 @@ fn later_of_two_sole_voters_supersedes_the_other() {
     );
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, place(3, 8))),
+        Event::Answered(peer(ReportedState::Sole, position(3, 8))),
     );
     assert!(machine.is_raft_enabled());
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, place(4, 7))),
+        Event::Answered(peer(ReportedState::Sole, position(4, 7))),
     );
     assert_eq!(machine.phase(), Phase::Superseded);
     assert!(!machine.is_raft_enabled());
@@ -269,7 +283,7 @@ fn peer_that_shuts_down_cleanly_is_not_fenced() {
     let mut machine = together();
     let left = step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Leaving, place(2, 5))),
+        Event::Asked(peer(ReportedState::Leaving, position(2, 5))),
     );
     assert_eq!(left, [Effect::WriteProof(PeerDownProof::Left)]);
     assert_eq!(next_term(4, 9), 10);
@@ -278,15 +292,18 @@ fn peer_that_shuts_down_cleanly_is_not_fenced() {
 #[test]
 fn delayed_request_grants_no_right_to_fence() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(VotingStatus::Both, place(2, 5)));
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, place(3, 9))),
+        Event::Seated(VotingStatus::Both, position(2, 5)),
+    );
+    step(
+        &mut machine,
+        Event::Answered(peer(ReportedState::Sole, position(3, 9))),
     );
     assert_eq!(machine.phase(), Phase::Following);
     step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Both, place(2, 5))),
+        Event::Asked(peer(ReportedState::Both, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Following);
 }
@@ -294,15 +311,18 @@ fn delayed_request_grants_no_right_to_fence() {
 #[test]
 fn follows_a_sole_voter_that_lost_the_rejoin_entry() {
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(VotingStatus::Both, place(3, 9)));
     step(
         &mut machine,
-        Event::Asked(peer(ReportedState::Sole, place(2, 5))),
+        Event::Seated(VotingStatus::Both, position(3, 9)),
+    );
+    step(
+        &mut machine,
+        Event::Asked(peer(ReportedState::Sole, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Waiting, "it may not hear this node");
     step(
         &mut machine,
-        Event::Answered(peer(ReportedState::Sole, place(2, 5))),
+        Event::Answered(peer(ReportedState::Sole, position(2, 5))),
     );
     assert_eq!(machine.phase(), Phase::Following);
     assert!(machine.is_raft_enabled());
@@ -311,12 +331,15 @@ fn follows_a_sole_voter_that_lost_the_rejoin_entry() {
 
 #[test]
 fn unpersisted_membership_is_not_reported() {
-    let both = peer(ReportedState::Both, place(3, 9));
-    assert_eq!(both.before_durable().says, ReportedState::Other);
+    let both = peer(ReportedState::Both, position(3, 9));
+    assert_eq!(both.before_durable().state, ReportedState::Other);
     let mut machine = Machine::new(1);
-    step(&mut machine, Event::Seated(VotingStatus::Both, place(3, 9)));
+    step(
+        &mut machine,
+        Event::Seated(VotingStatus::Both, position(3, 9)),
+    );
     step(&mut machine, Event::Answered(both.before_durable()));
     assert_eq!(machine.phase(), Phase::Waiting);
-    let sole = peer(ReportedState::Sole, place(2, 5));
+    let sole = peer(ReportedState::Sole, position(2, 5));
     assert_eq!(sole.before_durable(), sole);
 }

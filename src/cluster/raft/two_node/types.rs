@@ -51,9 +51,11 @@ pub struct Hello {
     /// The sender's incarnation, chosen at random when its daemon started.
     pub life: u64,
     /// The sender's state.
-    pub(crate) says: ReportedState,
+    #[serde(rename = "says")]
+    pub(crate) state: ReportedState,
     /// Position of the sender's latest membership entry.
-    pub(crate) place: LogPosition,
+    #[serde(rename = "place")]
+    pub(crate) membership_position: LogPosition,
     /// The highest term that the sender knows.
     pub term: u64,
 }
@@ -63,9 +65,9 @@ impl Hello {
     /// lose the entry, and a peer that relied on it would fence a node that then restarts as the
     /// sole voter.
     pub fn before_durable(self) -> Self {
-        match self.says {
+        match self.state {
             ReportedState::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
-                says: ReportedState::Other,
+                state: ReportedState::Other,
                 ..self
             },
             _ => self,
@@ -99,7 +101,7 @@ impl std::fmt::Display for PeerDownProof {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Device(by) => write!(f, "fenced by {by}"),
-            Self::Human(who) => write!(f, "confirmed by {who}"),
+            Self::Human(user) => write!(f, "confirmed by {user}"),
             Self::Left => f.write_str("it left"),
         }
     }
@@ -188,12 +190,12 @@ pub struct TwoNodeStatus {
 impl TwoNodeStatus {
     /// Describes the status and the next step. `peer` is the peer's name.
     pub fn text(&self, peer: &str) -> String {
-        let type_here = format!("`crm cluster confirm-off {peer}`");
+        let command = format!("`crm cluster confirm-off {peer}`");
         match self.phase {
             Phase::Off => "off".into(),
             Phase::Waiting => format!(
                 "waiting for peer {peer}, which may have continued alone; start {peer} or, if \
-                 {peer} is off and did not run without this node, run {type_here} here"
+                 {peer} is off and did not run without this node, run {command} here"
             ),
             Phase::Following => {
                 format!(
@@ -210,11 +212,11 @@ impl TwoNodeStatus {
                 }
                 Some(why) => format!(
                     "{peer} is not responding and could not be fenced ({why}); retrying. If \
-                     {peer} is off, run {type_here} here"
+                     {peer} is off, run {command} here"
                 ),
             },
             Phase::Fencing => format!(
-                "{peer} is not responding and is being fenced; if it is off, run {type_here} here"
+                "{peer} is not responding and is being fenced; if it is off, run {command} here"
             ),
             Phase::Deciding => format!("{peer} is down; this node is about to continue alone"),
             Phase::Alone => {

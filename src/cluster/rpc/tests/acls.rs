@@ -8,7 +8,7 @@ use crate::xml::Limits;
 const SECRET: &str = "opensesame";
 
 /// Eve may read everything but passwords, and write one resource; the group `ops` may read everything.
-pub(super) fn guarded(acls: bool) -> Element {
+pub(super) fn acl_configuration(acls: bool) -> Element {
     let text = format!(
         r#"<configuration>
         <crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="{acls}"/></cluster_property_set></crm_config>
@@ -35,12 +35,12 @@ fn user(name: &str, groups: &[&str]) -> Caller {
 }
 
 /// Authorizes and handles a request as the admin socket does.
-async fn ask(node: &Node, caller: &Caller, request: AdminRequest) -> AdminResponse {
+async fn send(node: &Node, caller: &Caller, request: AdminRequest) -> AdminResponse {
     let cib = node.raft.local().cib.clone();
     match authorise(caller, "haclient", &request, &cib) {
         Ok(grant) => {
-            let answer = node.common.answer(caller, grant, &request).await;
-            answer.expect("common")
+            let response = node.common.answer(caller, grant, &request).await;
+            response.expect("common")
         }
         Err(denied) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string()),
     }
@@ -52,22 +52,22 @@ async fn write(node: &Node, caller: &Caller, command: Command) -> AdminResponse 
         seq: 1,
         command: Box::new(command),
     };
-    ask(node, caller, request).await
+    send(node, caller, request).await
 }
 
-fn exit(answer: &AdminResponse) -> CrmExit {
-    match answer {
+fn exit(response: &AdminResponse) -> CrmExit {
+    match response {
         AdminResponse::Failed { exit, .. } => *exit,
-        AdminResponse::Written(answer) => answer.outcome.exit(),
+        AdminResponse::Written(response) => response.outcome.exit(),
         _ => CrmExit::OK,
     }
 }
 
 async fn configured(node: &Node, acls: bool) {
     let target = Target::Section("configuration".into());
-    let replace = Command::new(Op::Replace, target, Some(guarded(acls)));
-    let answer = node.raft.propose(replace).await.expect("written");
-    assert!(matches!(answer.outcome, Outcome::Done(_)), "{answer:?}");
+    let replace = Command::new(Op::Replace, target, Some(acl_configuration(acls)));
+    let response = node.raft.propose(replace).await.expect("written");
+    assert!(matches!(response.outcome, Outcome::Done(_)), "{response:?}");
 }
 
 fn reads(command: Command) -> AdminRequest {
@@ -95,24 +95,24 @@ fn history() -> [AdminRequest; 4] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_acls_the_admin_group_has_only_acl_permissions() {
-    let node = founded().await;
+    let node = bootstrapped().await;
     let bob = user("bob", &["haclient"]);
     let eve = user("eve", &["haclient"]);
     configured(&node, false).await;
     for request in history() {
-        assert_eq!(exit(&ask(&node, &bob, request).await), CrmExit::OK);
+        assert_eq!(exit(&send(&node, &bob, request).await), CrmExit::OK);
     }
     configured(&node, true).await;
     for caller in [&bob, &eve] {
         for request in history() {
-            let answer = ask(&node, caller, request.clone()).await;
-            assert_eq!(exit(&answer), CrmExit::INSUFFICIENT_PRIV, "{request:?}");
+            let response = send(&node, caller, request.clone()).await;
+            assert_eq!(exit(&response), CrmExit::INSUFFICIENT_PRIV, "{request:?}");
         }
     }
     let whole = || reads(Command::query("resources"));
-    let answer = ask(&node, &bob, whole()).await;
-    assert_eq!(exit(&answer), CrmExit::INSUFFICIENT_PRIV, "no role");
-    let AdminResponse::Xml(text) = ask(&node, &eve, whole()).await else {
+    let response = send(&node, &bob, whole()).await;
+    assert_eq!(exit(&response), CrmExit::INSUFFICIENT_PRIV, "no role");
+    let AdminResponse::Xml(text) = send(&node, &eve, whole()).await else {
         panic!("she may read")
     };
     assert!(!text.contains(SECRET), "{text}");
@@ -126,9 +126,9 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
     };
     for caller in [&hacluster, &own] {
         for request in history() {
-            assert_eq!(exit(&ask(&node, caller, request).await), CrmExit::OK);
+            assert_eq!(exit(&send(&node, caller, request).await), CrmExit::OK);
         }
-        let AdminResponse::Xml(text) = ask(&node, caller, whole()).await else {
+        let AdminResponse::Xml(text) = send(&node, caller, whole()).await else {
             panic!("all may be read")
         };
         assert!(text.contains(SECRET), "{text}");
@@ -139,14 +139,14 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
     // requests.
     hacluster.admin = false;
     let [log, _, _, token] = history();
-    assert_eq!(exit(&ask(&node, &hacluster, log).await), CrmExit::OK);
-    let answer = ask(&node, &hacluster, token).await;
-    assert_eq!(exit(&answer), CrmExit::INSUFFICIENT_PRIV);
+    assert_eq!(exit(&send(&node, &hacluster, log).await), CrmExit::OK);
+    let response = send(&node, &hacluster, token).await;
+    assert_eq!(exit(&response), CrmExit::INSUFFICIENT_PRIV);
 }
 
 #[test]
 fn full_read_or_write_acl_authorizes_dependent_requests() {
-    let text = guarded(true).to_string();
+    let text = acl_configuration(true).to_string();
     let whole = |text: &str| {
         let text = format!("<cib>{text}<status/></cib>");
         Cib::parse(text, &Limits::CIB).expect("well-formed")
@@ -163,19 +163,19 @@ fn full_read_or_write_acl_authorizes_dependent_requests() {
     };
     let stop = AdminRequest::Shutdown;
     let log = AdminRequest::Log { last: 1 };
-    let may = |cib: &Cib, user: &Caller| {
+    let permitted = |cib: &Cib, user: &Caller| {
         [&log, &cleanup, &stop].map(|it| authorise(user, "haclient", it, cib).is_ok())
     };
     let (carl, eve) = (user("carl", &["ops"]), user("eve", &["haclient"]));
-    assert_eq!(may(&reads, &carl), [true, false, false]);
-    assert_eq!(may(&writes, &carl), [true, true, false]);
+    assert_eq!(permitted(&reads, &carl), [true, false, false]);
+    assert_eq!(permitted(&writes, &carl), [true, true, false]);
     // A denied element that is absent now may exist in the history.
-    assert_eq!(may(&denied, &eve), [false; 3]);
+    assert_eq!(permitted(&denied, &eve), [false; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_come_from_peer_credentials_not_the_request() {
-    let node = founded().await;
+    let node = bootstrapped().await;
     configured(&node, true).await;
     let mut claims = Command::query("resources");
     claims.origin.groups = vec!["ops".into()];
@@ -184,14 +184,14 @@ async fn groups_come_from_peer_credentials_not_the_request() {
         command
     };
     let eve = user("eve", &[]);
-    let AdminResponse::Xml(text) = ask(&node, &eve, reads(claims.clone())).await else {
+    let AdminResponse::Xml(text) = send(&node, &eve, reads(claims.clone())).await else {
         panic!("she may read")
     };
     assert!(!text.contains(SECRET), "she is not in that group");
-    let answer = write(&node, &eve, dry(claims)).await;
-    assert!(!format!("{answer:?}").contains(SECRET), "{answer:?}");
+    let response = write(&node, &eve, dry(claims)).await;
+    assert!(!format!("{response:?}").contains(SECRET), "{response:?}");
     let carl = user("carl", &["ops"]);
-    let AdminResponse::Xml(text) = ask(&node, &carl, reads(Command::query("resources"))).await
+    let AdminResponse::Xml(text) = send(&node, &carl, reads(Command::query("resources"))).await
     else {
         panic!("his group may read")
     };
@@ -200,7 +200,7 @@ async fn groups_come_from_peer_credentials_not_the_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn preview_reveals_no_more_than_a_query() {
-    let node = founded().await;
+    let node = bootstrapped().await;
     configured(&node, true).await;
     let eve = user("eve", &[]);
     let modify = |text: &str| {
@@ -222,7 +222,7 @@ async fn preview_reveals_no_more_than_a_query() {
     // A difference between rejection and no-op would reveal whether a guess was right.
     let secret = |value: &str| format!(r#"<nvpair id="p" value="{value}"/>"#);
     for dry_run in [true, false] {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for value in [SECRET, "wrong"] {
             let mut change = modify(&secret(value)).or_create();
             let mut delete = Command::delete("resources", change.input.clone().expect("given"));
@@ -230,17 +230,17 @@ async fn preview_reveals_no_more_than_a_query() {
             for command in [&mut change, &mut delete, &mut by_path] {
                 command.flags.dry_run = dry_run;
             }
-            let mut told = Vec::new();
+            let mut messages = Vec::new();
             for command in [change, delete, by_path] {
-                told.push(match write(&node, &eve, command).await {
-                    AdminResponse::Written(answer) => format!("{:?}", answer.outcome.message()),
+                messages.push(match write(&node, &eve, command).await {
+                    AdminResponse::Written(response) => format!("{:?}", response.outcome.message()),
                     other => format!("{other:?}"),
                 });
             }
-            answers.push(told);
+            responses.push(messages);
         }
-        assert_eq!(answers[0], answers[1]);
-        assert!(answers[0][0].contains("eve may not"), "{answers:?}");
+        assert_eq!(responses[0], responses[1]);
+        assert!(responses[0][0].contains("eve may not"), "{responses:?}");
     }
     let root = node.raft.local().cib.root().clone();
     assert!(root.find_id("p").is_some(), "nothing was deleted");

@@ -15,13 +15,13 @@ fn who() -> PeerRequest {
 fn renewed(node: &Node, signer: &Node, generation: u64) {
     let key = KeyAndCsr::create(None).expect("drawn");
     let authority = ClusterCa::all(&signer.paths.data).expect("readable");
-    let issue = CertificateSpec {
+    let spec = CertificateSpec {
         cluster: node.common.config.cluster,
         node: node.common.config.node,
         generation,
         until_s: Some(clock::wall_s() + 86_400),
     };
-    let certificate = authority[0].sign(&key.request, issue).expect("signed");
+    let certificate = authority[0].sign(&key.request, spec).expect("signed");
     node.common
         .keys
         .replace(&key, &certificate)
@@ -43,20 +43,20 @@ fn copied(node: &Node) -> (Arc<TempDir>, Paths) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let (_dir, stolen) = copied(&second);
-    let facts = second.common.keys.facts();
-    assert_eq!((facts.node, facts.generation), (Some(NodeId(2)), 1));
+    let fields = second.common.keys.facts();
+    assert_eq!((fields.node, fields.generation), (Some(NodeId(2)), 1));
     assert_eq!(
-        facts.key, second.common.config.key,
+        fields.key, second.common.config.key,
         "as it stands in the state"
     );
 
     renewed(&second, &first, 2);
     let new = second.common.keys.facts();
     assert_eq!((new.node, new.generation), (Some(NodeId(2)), 2));
-    assert_ne!(new.key, facts.key);
+    assert_ne!(new.key, fields.key);
     assert_eq!(second.common.keys.round(), 1);
     second.peers.renew();
     for _ in 0..20 {
@@ -67,9 +67,9 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
             .expect("answered");
         first.peers.call(NodeId(2), &who()).await.expect("answered");
     }
-    until("all is made anew", || second.peers.are_renewed()).await;
-    let floors = BTreeMap::from([(NodeId(2), 2)]);
-    first.common.keys.set_floors(floors.clone());
+    wait_until("all is made anew", || second.peers.are_renewed()).await;
+    let min_generations = BTreeMap::from([(NodeId(2), 2)]);
+    first.common.keys.set_floors(min_generations.clone());
     for _ in 0..20 {
         second
             .peers
@@ -81,7 +81,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     // The old key can neither make requests as its node, ...
     let config = &second.common.config;
     let old = Keyring::load(&stolen, config.cluster, config.node).expect("fits");
-    assert_eq!(old.facts(), facts);
+    assert_eq!(old.facts(), fields);
     let thief = Peers::new(old.clone());
     thief.learn([(NodeId(1), first.common.config.addresses.clone())]);
     let refused = thief.call(NodeId(1), &who()).await.expect_err("old");
@@ -93,7 +93,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     );
     // ... nor serve them.
     let address = free_address();
-    let _door = serve_peers(
+    let _listener = serve_peers(
         tokio::sync::watch::channel(vec![address]).1,
         &old,
         second.raft.clone(),
@@ -135,7 +135,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
 /// Checks the on-disk state after each step of a key replacement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_at_any_point_leaves_consistent_keys() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let config = &first.common.config;
     let load = |paths: &Paths| Keyring::load(paths, config.cluster, config.node);
     let (_dir, old) = copied(&first);
@@ -166,7 +166,7 @@ async fn crash_at_any_point_leaves_consistent_keys() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ca_is_rotated_while_both_are_trusted() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let new = ClusterCa::create(first.common.config.cluster).expect("made");
     let (before, after) = (
@@ -186,13 +186,13 @@ async fn ca_is_rotated_while_both_are_trusted() {
     // One node has a certificate from the new CA, the other not yet.
     new.keep_as_next(&second.paths.data).expect("written");
     let key = KeyAndCsr::create(None).expect("drawn");
-    let issue = CertificateSpec {
+    let spec = CertificateSpec {
         cluster: second.common.config.cluster,
         node: NodeId(2),
         generation: 2,
         until_s: None,
     };
-    let certificate = new.sign(&key.request, issue).expect("signed");
+    let certificate = new.sign(&key.request, spec).expect("signed");
     second
         .common
         .keys
@@ -226,7 +226,7 @@ async fn ca_is_rotated_while_both_are_trusted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_certificate_is_reissued_at_startup_if_possible() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let config = &first.common.config;
     let now_s = clock::wall_s();
     let renew = |now_s: i64| renew_if_ended(&first.paths, config, now_s, Some(now_s + 864_000));
@@ -253,15 +253,15 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
 
 #[test]
 fn certificate_validity_errors_include_the_local_time() {
-    use rustls::{AlertDescription, CertificateError, Error as Wrong};
+    use rustls::{AlertDescription, CertificateError, Error as TlsError};
     let now = crate::terms::DateTime::from_epoch(clock::wall_s()).to_string();
     let today = now.split(' ').next().expect("a date");
     for wrong in [
-        Wrong::InvalidCertificate(CertificateError::Expired),
-        Wrong::InvalidCertificate(CertificateError::NotValidYet),
-        Wrong::AlertReceived(AlertDescription::CertificateExpired),
+        TlsError::InvalidCertificate(CertificateError::Expired),
+        TlsError::InvalidCertificate(CertificateError::NotValidYet),
+        TlsError::AlertReceived(AlertDescription::CertificateExpired),
     ] {
-        let said = tls::explain_handshake_error(&std::io::Error::other(wrong));
-        assert!(said.contains("clock") && said.contains(today), "{said}");
+        let text = tls::explain_handshake_error(&std::io::Error::other(wrong));
+        assert!(text.contains("clock") && text.contains(today), "{text}");
     }
 }

@@ -4,23 +4,23 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn impersonated_user_has_their_own_permissions() {
-    let node = founded().await;
-    let mut page = Client::connect(&node.paths.socket).await.expect("listens");
-    let mut ask = async |uid, request| {
+    let node = bootstrapped().await;
+    let mut client = Client::connect(&node.paths.socket).await.expect("listens");
+    let mut send = async |uid, request| {
         let pass = UserCredential::User(uid);
-        let answer = page
+        let response = client
             .call(&ImpersonatedRequest { pass, request }.into())
             .await;
-        answer.expect("an answer")
+        response.expect("an answer")
     };
     // The user who runs the tests is root or the daemon's own user.
     let own = rustix::process::getuid().as_raw();
     assert!(matches!(
-        ask(own, AdminRequest::Status).await,
+        send(own, AdminRequest::Status).await,
         AdminResponse::Status(_)
     ));
     let nobody = u32::MAX - 7;
-    let AdminResponse::Failed { exit, message } = ask(nobody, AdminRequest::Status).await else {
+    let AdminResponse::Failed { exit, message } = send(nobody, AdminRequest::Status).await else {
         panic!("a stranger sees nothing");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV);
@@ -29,19 +29,24 @@ async fn impersonated_user_has_their_own_permissions() {
 
 #[test]
 fn only_trusted_admins_may_impersonate() {
-    let says = |uid, user: &str, admin| Caller {
+    let caller_named = |uid, user: &str, admin| Caller {
         uid,
         user: user.into(),
         groups: Vec::new(),
         admin,
         own: false,
     };
-    let holder =
+    let impersonate =
         |caller: Caller| crate::rpc::impersonation::asserted_local_user(4711, &caller, "haclient");
-    assert_eq!(holder(says(0, "root", true)).expect("root may").uid, 4711);
-    assert!(holder(says(90, "hacluster", true)).is_ok());
+    assert_eq!(
+        impersonate(caller_named(0, "root", true))
+            .expect("root may")
+            .uid,
+        4711
+    );
+    assert!(impersonate(caller_named(90, "hacluster", true)).is_ok());
     for (user, admin) in [("hacluster", false), ("alice", true), ("bob", false)] {
-        let why = holder(says(1000, user, admin)).expect_err(user);
+        let why = impersonate(caller_named(1000, user, admin)).expect_err(user);
         assert!(why.contains(user), "{why}");
     }
 }

@@ -13,7 +13,7 @@ use crate::raft::Outcome;
 type Client = PeerClient<tonic::transport::Channel>;
 
 /// Creates a client that has a token but no certificate.
-fn stranger(token: &JoinToken) -> Client {
+fn unauthenticated_client(token: &JoinToken) -> Client {
     let config = tls::pinned_client_config(token.ca_fingerprint.clone()).expect("TLS works");
     let name = any_node(token.cluster);
     PeerClient::new(path::one_shot_channel(token.addresses[0], name, config))
@@ -28,7 +28,7 @@ fn frame(bytes: usize) -> Frame {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_join_is_not_written_to_the_log() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let good = token(&first, MemberRole::Learner).await;
     let (_dir, paths) = directory();
     join(&paths, joining(good.clone(), "n2"))
@@ -67,10 +67,10 @@ async fn rejected_join_is_not_written_to_the_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthenticated_peer_is_limited_to_one_small_request() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let token = token(&first, MemberRole::Voter).await;
     // A small request is read and decoded.
-    let mut client = stranger(&token);
+    let mut client = unauthenticated_client(&token);
     let refused = client.join(frame(1000)).await.expect_err("no request");
     assert!(refused.message().contains("failed to decode"), "{refused}");
     let refused = client.join(frame(1000)).await.expect_err("once");
@@ -79,10 +79,10 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
         "{refused}"
     );
     for bytes in [100 << 10, 10 << 20] {
-        let refused = stranger(&token).join(frame(bytes)).await;
+        let refused = unauthenticated_client(&token).join(frame(bytes)).await;
         let refused = refused.expect_err("hung up on");
         assert!(!refused.message().contains("failed to decode"), "{refused}");
-        let refused = stranger(&token).call(frame(bytes)).await;
+        let refused = unauthenticated_client(&token).call(frame(bytes)).await;
         let refused = refused.expect_err("hung up on");
         assert!(!refused.message().contains("certificate"), "{refused}");
     }
@@ -90,7 +90,7 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_do_not_block_members() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let token = token(&first, MemberRole::Voter).await;
     let address = token.addresses[0];
     let mut silent = Vec::new();
@@ -107,7 +107,7 @@ async fn idle_connections_do_not_block_members() {
     // Unauthenticated peers have their own connection slots, which members do not use.
     let mut idle = Vec::new();
     for _ in 0..16 {
-        let mut client = stranger(&token);
+        let mut client = unauthenticated_client(&token);
         client.ping(Frame::default()).await.expect_err("no member");
         idle.push(client);
     }
@@ -125,7 +125,7 @@ async fn idle_connections_do_not_block_members() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_unauthenticated_peer_is_disconnected() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let token = token(&first, MemberRole::Voter).await;
     let config = tls::pinned_client_config(token.ca_fingerprint.clone()).expect("TLS works");
     let stream = TcpStream::connect(token.addresses[0]).await;
@@ -135,8 +135,8 @@ async fn idle_unauthenticated_peer_is_disconnected() {
     let began = Instant::now();
     let hello = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
     stream.write_all(hello).await.expect("taken");
-    let mut answer = Vec::new();
-    let end = stream.read_to_end(&mut answer);
+    let mut response = Vec::new();
+    let end = stream.read_to_end(&mut response);
     // A clean close and an error are both fine.
     let _ = timeout(Duration::from_secs(20), end)
         .await
@@ -147,7 +147,7 @@ async fn idle_unauthenticated_peer_is_disconnected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_write_is_rejected() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let change = crate::raft::ClusterChange::DropToken {
         hash: "x".repeat(33 << 20),
     };
@@ -156,10 +156,10 @@ async fn oversized_write_is_rejected() {
         matches!(refused, crate::raft::Error::TooLarge(..)),
         "{refused}"
     );
-    let foreseen = first
+    let outcome = first
         .raft
         .local()
         .foresee(&crate::raft::ClusterChange::TwoNode { on: true });
-    assert!(matches!(foreseen, Outcome::Refused { .. }), "{foreseen:?}");
+    assert!(matches!(outcome, Outcome::Refused { .. }), "{outcome:?}");
     assert!(!first.raft.local().two_node, "it is not done");
 }

@@ -16,7 +16,7 @@ async fn token_for(node: &Node, remote: &str) -> JoinToken {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn remote_and_member_tokens_are_not_interchangeable() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let (_dir, paths) = directory();
     let remote = token_for(&first, "r.1").await;
     let why = join(&paths, joining(remote.clone(), "n2"))
@@ -50,16 +50,18 @@ async fn remote_and_member_tokens_are_not_interchangeable() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_connects_only_to_the_intended_remote_node() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
         .await
         .expect("let in");
     let keys = RemoteKeys::load(&paths, &config).expect("readable");
-    let (lines, mut incoming) = tokio::sync::mpsc::channel(4);
+    let (connections, mut incoming) = tokio::sync::mpsc::channel(4);
     let at = "127.0.0.1:0".parse().expect("an address");
-    let door = serve_remote(&[at], keys, lines).await.expect("listens");
-    let port = door.addresses[0].port();
+    let listener = serve_remote(&[at], keys, connections)
+        .await
+        .expect("listens");
+    let port = listener.addresses[0].port();
     let member = &first.common.keys;
     let mut here = call_remote(member, &"r1".into(), "127.0.0.1", port)
         .await
@@ -67,11 +69,11 @@ async fn member_connects_only_to_the_intended_remote_node() {
     let (from, mut there) = incoming.recv().await.expect("a line");
     assert_eq!(from, NodeId(1));
     here.out.send(ToRemote::Poke(3)).await.expect("open");
-    let heard = there.words.recv().await;
-    assert_eq!(heard, Some(Ok(ToRemote::Poke(3))));
-    let told = FromRemote::Reports(1, Vec::<Report>::new());
-    there.out.send(told.clone()).await.expect("open");
-    assert_eq!(here.words.recv().await, Some(Ok(told)));
+    let received = there.words.recv().await;
+    assert_eq!(received, Some(Ok(ToRemote::Poke(3))));
+    let sent = FromRemote::Reports(1, Vec::<Report>::new());
+    there.out.send(sent.clone()).await.expect("open");
+    assert_eq!(here.words.recv().await, Some(Ok(sent)));
     // The last message is delivered even though the connection closes after it.
     let by = CommandStamp::default();
     there
@@ -87,15 +89,15 @@ async fn member_connects_only_to_the_intended_remote_node() {
     let other = call_remote(member, &"r2".into(), "127.0.0.1", port).await;
     let why = other.expect_err("it is r1").to_string();
     assert!(why.contains("belongs to another node"), "{why}");
-    let foreign = founded().await;
-    let stranger = call_remote(&foreign.common.keys, &"r1".into(), "127.0.0.1", port).await;
-    stranger.expect_err("another cluster's");
+    let foreign = bootstrapped().await;
+    let foreign_call = call_remote(&foreign.common.keys, &"r1".into(), "127.0.0.1", port).await;
+    foreign_call.expect_err("another cluster's");
     assert!(incoming.try_recv().is_err(), "nobody else was let in");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn remote_node_certificate_is_replaced_at_runtime() {
-    let first = founded().await;
+    let first = bootstrapped().await;
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
         .await
@@ -132,7 +134,7 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
 }
 
 /// Starts a container listener with this authkey and returns its port.
-async fn newcomer(
+async fn start_container(
     text: &str,
 ) -> (
     tempfile::TempDir,
@@ -144,20 +146,20 @@ async fn newcomer(
     let file = dir.path().join("authkey");
     std::fs::write(&file, text).expect("writable");
     let address = free_address();
-    let named = tokio::spawn(async move {
-        let named = await_name(&paths, &file, &[address]).await;
-        named.expect("named")
+    let enrollment = tokio::spawn(async move {
+        let enrollment = await_name(&paths, &file, &[address]).await;
+        enrollment.expect("named")
     });
     // Wait until it accepts connections.
     while tokio::net::TcpStream::connect(address).await.is_err() {
         sleep(Duration::from_millis(5)).await;
     }
-    (dir, address.port(), named)
+    (dir, address.port(), enrollment)
 }
 
-async fn introduced(member: &Node, name: &str, port: u16) -> Result<bool, Error> {
+async fn enroll_container(member: &Node, name: &str, port: u16) -> Result<bool, Error> {
     let authority = ClusterCa::all(&member.paths.data).expect("readable");
-    let introduction = EnrollmentParams {
+    let params = EnrollmentParams {
         name: name.into(),
         cluster_name: "c".into(),
         secrets: authority.iter().map(Secret::of_authority).collect(),
@@ -168,41 +170,49 @@ async fn introduced(member: &Node, name: &str, port: u16) -> Result<bool, Error>
         let signed = authority[0].sign_remote(request, cluster, &name.into(), None);
         signed.map(|it| to_pem(&it)).map_err(|e| e.to_string())
     };
-    introduce(keys, ("127.0.0.1", port), introduction, sign).await
+    introduce(keys, ("127.0.0.1", port), params, sign).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn container_is_enrolled_only_by_a_member() {
-    let (member, foreign) = (founded().await, founded().await);
+    let (member, foreign) = (bootstrapped().await, bootstrapped().await);
     let file = |node: &Node| {
         let authority = ClusterCa::all(&node.paths.data).expect("readable");
         let trusted: Vec<String> = node.common.keys.trusted().into_values().collect();
         authkey(&authority[0], &trusted)
     };
-    let (dir, port, named) = newcomer(&file(&member)).await;
+    let (dir, port, enrollment) = start_container(&file(&member)).await;
     // A member of another cluster is rejected, even if it has the secret.
-    let thief = introduced(&foreign, "b-0", port).await;
+    let thief = enroll_container(&foreign, "b-0", port).await;
     assert!(!matches!(thief, Ok(true)), "{thief:?}");
-    assert_eq!(introduced(&member, "b-0", port).await.ok(), Some(true));
-    let config = named.await.expect("no panic");
+    assert_eq!(
+        enroll_container(&member, "b-0", port).await.ok(),
+        Some(true)
+    );
+    let config = enrollment.await.expect("no panic");
     assert_eq!(config.name.as_str(), "b-0");
 
     let paths = Paths::new(Some(dir.path().join("data")));
     let keys = RemoteKeys::load(&paths, &config).expect("readable");
-    let (lines, _incoming) = tokio::sync::mpsc::channel(4);
+    let (connections, _incoming) = tokio::sync::mpsc::channel(4);
     let at = format!("127.0.0.1:{port}").parse().expect("an address");
-    let _door = serve_remote(&[at], keys, lines).await.expect("listens");
+    let _listener = serve_remote(&[at], keys, connections)
+        .await
+        .expect("listens");
     let call =
         async |name: &str| call_remote(&member.common.keys, &name.into(), "127.0.0.1", port).await;
     call("b-0").await.expect("a line");
     call("b-1").await.expect_err("it is another one");
     // An enrolled container is not enrolled again.
-    assert_eq!(introduced(&member, "b-1", port).await.ok(), Some(false));
+    assert_eq!(
+        enroll_container(&member, "b-1", port).await.ok(),
+        Some(false)
+    );
 
     // A container with a different authkey is rejected.
-    let (_dir, port, named) = newcomer("a secret that a person has made").await;
-    let why = introduced(&member, "b-0", port).await;
+    let (_dir, port, enrollment) = start_container("a secret that a person has made").await;
+    let why = enroll_container(&member, "b-0", port).await;
     let why = why.expect_err("another secret").to_string();
     assert!(why.contains("copy one to all nodes"), "{why}");
-    named.abort();
+    enrollment.abort();
 }

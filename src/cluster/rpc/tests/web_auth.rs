@@ -1,10 +1,10 @@
 //! Tests that an access token is limited by both its creator's permissions and its scope.
 
-use super::acls::guarded;
+use super::acls::acl_configuration;
 use super::*;
 use crate::cib::{Op, Target};
 
-const KEPT: &str = "what all members keep";
+const SHARED_SECRET: &str = "what all members keep";
 
 fn eve() -> Caller {
     Caller {
@@ -16,13 +16,13 @@ fn eve() -> Caller {
     }
 }
 
-async fn ask(node: &Node, shown: &BearerSecret, request: AdminRequest) -> AdminResponse {
-    let pass = UserCredential::Token(shown.clone());
-    let mut page = Client::connect(&node.paths.socket).await.expect("listens");
-    let answer = page
+async fn send(node: &Node, token: &BearerSecret, request: AdminRequest) -> AdminResponse {
+    let pass = UserCredential::Token(token.clone());
+    let mut client = Client::connect(&node.paths.socket).await.expect("listens");
+    let response = client
         .call(&ImpersonatedRequest { pass, request }.into())
         .await;
-    answer.expect("an answer")
+    response.expect("an answer")
 }
 
 fn query() -> AdminRequest {
@@ -42,9 +42,9 @@ fn write() -> AdminRequest {
     }
 }
 
-fn refusal(answer: AdminResponse) -> String {
-    let AdminResponse::Failed { exit, message } = answer else {
-        panic!("this is refused, and not answered by {answer:?}");
+fn refusal(response: AdminResponse) -> String {
+    let AdminResponse::Failed { exit, message } = response else {
+        panic!("this is refused, and not answered by {response:?}");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV, "{message}");
     message
@@ -52,23 +52,25 @@ fn refusal(answer: AdminResponse) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_has_its_creators_permissions_limited_by_scope() {
-    let node = founded().await;
+    let node = bootstrapped().await;
     let target = Target::Section("configuration".into());
-    let replace = Command::new(Op::Replace, target, Some(guarded(true)));
+    let replace = Command::new(Op::Replace, target, Some(acl_configuration(true)));
     node.raft.propose(replace).await.expect("written");
     let secrets = node.paths.data.join("secrets");
     let now_ms = clock::wall_ms();
     let sealed = |scope| {
-        let ticket = AccessTokenClaims::program(&eve(), "grafana", scope, now_ms, 60);
-        TokenSigner::new(KEPT).seal(&ticket).expect("short")
+        let claims = AccessTokenClaims::program(&eve(), "grafana", scope, now_ms, 60);
+        TokenSigner::new(SHARED_SECRET)
+            .seal(&claims)
+            .expect("short")
     };
-    let why = refusal(ask(&node, &sealed(Scope::Read), query()).await);
+    let why = refusal(send(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("no key for access tokens yet"), "{why}");
-    let kept = TokenRegistry::new_authority(KEPT.into(), now_ms);
-    kept.write(&secrets).expect("writable");
+    let ca_secret = TokenRegistry::new_authority(SHARED_SECRET.into(), now_ms);
+    ca_secret.write(&secrets).expect("writable");
 
     // She may read everything but passwords, and write one resource.
-    let AdminResponse::Xml(text) = ask(&node, &sealed(Scope::Read), query()).await else {
+    let AdminResponse::Xml(text) = send(&node, &sealed(Scope::Read), query()).await else {
         panic!("she may read");
     };
     assert!(
@@ -76,28 +78,28 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
         "{text}"
     );
     assert!(!text.contains("opensesame"), "{text}");
-    let why = refusal(ask(&node, &sealed(Scope::Read), write()).await);
+    let why = refusal(send(&node, &sealed(Scope::Read), write()).await);
     assert!(why.contains("--scope write"), "{why}");
-    let AdminResponse::Written(answer) = ask(&node, &sealed(Scope::Write), write()).await else {
+    let AdminResponse::Written(response) = send(&node, &sealed(Scope::Write), write()).await else {
         panic!("she may change b");
     };
-    assert_eq!(answer.outcome.exit(), CrmExit::OK, "{answer:?}");
+    assert_eq!(response.outcome.exit(), CrmExit::OK, "{response:?}");
     // A scope does not grant permissions that the user lacks.
     let log = AdminRequest::Log { last: 1 };
-    let why = refusal(ask(&node, &sealed(Scope::Admin), log).await);
+    let why = refusal(send(&node, &sealed(Scope::Admin), log).await);
     assert!(why.contains("`eve`"), "{why}");
 
     // A modified token, like one from another cluster, is rejected.
     let mut forged = sealed(Scope::Read);
     forged.0.insert(20, 'x');
-    let why = refusal(ask(&node, &forged, query()).await);
+    let why = refusal(send(&node, &forged, query()).await);
     assert!(why.contains("systole token --web"), "{why}");
 
     // Another member revoked it.
-    let mut register = TokenLedger::default();
-    register.end("grafana".into(), now_ms, now_ms / 1000 + 60);
-    let register = TokenRegistry::new_register(2, &register);
-    register.write(&secrets).expect("writable");
-    let why = refusal(ask(&node, &sealed(Scope::Read), query()).await);
+    let mut ledger = TokenLedger::default();
+    ledger.end("grafana".into(), now_ms, now_ms / 1000 + 60);
+    let ledger = TokenRegistry::new_register(2, &ledger);
+    ledger.write(&secrets).expect("writable");
+    let why = refusal(send(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("`grafana` was revoked"), "{why}");
 }

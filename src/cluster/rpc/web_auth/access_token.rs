@@ -109,8 +109,8 @@ impl AccessTokenClaims {
     /// Returns a renewed token, or `None` if this one is recent or cannot be extended.
     pub fn renewed(&self, now_s: i64) -> Option<Self> {
         let until_s = (now_s + SESSION_IDLE_TIMEOUT_S).min(self.last_s);
-        let worth_it = self.name.is_none() && until_s - self.until_s >= MIN_RENEWAL_AGE_S;
-        worth_it.then(|| Self {
+        let is_due = self.name.is_none() && until_s - self.until_s >= MIN_RENEWAL_AGE_S;
+        is_due.then(|| Self {
             until_s,
             ..self.clone()
         })
@@ -123,9 +123,9 @@ pub struct TokenSigner(hmac::Key);
 impl TokenSigner {
     /// Derives the signing key from the secret shared by all members. Signatures do not reveal the
     /// secret.
-    pub fn new(kept: &str) -> Self {
-        let kept = hmac::Key::new(hmac::HMAC_SHA256, kept.as_bytes());
-        let own = hmac::sign(&kept, b"systole: tickets of guests");
+    pub fn new(secret: &str) -> Self {
+        let secret = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+        let own = hmac::sign(&secret, b"systole: tickets of guests");
         Self(hmac::Key::new(hmac::HMAC_SHA256, own.as_ref()))
     }
 
@@ -133,17 +133,17 @@ impl TokenSigner {
     ///
     /// # Errors
     /// Fails if the result is too long for a browser.
-    pub fn seal(&self, ticket: &AccessTokenClaims) -> Result<BearerSecret, String> {
-        let json = serde_json::to_vec(ticket).map_err(|e| e.to_string())?;
-        let said = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
-        let seal = hmac::sign(&self.0, said.as_bytes());
-        let text = format!("{said}.{}", URL_SAFE_NO_PAD.encode(seal));
+    pub fn seal(&self, claims: &AccessTokenClaims) -> Result<BearerSecret, String> {
+        let json = serde_json::to_vec(claims).map_err(|e| e.to_string())?;
+        let payload = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
+        let seal = hmac::sign(&self.0, payload.as_bytes());
+        let text = format!("{payload}.{}", URL_SAFE_NO_PAD.encode(seal));
         match text.len() <= MAX_TOKEN_LENGTH {
             true => Ok(BearerSecret(text)),
             false => Err(format!(
                 "user `{}` is in too many groups that ACLs name: the group names do not fit into \
                  an access token",
-                ticket.user
+                claims.user
             )),
         }
     }
@@ -153,10 +153,10 @@ impl TokenSigner {
         if text.len() > MAX_TOKEN_LENGTH {
             return None;
         }
-        let (said, seal) = text.rsplit_once('.')?;
-        let coded = said.strip_prefix(TOKEN_PREFIX)?;
+        let (payload, seal) = text.rsplit_once('.')?;
+        let coded = payload.strip_prefix(TOKEN_PREFIX)?;
         let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
-        hmac::verify(&self.0, said.as_bytes(), &seal).ok()?;
+        hmac::verify(&self.0, payload.as_bytes(), &seal).ok()?;
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(coded).ok()?).ok()
     }
 }
@@ -178,41 +178,41 @@ mod tests {
 
     #[test]
     fn token_verifies_only_with_the_key_and_unmodified() {
-        let sealer = TokenSigner::new("kept");
-        let ticket = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
-        let text = sealer.seal(&ticket).expect("short").0;
-        assert_eq!(sealer.open(&text), Some(ticket.clone()));
-        assert_eq!(TokenSigner::new("kept").open(&text), Some(ticket));
+        let signer = TokenSigner::new("kept");
+        let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let text = signer.seal(&claims).expect("short").0;
+        assert_eq!(signer.open(&text), Some(claims.clone()));
+        assert_eq!(TokenSigner::new("kept").open(&text), Some(claims));
         assert_eq!(TokenSigner::new("other").open(&text), None);
         for at in 0..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
             let other = String::from_utf8(other).expect("letters");
-            assert_eq!(sealer.open(&other), None, "letter {at}");
+            assert_eq!(signer.open(&other), None, "letter {at}");
         }
-        assert!(sealer.open("").is_none() && sealer.open(TOKEN_PREFIX).is_none());
+        assert!(signer.open("").is_none() && signer.open(TOKEN_PREFIX).is_none());
     }
 
     #[test]
     fn session_renews_while_active_for_up_to_twelve_hours() {
-        let mut ticket = AccessTokenClaims::session(&anna(), 0);
-        assert_eq!(ticket.until_s, SESSION_IDLE_TIMEOUT_S);
-        assert_eq!(ticket.renewed(MIN_RENEWAL_AGE_S - 1), None);
+        let mut claims = AccessTokenClaims::session(&anna(), 0);
+        assert_eq!(claims.until_s, SESSION_IDLE_TIMEOUT_S);
+        assert_eq!(claims.renewed(MIN_RENEWAL_AGE_S - 1), None);
         let mut now_s = 0;
-        while let Some(next) = ticket.renewed(now_s + SESSION_IDLE_TIMEOUT_S / 2) {
+        while let Some(next) = claims.renewed(now_s + SESSION_IDLE_TIMEOUT_S / 2) {
             now_s += SESSION_IDLE_TIMEOUT_S / 2;
-            assert_eq!(next.number, ticket.number);
-            ticket = next;
+            assert_eq!(next.number, claims.number);
+            claims = next;
         }
-        assert_eq!(ticket.until_s, MAX_SESSION_LIFETIME_S);
+        assert_eq!(claims.until_s, MAX_SESSION_LIFETIME_S);
         let program = AccessTokenClaims::program(&anna(), "p", Scope::Read, 0, 60);
         assert_eq!(program.renewed(59), None);
     }
 
     #[test]
     fn admin_status_follows_the_current_admin_group() {
-        let ticket = AccessTokenClaims::session(&anna(), 0);
-        assert!(ticket.caller("haclient").admin);
-        assert!(!ticket.caller("wheel").admin);
+        let claims = AccessTokenClaims::session(&anna(), 0);
+        assert!(claims.caller("haclient").admin);
+        assert!(!claims.caller("wheel").admin);
     }
 }

@@ -15,9 +15,9 @@ const MAX_LOGIN_CODES: usize = 256;
 
 struct LoginCodeEntry {
     digest: String,
-    made: Mono,
+    issued_at: Mono,
     /// The user; `None` once the code is used.
-    whose: Option<Caller>,
+    user: Option<Caller>,
 }
 
 /// This node's login codes.
@@ -26,17 +26,17 @@ pub struct LoginCodeStore(Mutex<Vec<LoginCodeEntry>>);
 
 impl LoginCodeStore {
     /// Issues a one-time login code for this user.
-    pub fn make(&self, whose: &Caller, now: Mono) -> String {
+    pub fn make(&self, user: &Caller, now: Mono) -> String {
         let code = ShortCode::generate();
-        let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notes.retain(|it| now.since(it.made) < CODE_LIFETIME_MS);
-        if notes.len() >= MAX_LOGIN_CODES {
-            notes.remove(0);
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        entries.retain(|it| now.since(it.issued_at) < CODE_LIFETIME_MS);
+        if entries.len() >= MAX_LOGIN_CODES {
+            entries.remove(0);
         }
-        notes.push(LoginCodeEntry {
+        entries.push(LoginCodeEntry {
             digest: digest(&code),
-            made: now,
-            whose: Some(whose.clone()),
+            issued_at: now,
+            user: Some(user.clone()),
         });
         code.to_string()
     }
@@ -49,11 +49,11 @@ impl LoginCodeStore {
 
     /// Redeems a code.
     pub fn take(&self, digest: &str, now: Mono) -> RedeemResult {
-        let mut notes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notes.retain(|it| now.since(it.made) < CODE_LIFETIME_MS);
-        match notes.iter_mut().find(|it| it.digest == digest) {
-            Some(note) => note
-                .whose
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        entries.retain(|it| now.since(it.issued_at) < CODE_LIFETIME_MS);
+        match entries.iter_mut().find(|it| it.digest == digest) {
+            Some(entry) => entry
+                .user
                 .take()
                 .map_or(RedeemResult::Used, RedeemResult::By),
             None => RedeemResult::Unknown,
@@ -72,18 +72,18 @@ mod tests {
 
     #[test]
     fn login_code_is_single_use_and_expires_after_five_minutes() {
-        let (notes, now) = (LoginCodeStore::default(), Mono::now());
-        let code = notes.make(&anna(), now);
+        let (entries, now) = (LoginCodeStore::default(), Mono::now());
+        let code = entries.make(&anna(), now);
         let typed = LoginCodeStore::digest(&code.to_lowercase().replace('-', " ")).expect("a code");
-        assert_eq!(notes.take(&typed, now.plus(1)), RedeemResult::By(anna()));
-        assert_eq!(notes.take(&typed, now.plus(2)), RedeemResult::Used);
+        assert_eq!(entries.take(&typed, now.plus(1)), RedeemResult::By(anna()));
+        assert_eq!(entries.take(&typed, now.plus(2)), RedeemResult::Used);
         assert_eq!(
-            notes.take(&typed, now.plus(CODE_LIFETIME_MS)),
+            entries.take(&typed, now.plus(CODE_LIFETIME_MS)),
             RedeemResult::Unknown
         );
-        let late = LoginCodeStore::digest(&notes.make(&anna(), now)).expect("a code");
+        let late = LoginCodeStore::digest(&entries.make(&anna(), now)).expect("a code");
         assert_eq!(
-            notes.take(&late, now.plus(CODE_LIFETIME_MS)),
+            entries.take(&late, now.plus(CODE_LIFETIME_MS)),
             RedeemResult::Unknown
         );
         assert_eq!(LoginCodeStore::digest("K7QP"), None);
@@ -91,11 +91,12 @@ mod tests {
 
     #[test]
     fn oldest_code_is_evicted_at_the_limit() {
-        let (notes, now) = (LoginCodeStore::default(), Mono::now());
+        let (entries, now) = (LoginCodeStore::default(), Mono::now());
         let codes: Vec<String> = (0..=MAX_LOGIN_CODES)
-            .map(|_| notes.make(&anna(), now))
+            .map(|_| entries.make(&anna(), now))
             .collect();
-        let take = |code: &String| notes.take(&LoginCodeStore::digest(code).expect("a code"), now);
+        let take =
+            |code: &String| entries.take(&LoginCodeStore::digest(code).expect("a code"), now);
         assert_eq!(take(&codes[0]), RedeemResult::Unknown);
         assert_eq!(take(&codes[1]), RedeemResult::By(anna()));
     }

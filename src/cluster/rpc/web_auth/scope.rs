@@ -64,7 +64,7 @@ impl Scope {
             AdminCall::Checkup(_) | AdminCall::Said(_) | AdminCall::Inputs(_) => Some(Self::Read),
             AdminCall::Attributes(attributes::Request::Query { .. }) => Some(Self::Read),
             AdminCall::Attributes(_) => Some(Self::Write),
-            AdminCall::Fencer(question) => Some(match question {
+            AdminCall::Fencer(request) => Some(match request {
                 fencer::FencerToolRequest::Registered
                 | fencer::FencerToolRequest::Able(..)
                 | fencer::FencerToolRequest::Targets(..)
@@ -104,15 +104,15 @@ mod tests {
             AdminCall::Guests(WebAuthRequest::Note).into(),
             AdminRequest::Call("weather".into(), serde_json::Value::Null),
         ];
-        for (scope, may) in [
+        for (scope, allowed_count) in [
             (Scope::Metrics, 1),
             (Scope::Read, 2),
             (Scope::Write, 3),
             (Scope::Admin, 4),
         ] {
             let allowed = requests.iter().filter(|it| scope.allow(it).is_ok()).count();
-            assert_eq!(allowed, may, "{scope}");
-            let first = requests.iter().take(may);
+            assert_eq!(allowed, allowed_count, "{scope}");
+            let first = requests.iter().take(allowed_count);
             assert!(first.clone().all(|it| scope.allow(it).is_ok()), "{scope}");
         }
         let why = Scope::Read.allow(&write(false)).expect_err("it writes");

@@ -55,7 +55,8 @@ struct TokenRevocation {
 #[serde(default)]
 pub struct TokenLedger {
     tokens: Vec<ApiTokenInfo>,
-    ended: Vec<TokenRevocation>,
+    #[serde(rename = "ended")]
+    revocations: Vec<TokenRevocation>,
 }
 
 impl TokenLedger {
@@ -66,7 +67,7 @@ impl TokenLedger {
 
     /// Revokes tokens with this label that were created up to `made_ms`.
     pub fn end(&mut self, label: String, made_ms: i64, until_s: i64) {
-        self.ended.push(TokenRevocation {
+        self.revocations.push(TokenRevocation {
             label,
             made_ms,
             until_s,
@@ -76,7 +77,7 @@ impl TokenLedger {
     /// Removes expired tokens and revocations.
     pub fn forget(&mut self, now_s: i64) {
         self.tokens.retain(|it| it.until_s > now_s);
-        self.ended.retain(|it| it.until_s > now_s);
+        self.revocations.retain(|it| it.until_s > now_s);
     }
 }
 
@@ -99,8 +100,8 @@ impl TokenRegistry {
     pub fn names(next_id: u32) -> Vec<(String, String)> {
         // A removed member may have revoked a token. Entries of much older members have expired.
         let ids = next_id.saturating_sub(256).max(1)..next_id;
-        let registers = ids.map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
-        let all = std::iter::once(WEB_CA_SECRET.to_owned()).chain(registers);
+        let ledgers = ids.map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
+        let all = std::iter::once(WEB_CA_SECRET.to_owned()).chain(ledgers);
         all.map(|param| (OWNER.to_owned(), param)).collect()
     }
 
@@ -112,13 +113,13 @@ impl TokenRegistry {
 
     /// Wraps a web CA as a secret to replicate to all members.
     pub fn new_authority(pem: String, now_ms: i64) -> Secret {
-        let draw = pem.bytes().fold(0, |drawn, byte| {
-            (drawn * 31 + i64::from(byte)) % TIEBREAKER_RANGE
+        let tiebreaker = pem.bytes().fold(0, |hash, byte| {
+            (hash * 31 + i64::from(byte)) % TIEBREAKER_RANGE
         });
         Secret {
             rsc: OWNER.to_owned(),
             param: WEB_CA_SECRET.to_owned(),
-            since_ms: Some(CA_VERSION_BASE - now_ms * TIEBREAKER_RANGE - draw),
+            since_ms: Some(CA_VERSION_BASE - now_ms * TIEBREAKER_RANGE - tiebreaker),
             value: pem,
         }
     }
@@ -129,20 +130,20 @@ impl TokenRegistry {
     }
 
     /// Wraps an updated register as a secret to replicate to all members.
-    pub fn new_register(member: u32, register: &TokenLedger) -> Secret {
+    pub fn new_register(member: u32, ledger: &TokenLedger) -> Secret {
         Secret {
             rsc: OWNER.to_owned(),
             param: format!("{TOKEN_LEDGER_PREFIX}{member}"),
-            value: serde_json::to_string(register).expect("our types have only string map keys"),
+            value: serde_json::to_string(ledger).expect("our types have only string map keys"),
             since_ms: None,
         }
     }
 
     fn read_ledger(&self, param: &str) -> TokenLedger {
         let secret = Secret::read(&self.secrets, OWNER, param);
-        let register = secret.map(|it| serde_json::from_str(&it.value));
-        match register {
-            Some(Ok(register)) => register,
+        let ledger = secret.map(|it| serde_json::from_str(&it.value));
+        match ledger {
+            Some(Ok(ledger)) => ledger,
             None => TokenLedger::default(),
             Some(Err(e)) => {
                 tracing::error!("failed to parse the local secret {OWNER}/{param}: {e}");
@@ -157,20 +158,20 @@ impl TokenRegistry {
             .flatten()
             .flatten()
             .filter_map(|file| file.file_name().into_string().ok());
-        let registers = names.filter(|name| {
+        let ledgers = names.filter(|name| {
             let member = name.strip_prefix(TOKEN_LEDGER_PREFIX);
             member.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit()))
         });
-        registers.map(|name| self.read_ledger(&name)).collect()
+        ledgers.map(|name| self.read_ledger(&name)).collect()
     }
 
     /// Returns the valid API tokens, sorted by name.
     pub fn tokens(&self, now_s: i64) -> Vec<ApiTokenInfo> {
-        let registers = self.ledgers();
-        let is_good =
-            |it: &ApiTokenInfo| it.until_s > now_s && !is_revoked(&registers, &it.name, it.made_ms);
-        let tokens = registers.iter().flat_map(|it| it.tokens.iter());
-        let mut tokens: Vec<ApiTokenInfo> = tokens.filter(|it| is_good(it)).cloned().collect();
+        let ledgers = self.ledgers();
+        let is_valid =
+            |it: &ApiTokenInfo| it.until_s > now_s && !is_revoked(&ledgers, &it.name, it.made_ms);
+        let tokens = ledgers.iter().flat_map(|it| it.tokens.iter());
+        let mut tokens: Vec<ApiTokenInfo> = tokens.filter(|it| is_valid(it)).cloned().collect();
         tokens.sort_by(|a, b| (&a.name, a.made_ms).cmp(&(&b.name, b.made_ms)));
         tokens
     }
@@ -181,42 +182,43 @@ impl TokenRegistry {
     /// Returns the reason and a remedy.
     pub fn admit(
         &self,
-        shown: &str,
+        token: &str,
         admin_group: &str,
         request: &AdminRequest,
     ) -> Result<Caller, String> {
-        let ticket = self.check(shown, clock::wall_s())?;
-        ticket.scope.allow(request)?;
-        Ok(ticket.caller(admin_group))
+        let claims = self.check(token, clock::wall_s())?;
+        claims.scope.allow(request)?;
+        Ok(claims.caller(admin_group))
     }
 
     /// Verifies an access token.
     ///
     /// # Errors
     /// Returns the reason and a remedy.
-    pub fn check(&self, shown: &str, now_s: i64) -> Result<AccessTokenClaims, String> {
-        let kept = self.authority().ok_or(NO_SIGNING_KEY_ERROR)?;
-        let ticket = TokenSigner::new(&kept).open(shown).ok_or(
+    pub fn check(&self, token: &str, now_s: i64) -> Result<AccessTokenClaims, String> {
+        let ca_pem = self.authority().ok_or(NO_SIGNING_KEY_ERROR)?;
+        let claims = TokenSigner::new(&ca_pem).open(token).ok_or(
             "this access token was not issued by this cluster: create one with `systole token \
              --web` on a cluster node",
         )?;
-        let ended = "has expired: create a new one with `systole token --web` on a cluster node";
-        let what = match &ticket.name {
+        let expired_hint =
+            "has expired: create a new one with `systole token --web` on a cluster node";
+        let what = match &claims.name {
             Some(name) => format!("the token `{name}`"),
             None => "this login".to_owned(),
         };
-        if ticket.until_s <= now_s {
-            return Err(format!("{what} {ended}"));
+        if claims.until_s <= now_s {
+            return Err(format!("{what} {expired_hint}"));
         }
-        if is_revoked(&self.ledgers(), &ticket.label(), ticket.made_ms) {
-            return Err(match ticket.name {
+        if is_revoked(&self.ledgers(), &claims.label(), claims.made_ms) {
+            return Err(match claims.name {
                 Some(_) => {
                     format!("{what} was revoked: create a new one with `systole token --web`")
                 }
-                None => format!("{what} {ended}"),
+                None => format!("{what} {expired_hint}"),
             });
         }
-        Ok(ticket)
+        Ok(claims)
     }
 }
 
@@ -224,9 +226,9 @@ impl TokenRegistry {
 const NO_SIGNING_KEY_ERROR: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
      fetch it from the other nodes";
 
-fn is_revoked(registers: &[TokenLedger], label: &str, made_ms: i64) -> bool {
-    let ended = registers.iter().flat_map(|it| &it.ended);
-    ended
+fn is_revoked(ledgers: &[TokenLedger], label: &str, made_ms: i64) -> bool {
+    let revocations = ledgers.iter().flat_map(|it| &it.revocations);
+    revocations
         .into_iter()
         .any(|it| it.label == label && made_ms <= it.made_ms)
 }
@@ -248,37 +250,37 @@ mod tests {
 
     #[test]
     fn revocation_applies_on_members_that_have_the_register() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let book = TokenRegistry::new(folder.path());
-        let keep = |secret: Secret| secret.write(folder.path()).expect("writable");
-        let why = book.check("x", 0).expect_err("nothing is here");
+        let dir = tempfile::tempdir().expect("a folder");
+        let registry = TokenRegistry::new(dir.path());
+        let store = |secret: Secret| secret.write(dir.path()).expect("writable");
+        let why = registry.check("x", 0).expect_err("nothing is here");
         assert!(why.contains("no key"), "{why}");
-        keep(TokenRegistry::new_authority("kept".into(), 7));
+        store(TokenRegistry::new_authority("kept".into(), 7));
         let sealed =
-            |ticket: &AccessTokenClaims| TokenSigner::new("kept").seal(ticket).expect("short").0;
-        let ticket = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+            |claims: &AccessTokenClaims| TokenSigner::new("kept").seal(claims).expect("short").0;
+        let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
         let session = AccessTokenClaims::session(&anna(), 5_000);
         let mut first = TokenLedger::default();
         first.add(entry("grafana", 5_000));
-        keep(TokenRegistry::new_register(1, &first));
-        assert_eq!(book.check(&sealed(&ticket), 6), Ok(ticket.clone()));
-        assert_eq!(book.tokens(6).len(), 1);
-        let why = book.check(&sealed(&ticket), 65).expect_err("too late");
+        store(TokenRegistry::new_register(1, &first));
+        assert_eq!(registry.check(&sealed(&claims), 6), Ok(claims.clone()));
+        assert_eq!(registry.tokens(6).len(), 1);
+        let why = registry.check(&sealed(&claims), 65).expect_err("too late");
         assert!(why.contains("`grafana` has expired"), "{why}");
 
         let mut second = TokenLedger::default();
         second.end("grafana".into(), 6_000, 65);
         second.end(session.label(), 5_000, session.latest_s());
-        keep(TokenRegistry::new_register(2, &second));
-        let why = book.check(&sealed(&ticket), 6).expect_err("revoked");
+        store(TokenRegistry::new_register(2, &second));
+        let why = registry.check(&sealed(&claims), 6).expect_err("revoked");
         assert!(why.contains("was revoked"), "{why}");
-        assert!(book.check(&sealed(&session), 6).is_err());
-        assert_eq!(book.tokens(6), []);
+        assert!(registry.check(&sealed(&session), 6).is_err());
+        assert_eq!(registry.tokens(6), []);
         // A newer token with the same name is valid.
         let later = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 7_000, 60);
-        assert_eq!(book.check(&sealed(&later), 8), Ok(later));
+        assert_eq!(registry.check(&sealed(&later), 8), Ok(later));
         second.forget(65);
-        assert_eq!(second.ended.len(), 1, "the session could still go on");
+        assert_eq!(second.revocations.len(), 1, "the session could still go on");
     }
 
     #[test]

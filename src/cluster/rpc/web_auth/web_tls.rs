@@ -167,7 +167,8 @@ impl WebCertificate {
         let Ok(certificate) = self.certificate() else {
             return false;
         };
-        let until_s = tls::parse_certificate_fields(&certificate).map_or(0, |facts| facts.until_s);
+        let until_s =
+            tls::parse_certificate_fields(&certificate).map_or(0, |fields| fields.until_s);
         let has = names_in(&certificate).into_iter().collect::<BTreeSet<_>>();
         has == *names
             && self.chain.ends_with(&authority.certificate_pem())
@@ -349,24 +350,24 @@ mod tests {
     fn certificate_is_renewed_when_old_or_names_change() {
         let authority = WebCa::create("shop").expect("made");
         let (own, now_s) = (names(&["host1", "192.0.2.11", "fd00::1"]), 1_800_000_000);
-        let site = authority.issue(&own, now_s).expect("signed");
-        assert!(site.is_good(&authority, &own, now_s));
-        assert!(!site.is_good(&authority, &own, now_s + 300 * SECONDS_PER_DAY));
-        assert!(!site.is_good(&authority, &names(&["host1"]), now_s));
+        let issued = authority.issue(&own, now_s).expect("signed");
+        assert!(issued.is_good(&authority, &own, now_s));
+        assert!(!issued.is_good(&authority, &own, now_s + 300 * SECONDS_PER_DAY));
+        assert!(!issued.is_good(&authority, &names(&["host1"]), now_s));
         let read = WebCa::from_pem(&authority.to_pem()).expect("readable");
-        assert!(site.is_good(&read, &own, now_s));
+        assert!(issued.is_good(&read, &own, now_s));
         let other = WebCa::create("shop").expect("made");
-        assert!(!site.is_good(&other, &own, now_s));
-        assert_eq!(site.fingerprint().expect("there is one").len(), 95);
-        assert!(!format!("{site:?}").contains("PRIVATE"));
+        assert!(!issued.is_good(&other, &own, now_s));
+        assert_eq!(issued.fingerprint().expect("there is one").len(), 95);
+        assert!(!format!("{issued:?}").contains("PRIVATE"));
     }
 
     #[test]
     fn web_certificate_is_not_a_node_certificate() {
         let authority = WebCa::create("shop").expect("made");
-        let site = authority.issue(&names(&["host1"]), 0).expect("signed");
-        let facts = tls::parse_certificate_fields(&site.certificate().expect("there is one"));
-        assert_eq!(facts.and_then(|it| it.node), None);
+        let issued = authority.issue(&names(&["host1"]), 0).expect("signed");
+        let fields = tls::parse_certificate_fields(&issued.certificate().expect("there is one"));
+        assert_eq!(fields.and_then(|it| it.node), None);
     }
 
     #[test]

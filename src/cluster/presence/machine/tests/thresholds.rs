@@ -43,15 +43,18 @@ fn a_short_interruption_of_one_node_or_all_loses_no_node_and_no_lease() {
 
 #[test]
 fn a_silent_node_is_suspected_then_lost_then_past_its_lease() {
-    for is_deaf in [false, true] {
+    for is_one_way in [false, true] {
         let mut w = settled();
         let cut = w.now;
-        match is_deaf {
-            true => drop(w.deaf.insert(2)),
+        match is_one_way {
+            true => drop(w.cannot_receive.insert(2)),
             false => w.isolate(2),
         }
         w.run(3 * LOSS_MS);
-        let suspected = w.told(1, 2, is_suspect).expect("suspected").since(cut);
+        let suspected = w
+            .first_report(1, 2, is_suspect)
+            .expect("suspected")
+            .since(cut);
         let lost = w.declared_lost(1, 2).expect("lost").since(cut);
         let expired = w.expired(1, 2).expect("expired");
         assert!(
@@ -81,7 +84,7 @@ fn a_node_that_other_voters_hear_is_lost_only_after_a_long_time() {
     let mut w = settled();
     w.cut.insert((1, 2));
     w.run(3 * LOSS_MS);
-    assert!(w.told(1, 2, is_suspect).is_some());
+    assert!(w.first_report(1, 2, is_suspect).is_some());
     assert_eq!((w.declared_lost(1, 2), w.lost(2)), (None, None));
     w.run(3 * LOSS_MS);
     assert!(w.declared_lost(1, 2).is_some(), "it can take no commands");
@@ -122,10 +125,10 @@ fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() 
 #[test]
 fn a_node_whose_log_is_stalled_learns_the_voters_from_lease_replies() {
     let mut w = settled();
-    let roll = VoterConfigId { term: 1, index: 9 };
+    let voter_config = VoterConfigId { term: 1, index: 9 };
     for id in [1, 3] {
-        w.step(id, Event::RollSeen(roll));
-        w.step(id, Event::Roll(roll));
+        w.step(id, Event::RollSeen(voter_config));
+        w.step(id, Event::Roll(voter_config));
     }
     w.run(6 * LOSS_MS);
     assert_eq!(w.lost(2), None);
@@ -145,7 +148,7 @@ fn non_voting_leader_suspects_no_peer() {
     }
     w.run(6 * LOSS_MS);
     assert_eq!(
-        (w.told(1, 2, is_suspect), w.declared_lost(1, 2)),
+        (w.first_report(1, 2, is_suspect), w.declared_lost(1, 2)),
         (None, None)
     );
 }

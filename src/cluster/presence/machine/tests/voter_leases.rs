@@ -6,7 +6,7 @@ use crate::terms::Disks;
 const SECOND: u64 = 1_000;
 
 /// Returns a cluster that has used quorum leases for a long time.
-fn promising(n: u32) -> World {
+fn quorum_lease_cluster(n: u32) -> World {
     let mut w = World::new(n);
     for id in 1..=n {
         w.step(id, Event::Level(2));
@@ -27,7 +27,12 @@ impl World {
         })
     }
 
-    pub(super) fn told(&self, by: u32, of: u32, is: impl Fn(&PeerState) -> bool) -> Option<Mono> {
+    pub(super) fn first_report(
+        &self,
+        by: u32,
+        of: u32,
+        is: impl Fn(&PeerState) -> bool,
+    ) -> Option<Mono> {
         self.log.iter().find_map(|(t, i, e)| match e {
             Effect::Peer(node, state) if *i == by && node.0 == of && is(state) => Some(*t),
             _ => None,
@@ -35,17 +40,17 @@ impl World {
     }
 
     pub(super) fn expired(&self, by: u32, of: u32) -> Option<Mono> {
-        self.told(by, of, |state| *state == PeerState::Expired)
+        self.first_report(by, of, |state| *state == PeerState::Expired)
     }
 
     pub(super) fn declared_lost(&self, by: u32, of: u32) -> Option<Mono> {
-        self.told(by, of, |state| matches!(state, PeerState::Lost { .. }))
+        self.first_report(by, of, |state| matches!(state, PeerState::Lost { .. }))
     }
 }
 
 #[test]
 fn leases_survive_leader_loss_and_failed_elections() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.isolate(1);
     for term in 2..40 {
         for id in [2, 3] {
@@ -59,7 +64,7 @@ fn leases_survive_leader_loss_and_failed_elections() {
     w.run(10);
     assert!(w.expired(2, 1).is_some(), "it was silent for long enough");
     let alive = |state: &PeerState| *state == PeerState::Alive { incarnation: 300 };
-    assert!(w.told(2, 3, alive).is_some());
+    assert!(w.first_report(2, 3, alive).is_some());
     w.run(5 * SECOND);
     assert!(w.expired(2, 1).is_some());
     assert_eq!(w.declared_lost(2, 3), None);
@@ -67,26 +72,26 @@ fn leases_survive_leader_loss_and_failed_elections() {
 
 #[test]
 fn new_leader_reports_old_leader_alive_only_in_new_term() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.stopped.insert(1);
     w.elect(2, 2, &[2, 3]);
     w.run(100);
     let alive = |state: &PeerState| matches!(state, PeerState::Alive { .. });
-    assert!(w.told(2, 3, alive).is_some(), "node 3 has voted");
+    assert!(w.first_report(2, 3, alive).is_some(), "node 3 has voted");
     assert_eq!(
-        w.told(2, 1, alive),
+        w.first_report(2, 1, alive),
         None,
         "frozen, it may still want something"
     );
     w.run(500);
-    assert_eq!(w.told(2, 1, alive), None);
+    assert_eq!(w.first_report(2, 1, alive), None);
     assert!(w.declared_lost(2, 1).is_some());
 }
 
 #[test]
 fn lost_leader_expires_as_soon_as_lost_follower() {
     let after = |victim: u32| {
-        let mut w = promising(3);
+        let mut w = quorum_lease_cluster(3);
         w.isolate(victim);
         let cut = w.now;
         w.run(400);
@@ -111,7 +116,7 @@ fn lost_leader_expires_as_soon_as_lost_follower() {
 
 #[test]
 fn lease_with_fence_device_outlasts_switch_reboot() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     for id in 1..=3 {
         w.step(id, Event::Fenced(true));
     }
@@ -153,10 +158,10 @@ fn nodes_switch_to_quorum_leases_in_any_order() {
         for id in 1..=3 {
             assert_eq!(w.lost(id), None, "{order:?}");
             assert_eq!(w.declared_lost(1, id), None, "{order:?}");
-            assert!(w.nodes[id as usize - 1].promises);
+            assert!(w.nodes[id as usize - 1].uses_quorum_leases);
         }
         assert!(
-            w.lives_heard(3).is_empty(),
+            w.reported_incarnations(3).is_empty(),
             "{order:?}: nobody comes or goes"
         );
     }
@@ -179,7 +184,7 @@ fn leader_granted_lease_is_awaited_after_switch() {
 
 #[test]
 fn every_voter_notifies_fenced_incarnation() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.cut.insert((1, 3));
     w.step(1, Event::Condemned(NodeId(3), 300));
     let condemned = w.now;
@@ -189,7 +194,7 @@ fn every_voter_notifies_fenced_incarnation() {
     w.cut.clear();
     w.run(2 * SECOND);
     assert!(w.held(3));
-    assert!(!w.lives_heard(3).contains(&300));
+    assert!(!w.reported_incarnations(3).contains(&300));
 }
 
 #[test]
@@ -212,27 +217,27 @@ fn node_with_slower_profile_gets_its_own_timeouts() {
 
 #[test]
 fn leader_learns_latest_expiry_policy_from_other_voters() {
-    let keeps = |lets_go| LeaseExpiryPolicy {
+    let policy = |lets_go| LeaseExpiryPolicy {
         lets_go,
         watchdog_ms: 0,
         disks: Disks::NONE,
     };
-    let mut w = promising(3);
-    w.step(3, Event::Pledge(keeps(true)));
+    let mut w = quorum_lease_cluster(3);
+    w.step(3, Event::Pledge(policy(true)));
     w.run(SECOND);
     // Node 2 learns that node 3 would keep running without a lease; node 1 is cut off from node 3.
     w.cut.insert((1, 3));
-    w.step(3, Event::Pledge(keeps(false)));
+    w.step(3, Event::Pledge(policy(false)));
     w.run(300);
     assert!(!w.nodes[2].view(w.now).may_keep, "who leads does not know");
     w.run(SECOND);
-    let said = Effect::Pledged(NodeId(3), keeps(false));
-    assert!(w.when(1, &said).is_some(), "node 2 told it");
+    let reported = Effect::Pledged(NodeId(3), policy(false));
+    assert!(w.when(1, &reported).is_some(), "node 2 told it");
 }
 
 #[test]
 fn voter_restart_costs_no_node_its_lease() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
     w.elect(1, 1, &[2]);
@@ -240,7 +245,7 @@ fn voter_restart_costs_no_node_its_lease() {
     assert_eq!((w.lost(1), w.lost(3)), (None, None));
     assert!(w.held(2));
     // The voter lost power and has no note, so its earlier promises must be waited for.
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
     w.elect(1, 1, &[2]);
@@ -253,22 +258,22 @@ fn voter_restart_costs_no_node_its_lease() {
 
 #[test]
 fn restarted_voter_with_note_does_not_delay_recovery() {
-    let mut w = promising(3);
-    let roll = VoterConfigId { term: 1, index: 9 };
+    let mut w = quorum_lease_cluster(3);
+    let voter_config = VoterConfigId { term: 1, index: 9 };
     for id in 1..=3 {
-        w.step(id, Event::Roll(roll));
+        w.step(id, Event::Roll(voter_config));
     }
     w.run(12 * SECOND);
     for id in [1, 2] {
-        let note = w.notes.get(&id).copied();
-        assert_eq!(note.map(|note| note.longest_ms), Some(T.lease_ms));
+        let record = w.records.get(&id).copied();
+        assert_eq!(record.map(|record| record.longest_ms), Some(T.lease_ms));
         let daemon = Machine::new(NodeId(id), 200 + u64::from(id), T);
-        w.nodes[id as usize - 1] = daemon.with_note(note);
+        w.nodes[id as usize - 1] = daemon.with_note(record);
         w.step(id, Event::Level(2));
     }
     w.elect(2, 1, &[1, 2]);
     for id in [1, 2] {
-        w.step(id, Event::Roll(roll));
+        w.step(id, Event::Roll(voter_config));
     }
     let restarted = w.now;
     w.isolate(3);
@@ -280,13 +285,16 @@ fn restarted_voter_with_note_does_not_delay_recovery() {
 
 #[test]
 fn voter_makes_long_promises_once_limit_is_persisted() {
-    let mut w = promising(3);
+    let mut w = quorum_lease_cluster(3);
     w.run(12 * SECOND);
-    assert_eq!(w.notes[&1].longest_ms, T.lease_ms);
+    assert_eq!(w.records[&1].longest_ms, T.lease_ms);
     w.step(3, Event::Fenced(true));
     w.run(SECOND);
     for id in 1..=3 {
-        assert_eq!(w.notes[&id].longest_ms, LeaseDurations::STANDARD.longest_ms);
+        assert_eq!(
+            w.records[&id].longest_ms,
+            LeaseDurations::STANDARD.longest_ms
+        );
     }
     let left = w.nodes[2].view(w.now).left_ms;
     assert!(left > 2 * T.lease_ms, "{left}");
@@ -303,14 +311,14 @@ fn sole_voter_gets_its_lease_immediately() {
 
 #[test]
 fn node_with_outdated_voter_configuration_gets_no_promise() {
-    let mut w = promising(3);
-    let roll = VoterConfigId { term: 1, index: 9 };
+    let mut w = quorum_lease_cluster(3);
+    let voter_config = VoterConfigId { term: 1, index: 9 };
     for id in [1, 2] {
-        w.step(id, Event::Roll(roll));
+        w.step(id, Event::Roll(voter_config));
     }
     w.run(2 * SECOND);
     assert!(w.lost(3).is_some() && w.held(1) && w.held(2));
-    w.step(3, Event::Roll(roll));
+    w.step(3, Event::Roll(voter_config));
     w.run(SECOND);
     assert!(w.held(3));
 }

@@ -11,13 +11,18 @@ use crate::raft::type_config::{Entry, Request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_stops_when_its_disk_fails() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
     for other in (1..=3).map(NodeId).filter(|id| *id != leader) {
-        cluster.board.cut.lock().expect("ok").insert(other);
+        cluster
+            .network
+            .disconnected
+            .lock()
+            .expect("ok")
+            .insert(other);
     }
-    let fails = &node.inner.store.health().fails;
+    let fails = &node.inner.store.faults().fails;
     fails.store(true, Ordering::SeqCst);
     let writer = node.clone();
     tokio::spawn(async move { writer.propose(set("word", "lost")).await });
@@ -29,7 +34,7 @@ async fn isolated_leader_stops_when_its_disk_fails() {
 /// Neither a snapshot from a newer release nor a corrupt one changes anything on disk or in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_snapshot_changes_nothing() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
     let written = node.propose(set("word", "kept")).await;
@@ -41,7 +46,7 @@ async fn rejected_snapshot_changes_nothing() {
     let metrics = node.inner.core().metrics().borrow().clone();
     let mut last = metrics.last_applied.expect("something is applied");
     last.index += 1000;
-    let about = crate::raft::type_config::SnapshotMeta {
+    let meta = crate::raft::type_config::SnapshotMeta {
         last_log_id: Some(last),
         last_membership: metrics.membership_config.as_ref().clone(),
         snapshot_id: "from another release".into(),
@@ -52,10 +57,10 @@ async fn rejected_snapshot_changes_nothing() {
         (seal("snapshot", &newer), "upgrade this node"),
         (b"neither seal nor content".to_vec(), "digest"),
     ] {
-        let message = Message::Snapshot(metrics.vote, about.clone());
-        let message = encode(RecordEncoding::Numbered, &message, &snapshot);
-        let answer = follower.receive(leader, &message).await;
-        let (reply, ..) = decode::<Reply>(&answer).expect("an answer");
+        let message = Message::Snapshot(metrics.vote, meta.clone());
+        let message = encode(RecordEncoding::Protobuf, &message, &snapshot);
+        let response = follower.receive(leader, &message).await;
+        let (reply, ..) = decode::<Reply>(&response).expect("an answer");
         let Reply::Refused(why) = reply else {
             panic!("it was taken");
         };
@@ -73,19 +78,19 @@ async fn rejected_snapshot_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_level_rises_and_persists_when_all_members_support_it() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let raised = |id| {
         let node = cluster.node(NodeId(id));
         node.local().level() == Level::OURS
-            && node.inner.store.encoding() == RecordEncoding::Numbered
+            && node.inner.store.encoding() == RecordEncoding::Protobuf
     };
     cluster
-        .until("all are at this release's level", || (1..=3).all(raised))
+        .wait_until("all are at this release's level", || (1..=3).all(raised))
         .await;
     let node = cluster.any();
     assert_eq!(node.level().behind, []);
-    for word in 0..120 {
-        let written = node.propose(set("word", &word.to_string())).await;
+    for text in 0..120 {
+        let written = node.propose(set("word", &text.to_string())).await;
         assert!(done(&written.expect("written")));
     }
     for id in 1..=3 {
@@ -104,17 +109,17 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
 /// Simulates a node that received part of the log and then missed the upgrade of the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
-    let cluster = Cluster::found().await;
+    let cluster = Cluster::bootstrap().await;
     let first = NodeId(1);
     cluster.kill(first).await;
     let (store, log, _) = open(cluster.dirs[&first].path(), 1);
     let mut log_id = log.last().expect("it was founded");
     log_id.index += 1;
-    let raise = ClusterChange::Raise {
+    let upgrade = ClusterChange::Raise {
         level: Level(9),
         speaks: vec![(first, Level(9))],
     };
-    let write = ClientWrite::cluster(Uuid::nil(), 1, raise);
+    let write = ClientWrite::cluster(Uuid::nil(), 1, upgrade);
     let entry = Entry {
         log_id,
         payload: openraft::EntryPayload::Normal(Request(vec![write])),
@@ -133,7 +138,7 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
-    let cluster = Cluster::of_three().await;
+    let cluster = Cluster::with_three_voters().await;
     let first = cluster.wait_leader().await;
     let (restored, absent) = (NodeId(first.0 % 3 + 1), NodeId((first.0 + 1) % 3 + 1));
     let node = cluster.node(first);
@@ -154,13 +159,20 @@ async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
         &node.propose(set("word", "lost")).await.expect("written")
     ));
 
-    cluster.board.cut.lock().expect("ok").insert(first);
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("ok")
+        .insert(first);
     cluster.kill(restored).await;
     copy(&backup, &cluster.dirs[&restored]);
     let others = [cluster.start(restored).await, cluster.start(absent).await];
-    let led = || others.iter().any(|it| it.leadership().borrow().mine);
-    cluster.until("the others elect a leader", led).await;
-    cluster.board.cut.lock().expect("ok").clear();
+    let has_leader = || others.iter().any(|it| it.leadership().borrow().mine);
+    cluster
+        .wait_until("the others elect a leader", has_leader)
+        .await;
+    cluster.network.disconnected.lock().expect("ok").clear();
 
     let why = tokio::time::timeout(Duration::from_secs(30), node.stopped()).await;
     assert!(why.expect("it stops").contains("has diverged"));
@@ -173,7 +185,7 @@ async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_few_large_entries_are_compacted_and_a_snapshot_can_be_requested() {
-    let cluster = Cluster::found().await;
+    let cluster = Cluster::bootstrap().await;
     let node = cluster.any();
     let large = |round: u32| format!("{round}{}", "x".repeat(1 << 20));
     for round in 0..5 {
@@ -181,7 +193,7 @@ async fn a_few_large_entries_are_compacted_and_a_snapshot_can_be_requested() {
         assert!(done(&written.expect("written")));
     }
     let purged = || node.inner.metrics().purged.is_some();
-    cluster.until("the log is compacted", purged).await;
+    cluster.wait_until("the log is compacted", purged).await;
 
     let written = node.propose(set("word", "last")).await.expect("written");
     node.snapshot_now().await.expect("written");

@@ -18,28 +18,28 @@ fn device() -> Command {
 }
 
 fn phase(raft: &Raft) -> Option<Phase> {
-    raft.two_node().map(|picture| picture.phase)
+    raft.two_node().map(|status| status.phase)
 }
 
 /// Starts two voters in two-node mode with a fence device, and waits until they are in contact.
-async fn of_two() -> Cluster {
-    let cluster = Cluster::found().await.join(MemberRole::Voter).await;
+async fn two_node_cluster() -> Cluster {
+    let cluster = Cluster::bootstrap().await.join(MemberRole::Voter).await;
     let any = cluster.any();
     assert!(done(&any.propose(device()).await.expect("written")));
     let on = any.change(ClusterChange::TwoNode { on: true }).await;
     assert!(done(&on.expect("written")));
     let both = [cluster.node(ONE), cluster.node(TWO)];
-    let met = || both.iter().all(|n| phase(n) == Some(Phase::Together));
-    cluster.until("they have met", met).await;
+    let in_contact = || both.iter().all(|n| phase(n) == Some(Phase::Together));
+    cluster.wait_until("they have met", in_contact).await;
     cluster.wait_leader().await;
     cluster
 }
 
-async fn shot(raft: &Raft) -> u64 {
-    let mut wants = raft.wants().expect("taken once");
-    let want = tokio::time::timeout(Duration::from_secs(20), wants.recv()).await;
-    let Ok(Some(TwoNodeRequest::Fence { number, .. })) = want else {
-        panic!("it does not want its peer fenced: {want:?}");
+async fn wait_for_fencing_request(raft: &Raft) -> u64 {
+    let mut requests = raft.wants().expect("taken once");
+    let request = tokio::time::timeout(Duration::from_secs(20), requests.recv()).await;
+    let Ok(Some(TwoNodeRequest::Fence { number, .. })) = request else {
+        panic!("it does not want its peer fenced: {request:?}");
     };
     number
 }
@@ -49,18 +49,18 @@ fn other(id: NodeId) -> NodeId {
 }
 
 /// Waits until both nodes vote, then checks that each reads the other's writes.
-async fn together_again(cluster: &Cluster) {
+async fn wait_until_both_vote(cluster: &Cluster) {
     let both = [cluster.node(ONE), cluster.node(TWO)];
     let voters = || {
         both.iter().all(|n| {
             n.voters() == [BTreeSet::from([ONE, TWO])] && phase(n) == Some(Phase::Together)
         })
     };
-    cluster.until("both vote", voters).await;
+    cluster.wait_until("both vote", voters).await;
     for node in &both {
-        let word = format!("again from {}", node.node());
+        let text = format!("again from {}", node.node());
         assert!(done(
-            &node.propose(set("again", &word)).await.expect("written")
+            &node.propose(set("again", &text)).await.expect("written")
         ));
     }
     let [one, two] = &both;
@@ -74,11 +74,11 @@ async fn together_again(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_node_mode_requires_a_fence_device_and_two_voters() {
-    let cluster = Cluster::found().await;
+    let cluster = Cluster::bootstrap().await;
     let first = cluster.node(ONE);
     let refused = async || {
-        let answer = first.change(ClusterChange::TwoNode { on: true }).await;
-        answer
+        let response = first.change(ClusterChange::TwoNode { on: true }).await;
+        response
             .expect("answered")
             .outcome
             .message()
@@ -110,33 +110,33 @@ async fn two_node_mode_requires_a_fence_device_and_two_voters() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survives_the_loss_of_either_node_only_after_fencing() {
-    let cluster = of_two().await;
+    let cluster = two_node_cluster().await;
     for round in 0..2_u32 {
         let leader = cluster.wait_leader().await;
         // Lose the leader in the first round and the follower in the second.
         let lost = if round == 0 { leader } else { other(leader) };
         let survivor = cluster.node(other(lost));
-        let word = format!("round {round}");
+        let text = format!("round {round}");
         assert!(done(
-            &survivor.propose(set("kept", &word)).await.expect("written")
+            &survivor.propose(set("kept", &text)).await.expect("written")
         ));
         cluster.kill(lost).await;
-        let number = shot(&survivor).await;
+        let number = wait_for_fencing_request(&survivor).await;
         assert_eq!(phase(&survivor), Some(Phase::Fencing));
         cluster
-            .until("it does not lead", || !survivor.leadership().borrow().mine)
+            .wait_until("it does not lead", || !survivor.leadership().borrow().mine)
             .await;
         let term = survivor.term_seen();
         survivor.peer_fenced(number, Ok("the switch".into()), false);
         cluster
-            .until("it leads alone", || {
+            .wait_until("it leads alone", || {
                 assert!(phase(&survivor).is_some(), "the mode is never off");
                 cluster.leader() == Some(survivor.node())
             })
             .await;
         assert!(survivor.term_seen() > term);
         assert_eq!(survivor.voters(), [BTreeSet::from([survivor.node()])]);
-        assert_eq!(value(&survivor, "kept"), Some(word));
+        assert_eq!(value(&survivor, "kept"), Some(text));
         let loss = survivor.lost_peer().expect("known");
         assert_eq!((loss.peer, loss.by.as_str()), (lost, "the switch"));
         assert!(done(
@@ -146,12 +146,12 @@ async fn survives_the_loss_of_either_node_only_after_fencing() {
         cluster.kill(survivor.node()).await;
         let survivor = cluster.start(survivor.node()).await;
         cluster
-            .until("it leads again", || {
+            .wait_until("it leads again", || {
                 cluster.leader() == Some(survivor.node())
             })
             .await;
         cluster.start(lost).await;
-        together_again(&cluster).await;
+        wait_until_both_vote(&cluster).await;
         cluster.restart_both().await;
     }
 }
@@ -164,7 +164,7 @@ impl Raft {
 }
 
 impl Cluster {
-    /// Restarts both nodes, so that their `wants` receivers can be taken again.
+    /// Restarts both nodes, so that their `Raft::wants` receivers can be taken again.
     async fn restart_both(&self) {
         for id in [ONE, TWO] {
             self.kill(id).await;
@@ -172,19 +172,24 @@ impl Cluster {
         for id in [ONE, TWO] {
             self.start(id).await;
         }
-        together_again(self).await;
+        wait_until_both_vote(self).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
-    let cluster = of_two().await;
+    let cluster = two_node_cluster().await;
     let leader = cluster.wait_leader().await;
     let survivor = cluster.node(other(leader));
-    cluster.board.cut.lock().expect("ok").insert(leader);
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("ok")
+        .insert(leader);
     let old = cluster.node(leader);
     let write = tokio::spawn(async move { old.propose(set("orphan", "1")).await });
-    let number = shot(&survivor).await;
+    let number = wait_for_fencing_request(&survivor).await;
     cluster.kill(leader).await;
     assert!(!matches!(write.await, Ok(Ok(_))), "nobody acknowledged it");
     // Fencing failed, so the survivor must not continue.
@@ -194,23 +199,23 @@ async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
     assert!(survivor.propose(set("early", "1")).await.is_err());
     survivor.peer_is_off(leader, "ann").expect("it is");
     cluster
-        .until("it leads alone", || {
+        .wait_until("it leads alone", || {
             cluster.leader() == Some(survivor.node())
         })
         .await;
     assert!(done(
         &survivor.propose(set("later", "1")).await.expect("written")
     ));
-    cluster.board.cut.lock().expect("ok").clear();
+    cluster.network.disconnected.lock().expect("ok").clear();
     let back = cluster.start(leader).await;
-    together_again(&cluster).await;
+    wait_until_both_vote(&cluster).await;
     assert_eq!(value(&back, "orphan"), None);
     assert_eq!(value(&back, "later"), Some("1".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn starting_node_waits_for_its_peer_or_a_confirmation() {
-    let cluster = of_two().await;
+    let cluster = two_node_cluster().await;
     for id in [ONE, TWO] {
         cluster.kill(id).await;
     }
@@ -220,13 +225,13 @@ async fn starting_node_waits_for_its_peer_or_a_confirmation() {
     assert_eq!(first.leadership().borrow().leader, None);
     first.peer_is_off(TWO, "ann").expect("it waits");
     cluster
-        .until("it leads alone", || cluster.leader() == Some(ONE))
+        .wait_until("it leads alone", || cluster.leader() == Some(ONE))
         .await;
     assert!(done(
         &first.propose(set("alone", "1")).await.expect("written")
     ));
     let second = cluster.start(TWO).await;
-    together_again(&cluster).await;
+    wait_until_both_vote(&cluster).await;
     assert_eq!(value(&second, "alone"), Some("1".into()));
     // Restarting both needs no manual confirmation.
     cluster.restart_both().await;
@@ -234,12 +239,12 @@ async fn starting_node_waits_for_its_peer_or_a_confirmation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_shuts_down_cleanly_is_not_fenced() {
-    let cluster = of_two().await;
+    let cluster = two_node_cluster().await;
     let leader = cluster.wait_leader().await;
     let stays = cluster.node(other(leader));
     cluster.node(leader).leave().await;
     cluster
-        .until("the other one leads alone", || {
+        .wait_until("the other one leads alone", || {
             stays.leadership().borrow().mine
         })
         .await;
@@ -249,30 +254,30 @@ async fn node_that_shuts_down_cleanly_is_not_fenced() {
         &stays.propose(set("alone", "1")).await.expect("written")
     ));
     cluster.start(leader).await;
-    together_again(&cluster).await;
+    wait_until_both_vote(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_peer_is_fenced_only_after_the_loss_timeout_and_can_return_before_that_completes() {
-    let cluster = of_two().await;
+    let cluster = two_node_cluster().await;
     let (one, two) = (cluster.node(ONE), cluster.node(TWO));
     for node in [&one, &two] {
         node.set_loss_timeout(Duration::from_secs(3600));
     }
-    cluster.board.cut.lock().expect("ok").insert(TWO);
+    cluster.network.disconnected.lock().expect("ok").insert(TWO);
     // Longer than Raft's own timers.
     let silent = || one.two_node().is_some_and(|now| now.silent_ms > 3000);
-    cluster.until("the peer is silent", silent).await;
+    cluster.wait_until("the peer is silent", silent).await;
     assert_eq!([phase(&one), phase(&two)], [Some(Phase::Together); 2]);
 
     one.set_loss_timeout(Duration::from_secs(2));
-    let number = shot(&one).await;
+    let number = wait_for_fencing_request(&one).await;
     assert_eq!(one.withdrawable_fencing(), None);
-    cluster.board.cut.lock().expect("ok").clear();
+    cluster.network.disconnected.lock().expect("ok").clear();
     let returned = || one.withdrawable_fencing() == Some(number);
-    cluster.until("the peer answers again", returned).await;
+    cluster.wait_until("the peer answers again", returned).await;
     one.peer_fenced(number, Err("withdrawn".into()), false);
     assert_eq!(one.withdrawable_fencing(), None);
     cluster.wait_leader().await;
-    together_again(&cluster).await;
+    wait_until_both_vote(&cluster).await;
 }

@@ -17,7 +17,10 @@ fn has_membership(message: &[u8], sets: usize) -> bool {
 /// Demotes node 4 of four. The membership entry with `sets` voter sets reaches only node 4, and
 /// then the leader fails.
 async fn interrupt_demotion(sets: usize) {
-    let cluster = Cluster::of_three().await.join(MemberRole::Voter).await;
+    let cluster = Cluster::with_three_voters()
+        .await
+        .join(MemberRole::Voter)
+        .await;
     let (first, fourth) = (cluster.node(NodeId(1)), cluster.node(NodeId(4)));
     assert_eq!(cluster.wait_leader().await, NodeId(1));
     for id in 1..=4 {
@@ -27,7 +30,7 @@ async fn interrupt_demotion(sets: usize) {
         ));
         node.barrier().await.expect("caught up");
     }
-    *cluster.board.drops.lock().expect("ok") = Some(Box::new(move |from, to, message| {
+    *cluster.network.drops.lock().expect("ok") = Some(Box::new(move |from, to, message| {
         from == NodeId(1) && to != NodeId(4) && has_membership(message, sets)
     }));
     let before = fourth.voters();
@@ -35,7 +38,7 @@ async fn interrupt_demotion(sets: usize) {
     let changed = first.change(ClusterChange::SetRole { id, role }).await;
     assert!(done(&changed.expect("written")));
     let reached = || fourth.voters() != before && fourth.voters().len() == sets;
-    cluster.until("node 4 has the entry", reached).await;
+    cluster.wait_until("node 4 has the entry", reached).await;
     cluster.kill(NodeId(1)).await;
 
     let remaining = [BTreeSet::from([1, 2, 3].map(NodeId))];

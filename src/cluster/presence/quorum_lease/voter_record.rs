@@ -28,29 +28,29 @@ pub struct VoterRecord {
 /// The latest durable note, and the one being written.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct VoterRecordTracker {
-    kept: Option<VoterRecord>,
+    durable: Option<VoterRecord>,
     writing: Option<VoterRecord>,
     /// The promise length that each node last requested, and when.
-    wanted: BTreeMap<NodeId, (u64, Mono)>,
+    requested: BTreeMap<NodeId, (u64, Mono)>,
 }
 
 impl VoterRecordTracker {
     /// Creates the state from the note found at startup.
-    pub(crate) fn new(kept: Option<VoterRecord>) -> Self {
+    pub(crate) fn new(durable: Option<VoterRecord>) -> Self {
         Self {
-            kept,
+            durable,
             ..Self::default()
         }
     }
 
     /// Returns the note found at startup, or the last one written since.
     pub(crate) fn durable(&self) -> Option<VoterRecord> {
-        self.kept
+        self.durable
     }
 
     /// Records the promise length that a node requested.
     pub(crate) fn record_requested_length(&mut self, now: Mono, node: NodeId, wanted_ms: u64) {
-        self.wanted.insert(node, (wanted_ms, now));
+        self.requested.insert(node, (wanted_ms, now));
     }
 
     /// Returns the note to write now, if any. No further note is returned until this one is on
@@ -59,41 +59,45 @@ impl VoterRecordTracker {
         &mut self,
         now: Mono,
         lengths: LeaseDurations,
-        (voter, judge): (&mut Voter, &RefusalTracker),
-        (counted, newest): (VoterConfigId, VoterConfigId),
+        (voter, refusals): (&mut Voter, &RefusalTracker),
+        (in_use, newest): (VoterConfigId, VoterConfigId),
     ) -> Option<VoterRecord> {
         if self.writing.is_some() {
             return None;
         }
-        let known = self.kept.unwrap_or(VoterRecord {
+        let current = self.durable.unwrap_or(VoterRecord {
             longest_ms: lengths.longest_ms,
             settled: None,
         });
-        let is_known = counted != VoterConfigId::default() && counted >= newest;
-        let settled = is_known && judge.is_settled(now);
-        let note = VoterRecord {
+        let is_config_current = in_use != VoterConfigId::default() && in_use >= newest;
+        let settled = is_config_current && refusals.is_settled(now);
+        let record = VoterRecord {
             longest_ms: self.required_limit_ms(now, lengths, voter),
-            settled: settled.then_some(counted).or(known.settled),
+            settled: settled.then_some(in_use).or(current.settled),
         };
-        if note == known {
+        if record == current {
             return None;
         }
-        let either = known.longest_ms.min(note.longest_ms);
+        let either = current.longest_ms.min(record.longest_ms);
         voter.set_limit_ms(match seeded(Bug::LongerBeforeNoted) {
-            true => note.longest_ms,
+            true => record.longest_ms,
             false => either,
         });
-        self.writing = Some(note);
+        self.writing = Some(record);
         self.writing
     }
 
     /// Returns the length limit that recent requests need. The limit is lowered only when no
     /// outstanding promise lasts longer.
     fn required_limit_ms(&mut self, now: Mono, lengths: LeaseDurations, voter: &Voter) -> u64 {
-        self.wanted
-            .retain(|_, (_, asked)| now.since(*asked) < lengths.longest_ms);
-        let wanted = self.wanted.values().map(|(wanted_ms, _)| *wanted_ms).max();
-        let Some(needed_ms) = wanted.map(|ms| ms.min(lengths.longest_ms)) else {
+        self.requested
+            .retain(|_, (_, sent_at)| now.since(*sent_at) < lengths.longest_ms);
+        let requested = self
+            .requested
+            .values()
+            .map(|(wanted_ms, _)| *wanted_ms)
+            .max();
+        let Some(needed_ms) = requested.map(|ms| ms.min(lengths.longest_ms)) else {
             return voter.limit_ms();
         };
         match voter.last_grant_expiry() > now.plus(needed_ms) && !seeded(Bug::ShorterTooSoon) {
@@ -104,17 +108,17 @@ impl VoterRecordTracker {
 
     /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
-    pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
-        for (_, asked) in self.wanted.values_mut() {
-            change(asked, super::Past::Began);
+    pub(super) fn for_each_timestamp(&mut self, visit: &mut impl FnMut(&mut Mono, super::Past)) {
+        for (_, sent_at) in self.requested.values_mut() {
+            visit(sent_at, super::Past::Began);
         }
     }
 
     /// Records that the pending note is on disk.
     pub(crate) fn on_persisted(&mut self, voter: &mut Voter) {
-        if let Some(note) = self.writing.take() {
-            voter.set_limit_ms(note.longest_ms);
-            self.kept = Some(note);
+        if let Some(record) = self.writing.take() {
+            voter.set_limit_ms(record.longest_ms);
+            self.durable = Some(record);
         }
     }
 }

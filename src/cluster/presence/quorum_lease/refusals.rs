@@ -35,7 +35,7 @@ impl RefusalTracker {
         Self {
             lengths,
             former_until: now.plus(lengths.longest_ms),
-            settled: found.and_then(|note| Some((note.settled?, now))),
+            settled: found.and_then(|record| Some((record.settled?, now))),
             refusals: BTreeMap::new(),
         }
     }
@@ -53,8 +53,8 @@ impl RefusalTracker {
     }
 
     /// Sets the voter configuration in use. Call it after recording the voter change.
-    pub(crate) fn set_voter_config(&mut self, roll: VoterConfigId) {
-        if let Some((_, since)) = self.settled.filter(|(settled, _)| *settled == roll) {
+    pub(crate) fn set_voter_config(&mut self, voter_config: VoterConfigId) {
+        if let Some((_, since)) = self.settled.filter(|(settled, _)| *settled == voter_config) {
             self.former_until = self.former_until.min(since);
         }
     }
@@ -64,10 +64,16 @@ impl RefusalTracker {
         self.former_until <= now || seeded(Bug::SettledTooSoon)
     }
 
-    /// Records a voter's refusal of a node. The request was sent at `asked`, and the voter's last
+    /// Records a voter's refusal of a node. The request was sent at `sent_at`, and the voter's last
     /// promise ends at `ends`.
-    pub(crate) fn record_refusal(&mut self, node: NodeId, voter: NodeId, asked: Mono, ends: Mono) {
-        let until = asked.plus(self.lengths.refusal_ms);
+    pub(crate) fn record_refusal(
+        &mut self,
+        node: NodeId,
+        voter: NodeId,
+        sent_at: Mono,
+        ends: Mono,
+    ) {
+        let until = sent_at.plus(self.lengths.refusal_ms);
         let of_node = self.refusals.entry(node).or_default();
         let refusal = of_node
             .entry(voter)
@@ -89,16 +95,16 @@ impl RefusalTracker {
         now: Mono,
         node: NodeId,
         voters: &[BTreeSet<NodeId>],
-        (counted, newest): (VoterConfigId, VoterConfigId),
+        (in_use, newest): (VoterConfigId, VoterConfigId),
     ) -> Option<Mono> {
-        if counted < newest && !seeded(Bug::OutdatedJudge) {
+        if in_use < newest && !seeded(Bug::OutdatedJudge) {
             return None;
         }
         let refusals = self.refusals.get(&node)?;
-        let counts =
+        let is_valid =
             |refusal: &&ReportedRefusal| refusal.until > now || seeded(Bug::OldRefusalCounts);
         let ends = majority_value(voters, |voter| {
-            Some(Reverse(refusals.get(&voter).filter(counts)?.ends))
+            Some(Reverse(refusals.get(&voter).filter(is_valid)?.ends))
         });
         Some(ends?.0.max(self.former_until))
     }
@@ -114,14 +120,14 @@ impl RefusalTracker {
 
     /// Visits every stored timestamp, for the model checker.
     #[cfg(test)]
-    pub(super) fn each_moment(&mut self, change: &mut impl FnMut(&mut Mono, super::Past)) {
-        change(&mut self.former_until, super::Past::Ended);
+    pub(super) fn for_each_timestamp(&mut self, visit: &mut impl FnMut(&mut Mono, super::Past)) {
+        visit(&mut self.former_until, super::Past::Ended);
         if let Some((_, since)) = &mut self.settled {
-            change(since, super::Past::Ended);
+            visit(since, super::Past::Ended);
         }
         for refusal in self.refusals.values_mut().flat_map(BTreeMap::values_mut) {
-            change(&mut refusal.until, super::Past::Over);
-            change(&mut refusal.ends, super::Past::Ended);
+            visit(&mut refusal.until, super::Past::Over);
+            visit(&mut refusal.ends, super::Past::Ended);
         }
     }
 }
