@@ -67,7 +67,7 @@ impl LeaseResponse {
 
 /// A message that can be encoded in a frame.
 pub(super) trait LeaseFrame: Sized {
-    /// Returns the frame's flag and payload.
+    /// Returns the frame's flag ([`PROTOBUF_FLAG`] or 0) and payload.
     fn encode(&self) -> io::Result<(u16, Vec<u8>)>;
     fn decode_postcard(body: &[u8]) -> io::Result<Self>;
     fn decode_protobuf(body: &[u8]) -> io::Result<Self>;
@@ -288,7 +288,7 @@ fn encode_disks(disks: Disks) -> Vec<Vec<u8>> {
     ids.map(|id| id.as_bytes().to_vec()).collect()
 }
 
-/// An invalid UUID counts as an unreadable disk.
+/// Decodes the UUIDs of SBD disks. An invalid UUID counts as an unreadable disk.
 fn decode_disks(disks: &[Vec<u8>]) -> Disks {
     let id = |bytes: &Vec<u8>| Uuid::from_slice(bytes).ok().filter(|id| !id.is_max());
     Disks::new(disks.iter().map(id))

@@ -21,9 +21,9 @@ use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// A session outlives its connection by more than the longest lease.
+/// How long a session outlives its TLS connection: more than the longest lease.
 const SESSION_LINGER: Duration = Duration::from_secs(30);
-/// Longer messages go over TCP only, so that no datagram is fragmented.
+/// Maximum message size. Longer messages go over TCP only, so that no datagram is fragmented.
 const MAX_DATAGRAM_BYTES: usize = 1_200;
 const TLS_EXPORTER_LABEL: &[u8] = b"EXPORTER-systole-heartbeat";
 
@@ -103,7 +103,7 @@ impl Cipher {
     }
 }
 
-/// The voter's end.
+/// The voter's side of a session.
 struct Session {
     node: NodeId,
     certificate: Vec<u8>,
@@ -118,7 +118,7 @@ thread_local! {
     static SESSIONS: RefCell<BTreeMap<SessionId, Session>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Keeps a voter's session until some time after it is dropped.
+/// Handle to a voter's session, which lasts until [`Self::expire`] ends it.
 pub(super) struct SessionGuard(SessionId);
 
 impl SessionGuard {
@@ -197,7 +197,7 @@ pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
     });
 }
 
-/// The heartbeat sender's end, for one connection. Each new connection replaces the session.
+/// The heartbeat sender's side of a session. Each new connection replaces the session.
 #[derive(Clone, Default)]
 pub(super) struct Client(Rc<RefCell<Option<ClientSession>>>);
 
@@ -250,7 +250,8 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a heartbeat, if there is a session. Those of cluster level 1 go over TCP only.
+    /// Sends a heartbeat, if there is a session. Renewal requests of cluster level 1 go over TCP
+    /// only.
     pub(super) fn send(&self, request: &LeaseRequest) {
         if let (Some(connected), LeaseRequest::Heartbeat(_)) = (&*self.0.borrow(), request)
             && let Some(datagram) = connected.cipher.borrow_mut().seal(request)

@@ -26,7 +26,7 @@ use crate::terms::{NodeId, Term};
 
 /// How long connections made with the previous certificate are used alongside the new ones.
 pub const OVERLAP_MS: u64 = 2_000;
-/// Retry interval after a failed note write.
+/// Retry interval after a failed voter record write.
 const PERSIST_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Capacity of the event queue. The daemon waits when it is full.
 const EVENT_QUEUE_CAPACITY: usize = 256;
@@ -42,9 +42,9 @@ pub struct Tls {
     pub server_name: ServerName<'static>,
     /// Maps a verified certificate to its node. Returns `None` if the node has a newer certificate.
     pub peer_of: Arc<dyn Fn(&[u8]) -> Option<NodeId> + Send + Sync>,
-    /// Changes whenever the result of `peer_of` may change.
+    /// Returns a counter that changes whenever the result of `peer_of` may change.
     pub revision: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// Changes when this node gets a new certificate and must reconnect.
+    /// Returns a counter that changes when this node gets a new certificate and must reconnect.
     pub round: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
@@ -54,7 +54,7 @@ pub struct Settings {
     pub node: NodeId,
     /// The incarnation, chosen at random by the daemon.
     pub incarnation: u64,
-    /// The voter's persistent state.
+    /// The store for the voter's persistent state.
     pub notebook: VoterRecordStore,
     /// The timing profile.
     pub timing: Timing,
@@ -79,7 +79,7 @@ pub struct Handle {
     on_renewal: Arc<OnceLock<RenewalCallback>>,
 }
 
-/// Called on the presence thread with each view that extends the lease. It must not block.
+/// Called on the presence thread with each snapshot that extends the lease. It must not block.
 type RenewalCallback = Box<dyn Fn(&LeaseSnapshot) + Send + Sync>;
 
 impl Handle {
@@ -101,7 +101,7 @@ impl Handle {
         let _ = self.on_renewal.set(Box::new(call));
     }
 
-    /// Returns the latest status.
+    /// Returns the latest snapshot of the lease and peer state.
     pub fn view(&self) -> LeaseSnapshot {
         self.view.borrow().clone()
     }
@@ -278,8 +278,8 @@ fn record_lease_metrics(before: &LeaseSnapshot, after: &LeaseSnapshot, now: Mono
     }
 }
 
-/// Writes a note, retrying until it succeeds: the disk may be full or stalled. Leases are renewed
-/// meanwhile.
+/// Writes a voter record, retrying until it succeeds: the disk may be full or stalled. Leases are
+/// renewed meanwhile.
 async fn persist_voter_record(
     store: VoterRecordStore,
     record: VoterRecord,

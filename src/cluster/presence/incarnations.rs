@@ -17,19 +17,20 @@ const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 pub(super) struct SeenIncarnations {
     /// The newest incarnation seen; 0 if none.
     newest: u64,
+    /// The highest sequence number seen from that incarnation.
     seq: u64,
     /// Earlier incarnations, newest last.
     former: VecDeque<u64>,
 }
 
 impl SeenIncarnations {
-    /// Records a heartbeat and returns whether it is new. `recent` is true if the node was heard a
-    /// moment ago.
+    /// Records a heartbeat and returns whether it is new. `recent` is true if the node was heard
+    /// within the suspicion timeout.
     pub(super) fn record_heartbeat(&mut self, incarnation: u64, seq: u64, recent: bool) -> bool {
         let older = seq <= self.seq;
         if incarnation != self.newest {
             // A new incarnation uses higher sequence numbers unless its machine rebooted, which
-            // takes longer than a moment.
+            // takes longer than that timeout.
             if self.former.contains(&incarnation) || (older && recent && self.newest != 0) {
                 return false;
             }

@@ -11,17 +11,17 @@ use super::quorum_lease::VoterRecord;
 use crate::files::{self, seal, unseal};
 use crate::wire::lease;
 
-/// The note's path and owner.
+/// The file that holds a voter's persistent state.
 #[derive(Debug, Clone)]
 pub struct VoterRecordStore {
     path: PathBuf,
-    /// Included in the seal, so that a note left in the same directory by an earlier member is
-    /// rejected.
+    /// Included in the checksum, so that a voter record left in the same directory by an earlier
+    /// member is rejected.
     owner: String,
 }
 
 impl VoterRecordStore {
-    /// Returns the notebook in a node's data directory. `incarnation` was generated when the node
+    /// Returns the store in a node's data directory. `incarnation` was generated when the node
     /// joined.
     pub fn new(data: &Path, incarnation: Uuid) -> Self {
         Self {
@@ -30,8 +30,8 @@ impl VoterRecordStore {
         }
     }
 
-    /// Reads the previous daemon's note. If it is missing or unreadable, the voter assumes the
-    /// worst case.
+    /// Reads the previous daemon's voter record. If it is missing or unreadable, the voter assumes
+    /// the worst case.
     pub(super) fn read(&self) -> Option<VoterRecord> {
         let sealed = match std::fs::read(&self.path) {
             Ok(sealed) => sealed,

@@ -302,8 +302,8 @@ pub(super) fn spawn_link(
     link
 }
 
-/// Whether the peer's kernel closed the connection. A machine without power or with a cut cable
-/// sends nothing.
+/// Whether the peer's kernel closed the connection. That shows that the machine is up: one without
+/// power or network sends nothing.
 fn is_closed_by_peer(e: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(e.kind(), UnexpectedEof | ConnectionReset)

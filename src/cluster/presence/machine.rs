@@ -48,7 +48,8 @@ pub struct Machine {
     last_leader_response: Option<(NodeId, Mono)>,
     /// When this node began sending renewals to its current leader.
     following_since: Mono,
-    /// The previous leader, and how long it had been unresponsive when its term ended.
+    /// The previous leader, and for how many milliseconds it had been unresponsive when its term
+    /// ended.
     previous_leader_silence: Option<(NodeId, u64)>,
     /// This node may run resources until this time.
     lease_until: Mono,
@@ -60,29 +61,33 @@ pub struct Machine {
     /// Set when this incarnation is declared dead. Until this time the node accepts no lease, so
     /// that it can stop its resources.
     stopping_until: Mono,
+    /// Sequence numbers and send times of recent heartbeats.
     sent_heartbeats: VecDeque<(u64, Mono)>,
     next_seq: u64,
     /// This node's lease-expiry policy.
     expiry_policy: Option<LeaseExpiryPolicy>,
-    /// The newest heartbeat that promised to stop resources on expiry. A receiver may rely on it
-    /// even if no response arrived.
+    /// Sequence number of the newest heartbeat that promised to stop resources on lease expiry. A
+    /// receiver may rely on it even if no response arrived.
     last_stop_promise_seq: u64,
-    /// The newest heartbeat that was answered with a lease.
+    /// Sequence number of the newest heartbeat that was answered with a lease.
     last_granted_seq: u64,
     next_heartbeat_at: Mono,
+    /// The newest grant received in this term, echoed in the next request.
     echo: Option<u64>,
     leader_leases: Option<LeaderLeaseState>,
     /// When each peer's daemon was last seen to exit. Cleared by its next heartbeat.
     daemon_exits: BTreeMap<NodeId, Mono>,
+    /// Number of renewals at which less than a third of the lease was left.
     near_misses: u64,
     longest_pause_ms: u64,
     /// Whether quorum leases are in use. The leader then grants none itself.
     uses_quorum_leases: bool,
     quorum: QuorumLeaseState,
-    /// Silence after which a suspected node is lost; 0 where suspicion is enough.
+    /// The loss timeout; 0 if a suspected node counts as lost at once.
     loss_ms: u64,
     startup: Startup,
-    /// The renewal after which the short lease was last reported to have lapsed.
+    /// The value of `renewed_at` at the last [`Effect::ShortLeaseLapsed`], so that each lapse is
+    /// reported once.
     lapsed_after: Mono,
 }
 
@@ -162,7 +167,7 @@ impl Machine {
         }
     }
 
-    /// Restores the note that an earlier daemon of this node left on disk.
+    /// Restores the voter record that an earlier daemon of this node left on disk.
     pub fn with_note(mut self, found: Option<VoterRecord>) -> Self {
         self.quorum.records = VoterRecordTracker::new(found);
         self
@@ -258,7 +263,8 @@ impl Machine {
         self.assert_invariants(now, before);
     }
 
-    /// `before` is the term before this step, and the incarnation that held a lease then.
+    /// Checks the invariants after a step. `term` is the term before the step, and `holder` the
+    /// incarnation that held a lease then.
     fn assert_invariants(&self, now: Mono, (term, holder): (Term, Option<u64>)) {
         assert!(self.term >= term, "terms never decrease");
         assert!(
@@ -389,8 +395,8 @@ impl Machine {
         }
     }
 
-    /// Adopts a newer term. The old leader gets no more renewals, so only its silence up to now
-    /// counts against it.
+    /// Adopts a newer term. The old leader gets no more renewals, so only the time for which it has
+    /// been unresponsive up to now counts toward suspecting it.
     fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
@@ -439,7 +445,8 @@ impl Machine {
             .retain(|id, _| self.voters.iter().any(|set| set.contains(id)));
         for id in self.members.iter().filter(|id| **id != self.me) {
             leader_leases.peers.entry(*id).or_insert_with(|| {
-                // A dead leader's silence began before the election that it caused.
+                // A failed leader has been unresponsive since before the election, so count that
+                // time too.
                 let silent = previous_leader_silence.filter(|(leader, _)| leader == id);
                 let heard = silent.map_or(now, |(_, ms)| now.minus(ms));
                 Peer {
@@ -553,8 +560,8 @@ impl Machine {
         self.last_leader_response = Some((from, now));
         self.echo = Some(grant.grant);
         if grant.valid_ms == 0 {
-            // The leader needs this node's echo before it can grant a lease, so send it
-            // immediately.
+            // The leader grants a lease only after this node has echoed a grant, so send the next
+            // request immediately.
             self.next_heartbeat_at = now;
             return;
         }
@@ -603,13 +610,15 @@ impl Machine {
         self.check_lease(now, effects);
     }
 
-    /// When the short lease lapses, unless that has been reported already.
+    /// Returns when the short lease (see `timing.rs`) lapses, unless that has been reported
+    /// already.
     fn short_lease_expiry(&self) -> Option<Mono> {
         let is_open = self.loss_ms > 0 && self.held && self.renewed_at > self.lapsed_after;
         is_open.then(|| self.renewed_at.plus(self.timing.lease_ms))
     }
 
-    /// Runs before a response is processed: a late renewal must not hide the gap before it.
+    /// Reports a lapse of the short lease. Runs before a response is processed: a late renewal must
+    /// not hide the gap before it.
     fn check_short_lease(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         if self.short_lease_expiry().is_some_and(|end| end <= now) {
             self.lapsed_after = self.renewed_at;

@@ -6,7 +6,7 @@
 //! Outputs: `Effect::LeaseHeld` and `LeaseLost` for this node; on the leader, the state of each
 //! peer.
 //!
-//! Side effects: none in the state machine; `shell` owns a thread, and `links` has its own
+//! Side effects: none in the state machine; `driver` owns a thread, and `links` has its own
 //! listeners and connections.
 
 mod codec;

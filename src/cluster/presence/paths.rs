@@ -14,8 +14,9 @@ use super::types::Event;
 use crate::clock::Mono;
 use crate::terms::NodeId;
 
-/// One of two connections to the same address. Under packet loss, TCP backs off its retransmissions
-/// and blocks all later data. The second connection avoids that head-of-line blocking.
+/// A lane is one of two connections to the same address. Under packet loss, TCP backs off its
+/// retransmissions and blocks all later data. The second connection avoids that head-of-line
+/// blocking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lane {
     First,

@@ -1,9 +1,10 @@
-//! The durations of a timing profile. The loss timeout is a cluster option and not part of the profile.
+//! The durations of a timing profile. The loss timeout is a cluster option and not part of the
+//! profile.
 //!
 //! ```text
 //!  |<- renew ->|                          heartbeat interval
 //!  |<-- suspect -->|                      only reversible actions follow
-//!  |<---- short lease ---->|              covers addresses that can move by themselves
+//!  |<---- short lease ---->|              covers independent IP addresses
 //!  |<---------- loss timeout -------->|   fencing may follow
 //!  |<------------- run lease ------------>|<- stop budget ->|
 //! ```
@@ -15,9 +16,10 @@ use serde::{Deserialize, Serialize};
 pub struct Timing {
     /// The heartbeat interval.
     pub renew_ms: u64,
-    /// Silence after which a peer is suspected.
+    /// Time without a heartbeat after which a peer is suspected.
     pub suspect_ms: u64,
-    /// Length of the short lease, and the minimum length of a run lease.
+    /// Length of the short lease, and the minimum length of a run lease. The short lease covers IP
+    /// addresses that depend on no other resource, so that they fail over before the loss timeout.
     pub lease_ms: u64,
     /// Margin that the leader adds before it considers a lease expired, for clock drift and late
     /// thread wake-ups.
@@ -54,7 +56,8 @@ impl Timing {
         stop_deadline_ms: 5_000,
     };
 
-    /// Length of a run lease that outlasts every interruption shorter than the loss timeout.
+    /// Returns the length of a run lease that outlasts every interruption shorter than the loss
+    /// timeout.
     #[doc(hidden)]
     pub fn run_lease_ms(&self, loss_ms: u64) -> u64 {
         let outlasting = (loss_ms + 2 * self.renew_ms).min(super::LONGEST_LEASE_MS);

@@ -76,7 +76,8 @@ pub struct QuorumHeartbeat {
 pub struct Startup {
     /// Identifies the current boot of the machine; 0 if unknown.
     pub boot: u64,
-    /// It continues an earlier incarnation: no reboot and no clean shutdown came between.
+    /// Whether this incarnation continues an earlier one, with no reboot or clean shutdown in
+    /// between.
     pub resumed: bool,
 }
 
@@ -86,11 +87,11 @@ pub struct Startup {
 pub struct LeaseLapseProof {
     /// The node.
     pub node: NodeId,
-    /// No majority has renewed its lease since then.
+    /// The time since which no majority has renewed the node's lease.
     pub unrenewed_since: Option<Mono>,
-    /// It holds no run lease from then on.
+    /// The time from which the node holds no run lease.
     pub expires: Option<Mono>,
-    /// A majority refuses the node until then, so the proof holds at least that long.
+    /// The time until which a majority refuses the node. The proof holds at least that long.
     pub valid_until: Mono,
 }
 
@@ -103,9 +104,9 @@ pub struct AdvertisedPolicy {
     pub drift_ms: u64,
     /// Its stop deadline.
     pub stop_ms: u64,
-    /// Silence after which it is suspected, given its heartbeat interval.
+    /// Its suspicion timeout, which depends on its heartbeat interval.
     pub suspect_ms: u64,
-    /// Silence after which it may be declared lost; 0 if suspicion is enough.
+    /// Its loss timeout; 0 if it may be declared lost as soon as it is suspected.
     pub loss_ms: u64,
     /// How this incarnation began.
     pub startup: Startup,
@@ -210,9 +211,11 @@ pub enum Event {
     Pledge(LeaseExpiryPolicy),
     /// How this daemon started. Sent before the first [`Event::Leadership`].
     Startup(Startup),
-    /// Silence after which a suspected node is lost, in milliseconds. Without this event suspicion is enough.
+    /// Sets the loss timeout, in milliseconds. Without this event, a suspected node counts as lost
+    /// at once.
     LossTimeout(u64),
-    /// On the leader: nodes that hold addresses under the short lease.
+    /// On the leader: nodes that hold IP addresses under the short lease
+    /// ([`super::Timing::lease_ms`]).
     ShortLeases(BTreeSet<NodeId>),
     /// On the leader: a fence device reports this node as off, so the loss timeout need not pass.
     PoweredOff(NodeId),
@@ -231,8 +234,8 @@ pub enum Effect {
     Question(NodeId, QuorumHeartbeat),
     /// Respond to a heartbeat.
     Reply(NodeId, VoterResponse),
-    /// Replace the note on disk and confirm with [`Event::Noted`]; no other note is emitted before
-    /// that. The next daemon reads it at startup.
+    /// Replace the voter record on disk and confirm with [`Event::Noted`]; no other record is
+    /// emitted before that. The next daemon reads it at startup.
     Note(VoterRecord),
     /// This node may run resources in this incarnation until the given time, or longer if the lease
     /// is renewed.
@@ -245,7 +248,8 @@ pub enum Effect {
     Pledged(NodeId, LeaseExpiryPolicy),
     /// On the leader: contact with a majority was gained or lost.
     Majority(bool),
-    /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it alive.
+    /// On the leader: how a node's incarnation began. Precedes the [`Effect::Peer`] that reports it
+    /// alive.
     Startup(NodeId, Startup),
     /// This node's short lease has lapsed. The run lease may still be valid.
     ShortLeaseLapsed,
@@ -254,12 +258,12 @@ pub enum Effect {
 /// A node's state according to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerState {
-    /// It sends heartbeats.
+    /// The node sends heartbeats.
     Alive {
         /// Changes when the node's daemon restarts or loses its lease.
         incarnation: u64,
     },
-    /// It has missed a few heartbeats. Only reversible actions may follow.
+    /// The node has missed a few heartbeats. Only reversible actions may follow.
     Suspect {
         /// False if this daemon has never seen the node.
         heard: bool,
@@ -270,7 +274,7 @@ pub enum PeerState {
         /// False if this daemon has never seen the node, which may just be starting late.
         heard: bool,
     },
-    /// Its lease and its stop deadline have passed: it has stopped its resources.
+    /// The node's lease and stop deadline have passed, so it has stopped its resources.
     Expired,
 }
 

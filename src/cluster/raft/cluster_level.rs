@@ -45,7 +45,7 @@ impl State {
     }
 
     /// Returns the strictness of configuration validation. Level 1 releases reject arbitrary text
-    /// where a time is expected.
+    /// where a time is expected, so validation is strict until all members are at level 2.
     pub fn measure(&self) -> SchemaStrictness {
         match self.level >= Level::NUMBERED {
             true => SchemaStrictness::Lenient,

@@ -56,7 +56,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Takes a snapshot, and purges the entries before it that exceed [`COMPACTION_THRESHOLD_BYTES`].
+    /// Takes a snapshot, and purges the entries before it that exceed
+    /// [`COMPACTION_THRESHOLD_BYTES`].
     async fn compact(&self) -> Result<(), Error> {
         let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());
         let (core, applied) = (self.core(), self.state.borrow().index);

@@ -1,19 +1,22 @@
 //! Voting by a node whose demotion is in its log but may not be committed.
 //!
 //! If the leader fails at that point, the other voters may still be in the joint configuration and
-//! need this node's vote. Raft would deny it, since this node's log is longer, and expects this node
-//! to campaign instead. openraft does not let a non-voter campaign, so nobody would be elected.
+//! need this node's vote. Raft would deny it, since this node's log is longer, and expects this
+//! node to campaign instead. openraft does not let a non-voter campaign, so nobody would be
+//! elected.
 //!
-//! The node therefore votes for any candidate that has the joint entry. This is safe: that entry was
-//! committed before the final one was appended, and from the joint entry on, every commit and every
-//! election needs a majority of the new voters. Those majorities intersect without this node.
+//! The node therefore votes for any candidate that has the joint entry. This is safe: that entry
+//! was committed before the final one was appended, and from the joint entry on, every commit and
+//! every election needs a majority of the new voters. Those majorities intersect without this node.
 
 use super::handle::Inner;
 use super::type_config::{LogId, Membership};
 use crate::terms::NodeId;
 
 impl Inner {
-    /// Returns the last log id to credit a candidate with when deciding on a vote.
+    /// Returns the last log id to assume for a candidate when deciding on a vote. If this node is
+    /// being demoted and the candidate has the joint entry, its log counts as at least as long as
+    /// this node's.
     pub(super) async fn credited_log(&self, candidate: Option<LogId>) -> Option<LogId> {
         let (me, metrics) = (self.me, self.metrics());
         let mut voters = metrics.membership_config.membership().voter_ids();

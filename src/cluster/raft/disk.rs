@@ -84,7 +84,8 @@ impl DiskProgress {
         self.state.send_modify(|state| state.failed = Some(why));
     }
 
-    /// Records that the log was written by another path and now ends at this index.
+    /// Records that the log was written outside openraft (`Log::force_sole_voter`) and now ends at
+    /// this index.
     pub(super) fn record_log_end(&self, index: u64) {
         self.state.send_modify(|state| state.durable = Some(index));
     }

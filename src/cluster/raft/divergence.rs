@@ -2,8 +2,8 @@
 //!
 //! This happens when a voter's disk is restored from a backup and the voter helps to elect a leader
 //! that lacks a committed entry. openraft assumes that committed entries match and does not compare
-//! them, so this node would keep serving a different CIB. It stops instead, and leaves a marker that
-//! prevents a restart on the same data.
+//! them, so this node would keep serving a different CIB. It stops instead, and leaves a marker
+//! that prevents a restart on the same data.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -51,7 +51,8 @@ impl Inner {
         // An installed snapshot is applied without being recorded as committed.
         let committed = self.store.committed().map(position).unwrap_or_default();
         let committed = committed.max((state.term.0, state.index));
-        // A deposed leader's log may differ. The term is read last, so it covers `committed`.
+        // A deposed leader's log may differ. The highest term is read after `committed`, so it is
+        // at least the term of that entry.
         if leader.leader_id.term < self.log.highest_term().load(Ordering::SeqCst) {
             return Ok(());
         }
@@ -70,7 +71,8 @@ impl Inner {
             theirs.0,
             self.config.dir.display()
         );
-        // If both of two nodes went on alone, the two-node protocol decides which one stops.
+        // If both nodes of a two-node cluster became sole voters, the two-node protocol decides
+        // which one stops.
         if self.two_node.phase() != Phase::Alone && self.diverged.set(reason.clone()).is_ok() {
             tracing::error!("{reason}");
             tokio::spawn(Arc::clone(self).stop_diverged(reason.clone()));

@@ -1,5 +1,5 @@
-//! Dry run of a cluster change. It writes nothing, so a caller that must not fill the log can be
-//! rejected here.
+//! Dry run of a cluster change. It writes nothing, so an invalid request from an unauthenticated
+//! peer can be rejected without growing the log.
 
 use uuid::Uuid;
 

@@ -24,7 +24,8 @@ pub(crate) struct ElectionInput {
     pub(crate) voter: bool,
     /// Whether there is only one voter.
     pub(crate) sole_voter: bool,
-    /// Number of voters ordered before this node, excluding the leader.
+    /// Number of voters with a lower id than this node, excluding the leader. It staggers the
+    /// election timeouts.
     pub(crate) rank: u64,
     /// When a leader was last heard, or a pre-vote was last granted to another node.
     pub(crate) last_contact: Mono,
@@ -89,7 +90,7 @@ impl ElectionTimers {
         }
     }
 
-    /// Returns the next step at `now`.
+    /// Returns the next action at `now`.
     pub(crate) fn step(&mut self, now: Mono, input: ElectionInput) -> ElectionAction {
         if input.leading {
             (self.last_attempt, self.attempts) = (None, 0);

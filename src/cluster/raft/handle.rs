@@ -86,7 +86,8 @@ pub(super) struct Inner {
     pub(super) config: Config,
     pub(super) instances: InstanceSlot,
     pub(super) two_node: TwoNode,
-    /// The ungated transport, for two-node protocol messages while Raft traffic is blocked.
+    /// The underlying transport. Unlike `transport`, it also works while two-node mode blocks Raft
+    /// traffic.
     pub(super) ungated_transport: Arc<dyn Transport>,
     pub(super) connections: ConnectionFactory,
     pub(super) log: Log,
@@ -98,11 +99,13 @@ pub(super) struct Inner {
     pub(super) client: Uuid,
     pub(super) seq: AtomicU64,
     pub(super) batch: mpsc::Sender<QueuedWrite>,
-    /// When a leader was last heard.
+    /// When a message from a leader last arrived, as a [`Mono`] value.
     pub(super) leader_contact_ms: AtomicU64,
     /// The node to which this node last granted a vote or pre-vote (possibly itself), and when.
     pub(super) last_vote_grant: Mutex<Option<(NodeId, Mono)>>,
     pub(super) acks: Acks,
+    /// During a leadership transfer, the [`Mono`] time until which this node neither leads nor
+    /// campaigns.
     pub(super) resigned_until: AtomicU64,
     pub(super) stop: watch::Sender<bool>,
     pub(super) reported_levels: ReportedLevels,
@@ -532,9 +535,10 @@ pub(super) fn openraft_config(config: &Config) -> Result<openraft::Config, Error
     let timing = config.timing;
     let core = openraft::Config {
         cluster_name: config.cluster_name.clone(),
-        // Heartbeats and elections are driven by `election.rs`. Here, the first value is the
-        // timeout of one message to a follower, and the last is how long a voter stays loyal to its
-        // leader.
+        // Heartbeats and elections are driven by `election.rs`. openraft still uses
+        // `heartbeat_interval` as the timeout of one message to a follower, and
+        // `election_timeout_max` as the leader lease, during which a voter rejects other
+        // candidates.
         heartbeat_interval: timing.lease_ms.saturating_sub(50).max(50),
         election_timeout_min: timing.lease_ms.saturating_sub(1),
         election_timeout_max: timing.lease_ms,
@@ -560,7 +564,7 @@ async fn check_initialized(core: &RaftInstance) -> Result<bool, Error> {
 /// Waits until a node other than `leader` is the leader.
 async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, leader: Option<NodeId>) {
     let is_new_leader = |now: &Leadership| now.leader.is_some() && now.leader != leader;
-    // The result holds a lock, so drop it immediately.
+    // The result holds the channel's read lock, so drop it immediately.
     let gone = leadership.wait_for(is_new_leader).await.is_err();
     if gone {
         std::future::pending::<()>().await;

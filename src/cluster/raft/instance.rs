@@ -39,7 +39,7 @@ impl InstanceSlot {
         self.generation.send_modify(|generation| *generation |= 1);
     }
 
-    /// Completes a restart with the new instance. `None` means that there is no replacement.
+    /// Completes a restart with the new instance. `None` means that the restart failed.
     pub(super) fn finish_restart(&self, core: Option<RaftInstance>) {
         if let Some(core) = core {
             *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;

@@ -50,7 +50,7 @@ impl Raft {
         let votes = |id: &NodeId| state.members.get(id).is_some_and(|it| it.role.votes());
         let others = state.members.keys().copied().filter(|id| *id != leaving);
         let mut down: BTreeSet<NodeId> = others.filter(votes).collect();
-        // The last voter is protected when the change is applied.
+        // Removing the last voter is rejected later, when the change is applied.
         if !votes(&leaving) || down.is_empty() {
             return Ok(());
         }
@@ -64,7 +64,8 @@ impl Raft {
                 id
             }));
         }
-        // A member becomes a Raft voter only once it is up, so one that never was needs no vote.
+        // A member becomes a Raft voter only after it has started, so a member that never started
+        // does not count against the majority.
         let voting: BTreeSet<NodeId> = self.voters().into_iter().flatten().collect();
         let mut up = 0;
         while let Some(probed) = probes.join_next().await {

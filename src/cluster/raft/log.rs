@@ -52,7 +52,8 @@ struct Shared {
     /// The size of each entry in the log, cached or not.
     sizes: BTreeMap<u64, usize>,
     /// Index of the latest membership entry, and whether each of its majorities needs a node other
-    /// than the leader. `None` if unknown, which only costs latency.
+    /// than the leader. `None` if unknown: the leader then waits for its own disk before it
+    /// replicates, which is slower but safe.
     latest_membership: Option<(u64, bool)>,
 }
 
@@ -135,7 +136,7 @@ impl Log {
 
     /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof.
     /// openraft must be stopped. Existing entries are kept, since they include everything
-    /// acknowledged. // two_node
+    /// acknowledged. Used only in two-node mode.
     pub(crate) async fn force_sole_voter(
         &self,
         membership: openraft::Membership<NodeId, openraft::EmptyNode>,
@@ -199,7 +200,8 @@ impl Shared {
                 && vote.leader_id.voted_for == Some(me)
                 && term == Some(vote.leader_id.term)
         };
-        // The quorum for a membership change is left to openraft.
+        // A batch that includes a membership entry changes the quorum, so it waits for the disk as
+        // usual.
         let needs_peers = |(at, others): (u64, bool)| others && at < from;
         self.vote.as_ref().is_some_and(is_leader) && self.latest_membership.is_some_and(needs_peers)
     }
@@ -465,8 +467,8 @@ impl RaftLogStorage<TypeConfig> for Log {
         {
             let mut shared = self.shared();
             shared.drop_upto(log_id.index);
-            // A snapshot replaced the entries. It holds the membership, which is not looked up
-            // there.
+            // A snapshot replaced the whole log. The latest membership is now in the snapshot, so
+            // treat it as unknown.
             if Some(log_id.index) > shared.last.map(|last| last.index) {
                 shared.latest_membership = None;
             }

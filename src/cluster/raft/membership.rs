@@ -174,7 +174,7 @@ mod tests {
             let step = next_step(NodeId(4), &wanted, &old, &voters, |_| true);
             assert_eq!(step, Some(MembershipStep::HandOver), "{voters:?}");
         }
-        // Its successor has to become a voter first.
+        // The only voter cannot hand over until its successor has become a voter.
         let wanted = members("1:learner 2:voter");
         let step = next_step(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| true);
         assert_eq!(step, Some(MembershipStep::Voters(ids("2"))));

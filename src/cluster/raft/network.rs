@@ -1,6 +1,7 @@
 //! Raft messages between nodes, and their framing: a length, that many bytes of JSON, then the
 //! snapshot data, if any. From level 2 on the frame is a zero length, the real length and a
-//! protobuf message. A node that does not support protobuf replies with an error.
+//! protobuf message. A node that does not support protobuf replies with an error. The serde names
+//! of the message types are part of the JSON format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

@@ -14,7 +14,8 @@ use crate::xml::Element;
 pub(super) const RECORD_PROTECTED_ERROR: &str = "nothing was changed: only the cluster can change the ownership \
     record; to release the resources of a node that is powered off, run `crm node clearstate NODE`";
 
-/// The client names of executors' writes. Admission renames any other client that uses one.
+/// The client names of executors' writes. The daemon's admission check renames any other client
+/// that uses one of these names.
 #[doc(hidden)]
 pub const EXECUTOR_CLIENTS: [&str; 2] = ["executor", "remote-executor"];
 

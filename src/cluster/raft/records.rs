@@ -25,9 +25,9 @@ const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// Name of an empty record in every upgraded store. The first release reports this record as
-/// damaged by name and advises deleting the data, so the name itself gives the correct advice. That
-/// release reads records in name order.
+/// Name of an empty record in every upgraded store. The first release reports an unreadable record
+/// by name and advises deleting the data, so this name carries the correct advice into its error
+/// message. That release reads records in name order, and this name sorts first.
 const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
 /// Size of redb's page cache. `log.rs` caches recent log entries separately.
@@ -366,7 +366,8 @@ fn classify_read_error(path: &Path, e: &redb::Error) -> Error {
 }
 
 /// Returns whether the operating system, not the file's content, caused an error. redb reports bad
-/// content as I/O errors without an errno, and a corrupt offset or length leads to the three here.
+/// content as I/O errors without an errno, and a corrupt offset or length causes `EINVAL`, `EFBIG`
+/// or `EOVERFLOW`.
 fn is_system_error(error: &std::io::Error) -> bool {
     let errno = Errno::from_io_error(error);
     errno.is_some_and(|errno| ![Errno::INVAL, Errno::FBIG, Errno::OVERFLOW].contains(&errno))

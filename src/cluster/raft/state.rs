@@ -1,5 +1,8 @@
 //! The replicated state, and the one function that changes it. Everything here is derived from the
 //! log alone: no clock, no randomness and no node-local data.
+//!
+//! Rejection messages are part of that state, because `dedup.rs` caches them and snapshots store
+//! them. Rewording one would make the state differ between releases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -152,8 +155,8 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             }
             let now_s = token.expires_s;
             let tokens = Arc::make_mut(&mut state.tokens);
-            // Drop tokens that expired a week before the new one does; they no longer help error
-            // messages.
+            // Expired tokens are kept so that an error can say "expired" instead of "unknown". Drop
+            // those that expire a week or more before the new one.
             tokens.retain(|_, old| old.expires_s + 7 * 86_400 > now_s);
             tokens.insert(token.hash.clone(), token.clone());
             done()

@@ -69,7 +69,7 @@ pub(crate) struct Contents {
     pub(crate) last: Option<LogId>,
     /// The size of each entry in bytes, by index.
     pub(crate) sizes: BTreeMap<u64, usize>,
-    /// The latest membership, if it is in the log (`types::seats`).
+    /// The latest membership entry in the log, as returned by `membership_needs_peers`.
     pub(crate) latest_membership: Option<(u64, bool)>,
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,
     /// Proof of the peer's death from the last time this node became, or was about to become, the
@@ -118,7 +118,7 @@ struct Inner {
     committed: Arc<Mutex<Option<LogId>>>,
     /// Whether records are encoded as protobuf, now or from the next commit on.
     uses_protobuf: Arc<AtomicBool>,
-    /// Why the snapshot that the log is waiting for will not arrive.
+    /// Why the snapshot that deferred writes are waiting for was rejected (`write_order.rs`).
     snapshot_rejection: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
     faults: Arc<tests::DiskFaults>,

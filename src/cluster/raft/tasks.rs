@@ -84,8 +84,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// Stops Raft after the failure of a leader write that openraft considers written. openraft sees
-/// the error only on its next write, so this triggers one.
+/// Stops Raft when a leader's disk write fails after it was reported to openraft as flushed
+/// (`log.rs`). openraft sees the error only on its next write, so this triggers one.
 pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let failed = tokio::select! {
@@ -93,7 +93,7 @@ pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
         _ = stop.wait_for(|stop| *stop) => false,
     };
     if failed {
-        // A rejected entry stops a leader, and a rejected vote stops any other node. Errors are
+        // A failed append stops a leader, and a failed vote write stops any other node. Errors are
         // ignored: they mean that Raft has already stopped.
         let _ = inner.core().client_write(Request(Vec::new())).await;
         let _ = inner.core().trigger().elect().await;

@@ -50,13 +50,15 @@ pub struct PeerLoss {
     pub number: u64,
     /// The dead peer.
     pub peer: NodeId,
-    /// Who fenced the peer or confirmed that it is down.
+    /// The source of the proof: the fence device, or a fixed text for a manual confirmation or a
+    /// clean shutdown.
     pub by: String,
 }
 
 /// The two-node state machine and its shared state.
 pub(super) struct TwoNode {
     protocol: Mutex<TwoNodeState>,
+    /// Whether Raft traffic is allowed.
     gate: Arc<AtomicBool>,
     /// When the peer last responded to a request.
     last_response: AtomicU64,
@@ -128,7 +130,7 @@ impl TwoNode {
         self.lock_state().machine.phase()
     }
 
-    /// Returns a transport that blocks all Raft traffic while the gate is closed.
+    /// Returns a transport that blocks all traffic while [`Self::is_raft_enabled`] is false.
     pub(super) fn gated_transport(&self, ungated_transport: &Arc<dyn Transport>) -> GatedTransport {
         GatedTransport {
             ungated_transport: Arc::clone(ungated_transport),
@@ -140,7 +142,7 @@ impl TwoNode {
         self.protocol.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Steps the state machine, and updates the gate before the lock is released.
+    /// Steps the state machine, and enables or disables Raft traffic before the lock is released.
     fn step(&self, protocol: &mut TwoNodeState, event: Event) -> Result<(), String> {
         let before = protocol.machine.phase();
         let mut effects = Vec::new();
@@ -180,7 +182,7 @@ impl Transport for GatedTransport {
             return Err(blocked());
         }
         let response = self.ungated_transport.raft(to, message).await;
-        // Discard a response that arrives after the gate was closed.
+        // Discard a response that arrives after Raft traffic was blocked.
         if !self.gate.load(Ordering::SeqCst) {
             return Err(TransportError::Lost {
                 to,
@@ -213,8 +215,9 @@ impl Raft {
         two_node.loss_timeout_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the same incarnation of the peer answers
-    /// again. If the request can still be cancelled, report it to [`Self::peer_fenced`] as failed.
+    /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the same incarnation of the
+    /// peer responds again. If the request can still be cancelled, report it to
+    /// [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
         self.inner
             .two_node
@@ -223,8 +226,8 @@ impl Raft {
             .withdrawable_request()
     }
 
-    /// Reports the result of fencing the peer: who fenced it, or why success is not certain.
-    /// `human` is true for a manual confirmation.
+    /// Reports the result of fencing the peer: the device or user that fenced it, or why success is
+    /// not certain. `human` is true for a manual confirmation.
     pub fn peer_fenced(&self, number: u64, result: Result<String, String>, human: bool) {
         let proof = |by| match human {
             true => PeerDownProof::Human(by),
@@ -342,7 +345,7 @@ impl Inner {
         configured.max(self.min_peer_timeout_ms())
     }
 
-    /// The shortest silence that cannot be explained by Raft's own timers.
+    /// Returns the shortest unresponsive period that Raft's own timers cannot explain.
     fn min_peer_timeout_ms(&self) -> u64 {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }
@@ -411,8 +414,8 @@ impl Inner {
             .step(&mut protocol, Event::Seated(now.0, now.1));
     }
 
-    /// Returns whether this node responded recently. An unresponsive peer is not made a voter,
-    /// since every write would then wait for it.
+    /// Returns whether node `id` responded recently; always true outside two-node mode. An
+    /// unresponsive peer is not made a voter, since every write would then wait for it.
     pub(super) fn has_responded_recently(&self, id: NodeId) -> bool {
         let protocol = self.two_node.lock_state();
         let last_response = Mono(self.two_node.last_response.load(Ordering::Relaxed));
@@ -432,7 +435,8 @@ impl Inner {
                 false => hello.before_durable(),
             };
         }
-        // The peer may learn that two-node mode is on before this node does.
+        // Two-node mode is off here, but the peer may already have applied the entry that enables
+        // it, so report the real voting status.
         let (voting_status, position) = protocol.voting_status;
         let state = match voting_status {
             VotingStatus::Other => ReportedState::Other,

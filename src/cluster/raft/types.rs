@@ -1,4 +1,5 @@
-//! Public types of the Raft module. openraft's own types stay in `type_config.rs` and do not appear here.
+//! Public types of the Raft module. openraft's own types stay in `type_config.rs` and do not appear
+//! here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

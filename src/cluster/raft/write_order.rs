@@ -38,8 +38,8 @@ impl WriteSequencer {
         }
     }
 
-    /// Appends the writes that may proceed to `ready`, in order. A deferred write's `done` is called
-    /// once it has been written.
+    /// Appends the writes that may proceed to `ready`, in order. A deferred write's `done` is
+    /// called once it has been written.
     pub(super) fn submit(
         &mut self,
         write: Write,
@@ -59,7 +59,8 @@ impl WriteSequencer {
                 self.purge_if_covered(ready);
             }
             Write::Purge(upto) => {
-                // Recording the purge is all that openraft needs.
+                // Acknowledge the purge now, so that openraft continues. It is written once a
+                // snapshot covers it.
                 self.pending_purge = self.pending_purge.max(Some(*upto));
                 ready.push((Write::Committed, done));
                 self.purge_if_covered(ready);

@@ -22,7 +22,8 @@ use crate::{attributes, executor, fencer};
 /// Error for a call that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CallDecodeError {
-    /// The name is unknown. The call may come from a newer release.
+    /// The name is unknown. The call may come from a newer release. Clients match the start of this
+    /// message, so it must not change.
     #[error("nothing is called `{0}`")]
     Unknown(String),
     /// The body does not match the expected type.
@@ -92,7 +93,8 @@ calls! {
     Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::SAID,
     /// Requests the node's part of a report.
     Part(NodeReportPartRequest) -> ReportPartResponse = PART,
-    /// Stores or requests resource secrets. The response is empty except for `SecretRequest::Newer`.
+    /// Stores or requests resource secrets. The response is empty except for
+    /// `SecretRequest::Newer`.
     Secrets(SecretRequest) -> Vec<Secret> = SECRETS,
     /// Keys and certificates.
     Certificates(PeerCertificateRequest) -> String = "certificates",

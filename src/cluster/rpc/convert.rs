@@ -14,7 +14,7 @@ pub(super) fn encode_frame(message: &impl Serialize) -> Frame {
     }
 }
 
-/// Raw bytes as a frame.
+/// Wraps raw bytes in a frame.
 pub(super) fn raw_frame(data: Vec<u8>) -> Frame {
     Frame {
         body: Vec::new(),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::PathStatus;
 
-/// The call name, for both peers and tools.
+/// The name of the call that returns a health report, for both peers and tools.
 pub const CHECKUP: &str = "checkup";
 
 /// Duration of a disk write, in milliseconds, after which the disk is considered hung.
@@ -55,7 +55,7 @@ pub struct NodeHealthReport {
     pub certificate_until_s: Option<i64>,
     /// The node's network paths to its peers.
     pub paths: Vec<PathStatus>,
-    /// Whether a guard monitors the daemon.
+    /// Whether a guard process monitors the daemon.
     pub guard: bool,
     /// Duration of the current disk write, in milliseconds.
     pub disk_busy_ms: u64,

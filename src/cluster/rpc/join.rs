@@ -34,13 +34,13 @@ pub struct BootstrapParams {
 /// Parameters of `join`.
 #[derive(Debug, Clone)]
 pub struct JoinParams {
-    /// The token.
+    /// The join token.
     pub token: JoinToken,
     /// Name of this node.
     pub name: NodeName,
-    /// As for `init`.
+    /// Addresses on which this node listens for peers, and which it advertises to them.
     pub addresses: Vec<SocketAddr>,
-    /// As for `init`.
+    /// Listen addresses for lease traffic. If empty, the next port is used.
     pub lease_addresses: Vec<SocketAddr>,
 }
 
@@ -153,7 +153,7 @@ pub(super) struct JoinRequest {
     pub(super) secret: String,
     pub(super) name: NodeName,
     pub(super) addresses: Vec<SocketAddr>,
-    /// Signing request, base64.
+    /// The certificate signing request, in base64.
     pub(super) request: String,
     /// Whether to enroll as the remote node that the token names, rather than as a member.
     #[serde(default)]
@@ -191,11 +191,12 @@ pub(super) struct JoinAccepted {
     id: NodeId,
     role: MemberRole,
     cluster_name: String,
-    /// PEM.
+    /// The trusted CA certificates as PEM, the signing CA first.
     ca: String,
-    /// PEM.
+    /// The node's certificate as PEM.
     certificate: String,
-    /// PEM. Every member that runs resources may admit nodes, because it is fully trusted anyway.
+    /// The CA's key and certificate as PEM; `None` for a witness. Every member that runs resources
+    /// may admit nodes, because it is fully trusted anyway.
     ca_key: Option<String>,
     /// The timing profile of the admitting member. Older releases do not send it.
     #[serde(default)]

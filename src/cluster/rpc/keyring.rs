@@ -104,8 +104,8 @@ impl Keyring {
         (current.credentials.cluster, current.credentials.node)
     }
 
-    /// Returns a counter that increases with each new certificate of this node. Older connections
-    /// must then be re-established.
+    /// Returns a counter that increases each time this node switches to a new certificate. Older
+    /// connections must then be re-established.
     pub fn round(&self) -> u64 {
         self.current().round
     }
@@ -162,7 +162,8 @@ impl Keyring {
             .is_some_and(|minimum| generation < *minimum)
     }
 
-    /// Sets the minimum generations. Older certificates are rejected from now on.
+    /// Sets the minimum accepted certificate generation of each node. Older certificates are
+    /// rejected from now on.
     pub fn set_floors(&self, min_generations: BTreeMap<NodeId, u64>) {
         let mut nodes = self
             .inner

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::counts::MetricFamily;
 use crate::terms::NodeName;
 
-/// The call name.
+/// The name of the call that returns the metrics.
 pub const METRICS: &str = "metrics";
 
 /// The response to the metrics call.

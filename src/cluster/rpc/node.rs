@@ -44,7 +44,7 @@ impl Paths {
         }
     }
 
-    /// As [`Self::new`] with the directory of `SYSTOLE_DIR`, if it is set.
+    /// Uses the directory in `SYSTOLE_DIR` if it is set, or else the default locations.
     pub fn from_env() -> Self {
         let dir = std::env::var_os("SYSTOLE_DIR").filter(|dir| !dir.is_empty());
         Self::new(dir.map(PathBuf::from))
@@ -123,7 +123,8 @@ impl Settings {
     }
 }
 
-/// A node's configuration, written by `init` and `join`. The trailing settings may be edited.
+/// A node's configuration, written by `init` and `join`. The settings from `profile` on may be
+/// edited.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeConfig {
     /// Name of the cluster.
@@ -416,7 +417,7 @@ pub fn parse_address(text: &str, port: u16) -> Result<SocketAddr, Error> {
     })
 }
 
-/// The lease address that belongs to a peer address.
+/// Returns the lease address for a peer address: the same IP address with the next port.
 pub fn lease_address(mut peer: SocketAddr) -> SocketAddr {
     peer.set_port(peer.port().saturating_add(1));
     peer

@@ -43,8 +43,8 @@ const REPEAT_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The HTTP/2 flow control window. A ping queues behind this much data and must be answered within
 /// [`UNACKED_TIMEOUT`], even on a 2 Mbit/s link.
 pub(super) const HTTP2_WINDOW_BYTES: u32 = 128 << 10;
-/// Size above which a message is expected to be slow and to delay those behind it, so a delay does
-/// not justify resending it.
+/// Size above which a message is expected to be slow and to delay those behind it, so a late
+/// response is no reason to try another path.
 const LARGE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// The TLS parameters for mutual authentication with a peer.
@@ -144,7 +144,7 @@ impl Path {
         }
     }
 
-    /// Whether the peer responds to a ping within the limit. The error that older versions return
+    /// Whether the peer responds to a ping within the limit. The error that older releases return
     /// for a ping counts as a response.
     async fn responds_within(self: &Arc<Self>, limit: Duration) -> bool {
         let ping = Arc::clone(self).request(RequestKind::Ping, Frame::default());

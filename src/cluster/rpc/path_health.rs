@@ -2,15 +2,15 @@
 //! driver in `path.rs` probes the path and reports the results.
 //!
 //! ```text
-//!               an answer                   an answer is late
-//!   unknown ---------------->  up  <------------------------->  in doubt
+//!               a response                  a response is late
+//!   unknown ---------------->  up  <------------------------->  suspect
 //!      |                       ^ |                                  |
-//!      | nothing               | | nothing, or an error             |
+//!      | timeout               | | timeout or error                 |
 //!      `-------------->  down -' <----------------------------------'
-//!                        two answers in a row
+//!                        two responses in a row
 //! ```
 //!
-//! A path in doubt is still shown as up, but other paths are preferred. A path that was down must
+//! A suspect path is still shown as up, but other paths are preferred. A path that was down must
 //! respond twice, so that a flapping link does not keep attracting traffic.
 
 use std::time::Duration;

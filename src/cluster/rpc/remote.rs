@@ -35,8 +35,9 @@ pub const REMOTE_PORT: u16 = 3121;
 const MESSAGE_QUEUE_CAPACITY: usize = 256;
 /// The keepalive interval of an idle connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1500);
-/// A lost connection gets the remote node fenced, so it must outlast an interruption of 4 s, which
-/// TCP's retransmission backoff stretches to about 6.5 s.
+/// Time after which an unresponsive connection counts as lost. That gets the remote node fenced, so
+/// the timeout must outlast an interruption of 4 s, which TCP's retransmission backoff stretches to
+/// about 6.5 s.
 const CONNECTION_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the
@@ -80,7 +81,8 @@ pub enum ToRemote {
     Authkey(String),
     /// A command for the executor.
     Execute(Box<Command>),
-    /// Whether the pending entry with this ticket was committed by a majority.
+    /// Whether the pending history entry with this id, which the executor writes before it starts a
+    /// resource, was committed by a majority.
     Pending(i64, bool),
     /// Acknowledges that reports up to this number are committed and need not be resent.
     Taken(u64),
@@ -88,7 +90,7 @@ pub enum ToRemote {
     Tell,
     /// A ping.
     Poke(u64),
-    /// The response to a tool's request.
+    /// The response to the tool's request with this id.
     Answer(u64, Box<AdminResponse>),
     /// Replaces the trusted CAs, given as PEM.
     Trust(Vec<String>),
@@ -117,11 +119,11 @@ pub enum FromRemote {
         /// The stamp of that connection.
         by: CommandStamp,
     },
-    /// Results of one step of the executor, in order.
+    /// A sequence number, and the results of one step of the executor, in order.
     Reports(u64, Vec<Report>),
     /// The response to a ping.
     Poked(u64),
-    /// A request from a tool on the remote node.
+    /// A request from a tool on the remote node: its id, the user and the request.
     Ask(u64, Caller, Box<AdminRequest>),
     /// The remote node requests a graceful shutdown.
     Leaving,

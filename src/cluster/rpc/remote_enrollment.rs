@@ -17,7 +17,7 @@ use crate::clock;
 use crate::raft::{ClusterChange, Level, Raft, State};
 use crate::terms::{CrmExit, NodeName};
 
-/// A remote node's configuration, written by `systole remote join`. The last field may be edited.
+/// A remote node's configuration, written by `systole remote join`. `admin_group` may be edited.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RemoteConfig {
     /// Name of the cluster.
@@ -71,9 +71,9 @@ impl RemoteConfig {
 pub(super) struct EnrollmentResponse {
     pub(super) name: NodeName,
     pub(super) cluster_name: String,
-    /// PEM.
+    /// The trusted CA certificates as PEM, the signing CA first.
     pub(super) ca: String,
-    /// PEM.
+    /// The node's certificate as PEM.
     pub(super) certificate: String,
 }
 

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// The call name, for both peers and tools.
+/// The name of the call that fetches a node's part of a report, for both peers and tools.
 pub const PART: &str = "report-part";
 
 /// A tool's request to its daemon.

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The call name, for both peers and tools.
+/// The name of the call that fetches scheduler inputs, for both peers and tools.
 pub const INPUTS: &str = "inputs";
 
 /// A tool's request to its daemon.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::process::secrets::Secret;
 
-/// The call name, for both peers and tools.
+/// The name of the call that manages resource secrets, for both peers and tools.
 pub const SECRETS: &str = "secrets";
 
 /// A request to one node, or from a tool to all nodes.

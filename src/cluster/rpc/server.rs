@@ -266,8 +266,8 @@ async fn accept_handshake(
     let stream = TlsAcceptor::from(keys.server(false)).accept(stream).await?;
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
-    // A superseded certificate is rejected by [`PeerGrpcService::authenticate_member`], which can return a reason. Here we
-    // could only disconnect.
+    // A superseded certificate is rejected later, by `PeerGrpcService::authenticate_member`, which
+    // can return a reason. The handshake could only disconnect.
     let member = certificate
         .map(|it| keys.identify_certificate(it))
         .transpose()?;

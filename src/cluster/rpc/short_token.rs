@@ -1,11 +1,11 @@
 //! Short join tokens: an address and a code that an operator can read and type.
 //!
-//! A code has 80 random bits. The token's secret is derived from it with a slow KDF, so the cluster
-//! stores it like any other token. A joining node that has only the code requests the rest of the
-//! token from the member at the address. Both know the secret's hash, and neither sends it. The
-//! joining node authenticates its request with it, so a member gives an unauthenticated peer
-//! nothing to attack offline. The member authenticates its entire response, so a man in the middle
-//! cannot substitute another CA.
+//! A code has 80 random bits. The token's secret is derived from it with a slow key derivation
+//! function, so the cluster stores it like any other token. A joining node that has only the code
+//! requests the rest of the token from the member at the address. Both know the secret's hash, and
+//! neither sends it. The joining node authenticates its request with it, so a member gives an
+//! unauthenticated peer nothing to attack offline. The member authenticates its entire response, so
+//! a man in the middle cannot substitute another CA.
 
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -30,7 +30,8 @@ const CODE_LENGTH: usize = 16;
 const PBKDF2_ITERATIONS: std::num::NonZeroU32 =
     std::num::NonZeroU32::new(100_000).expect("not zero");
 
-/// Maximum number of wrong codes within [`ATTEMPT_WINDOW_MS`]. Long tokens are not affected by the limit.
+/// Maximum number of wrong codes within [`ATTEMPT_WINDOW_MS`]. Long tokens are not affected by the
+/// limit.
 const MAX_FAILED_ATTEMPTS: usize = 10;
 const ATTEMPT_WINDOW_MS: u64 = 60_000;
 

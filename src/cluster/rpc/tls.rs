@@ -121,7 +121,7 @@ pub(super) fn parse_certificate_fields(der: &[u8]) -> Option<CertificateFields> 
     Some(fields)
 }
 
-/// The node to which a certificate belongs. Only for certificates that TLS has verified.
+/// Returns the node to which a certificate belongs. Use only on certificates that TLS has verified.
 pub(super) fn certificate_node_id(der: &[u8]) -> Option<NodeId> {
     parse_certificate_fields(der)?.node
 }
@@ -441,7 +441,7 @@ pub(super) fn parse_private_key(pem: &str) -> Result<PrivateKeyDer<'static>, Err
     key.map_err(|e| Error::Tls(format!("failed to read the node's key: {e}")))
 }
 
-/// A certificate from PEM.
+/// Parses the first certificate in a PEM text. `what` names it in the error.
 pub(super) fn parse_pem_certificate(
     pem: &[u8],
     what: &str,
@@ -468,7 +468,7 @@ pub fn certificate_of(pem: &str) -> Result<CertificateDer<'static>, Error> {
     parse_pem_certificate(pem.as_bytes(), "a certificate")
 }
 
-/// A certificate as PEM.
+/// Encodes a DER certificate as PEM.
 pub fn to_pem(der: &[u8]) -> String {
     use base64::Engine as _;
     let text = base64::engine::general_purpose::STANDARD.encode(der);

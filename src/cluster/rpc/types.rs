@@ -82,9 +82,9 @@ pub enum AdminRequest {
     },
     /// A CIB change that is rolled back unless it is confirmed in time.
     Try {
-        /// As for a write.
+        /// A random client id, used to apply a retried request only once.
         client: Uuid,
-        /// As for a write.
+        /// The sequence number of the client's write.
         seq: u64,
         /// The change.
         command: Box<Command>,
@@ -168,7 +168,7 @@ pub enum AdminRequest {
         /// Clear the whole history, not only failures.
         refresh: bool,
     },
-    /// Fence a node.
+    /// Fences a node.
     Fence {
         /// The target node.
         node: String,
@@ -192,7 +192,7 @@ pub enum AdminRequest {
         /// The maximum number of changes.
         last: usize,
     },
-    /// One change of the configuration.
+    /// Returns one configuration change in full.
     Show {
         /// The change number.
         number: u64,
@@ -255,7 +255,7 @@ impl PeerResponse {
 }
 
 impl AdminResponse {
-    /// A failure.
+    /// Creates a failure response.
     pub fn failed(exit: CrmExit, message: impl Into<String>) -> Self {
         let message = message.into();
         Self::Failed { exit, message }
@@ -286,7 +286,7 @@ pub struct ClusterStatus {
     pub members: Vec<Member>,
     /// The address in use for each peer, if it is reachable.
     pub paths: Vec<(NodeId, Option<SocketAddr>)>,
-    /// Every path from here to every other node.
+    /// Every network path from the responding node to every other node.
     #[serde(default)]
     pub links: Vec<PathStatus>,
     /// Each member's current certificate.

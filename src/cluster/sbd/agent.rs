@@ -1,5 +1,5 @@
-//! Built-in `fence_sbd` for hosts without Debian's. It takes the same parameters and sends messages
-//! like `systole sbd message`.
+//! Built-in `fence_sbd` for hosts without Debian's agent of that name. It takes the same parameters
+//! and sends messages like `systole sbd message`.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -112,7 +112,8 @@ pub(super) fn run(args: &[String]) -> u8 {
         AgentParams::parse_arguments(args)
     };
     let (status, out) = match params.disks.len() {
-        // Only with three disks can a majority succeed while one hangs.
+        // Only with three disks can a majority succeed while one hangs, so only then is a worker
+        // process needed (`worker.rs`).
         ..3 => run_captured(&params),
         _ => worker::call(&params).unwrap_or_else(|e| {
             let _ = writeln!(
@@ -122,7 +123,7 @@ pub(super) fn run(args: &[String]) -> u8 {
             run_captured(&params)
         }),
     };
-    // A caller that closed standard output does not want it.
+    // The caller may have closed standard output.
     let _ = io::stdout().write_all(&out);
     match status {
         Ok(status) => status,
@@ -133,7 +134,7 @@ pub(super) fn run(args: &[String]) -> u8 {
     }
 }
 
-/// The exit status or error, and the standard output.
+/// Runs the action, and returns its exit status or error, and its standard output.
 fn run_captured(params: &AgentParams) -> (Result<u8, String>, Vec<u8>) {
     let mut out = Vec::new();
     (run_action(params, &mut out), out)

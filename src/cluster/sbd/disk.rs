@@ -113,7 +113,8 @@ impl Disk {
     }
 
     /// Opens a disk for reading once no other process is inspecting it, so that periodic monitors
-    /// do not pile up behind a hung read. Returns `None` after `limit`. Messages ignore this lock.
+    /// do not pile up behind a hung read. Returns `None` after `limit`. Sending a message does not
+    /// take this lock.
     pub(super) fn open_exclusive(path: &Path, limit: Duration) -> Result<Option<Self>, Error> {
         const PAUSE: Duration = Duration::from_millis(20);
         let file = open_direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
@@ -227,8 +228,8 @@ fn aligned_slice(memory: &mut [u8], length: usize) -> &mut [u8] {
     &mut memory[start..start + length]
 }
 
-/// Opens with `O_DIRECT`. Some file systems lack it for a regular file that stands in for a disk,
-/// which only this host then uses.
+/// Opens with `O_DIRECT`. Falls back to buffered I/O for a regular file on a file system without
+/// direct I/O; only this host uses such a file, so the page cache hides nothing.
 fn open_direct(path: &Path, to_write: bool) -> io::Result<File> {
     let access = if to_write {
         OFlags::RDWR

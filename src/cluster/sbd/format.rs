@@ -202,7 +202,7 @@ mod tests {
                          00000a0196b858e238424cae92187ad718d649af";
     /// What `sbd -d DISK allocate beta-with-a-long.name.example.com` wrote into the second slot.
     const SLOT: &str = "01626574612d776974682d612d6c6f6e672e6e616d652e6578616d706c652e636f6d";
-    /// What `sbd -d DISK message alpha WORD` wrote into the first mailbox on a machine that is called `vm`.
+    /// What `sbd -d DISK message alpha MESSAGE` wrote into the first mailbox on a host named `vm`.
     const MAILBOXES: [(&str, &str); 6] = [
         ("clear", "00766d"),
         ("test", "01766d"),

@@ -102,7 +102,7 @@ mod tests {
     /// Longer than any test run.
     const FOREVER: Duration = Duration::from_secs(86_400);
 
-    /// Which disks succeed when those named `hung` never return.
+    /// Returns which disks succeed when those named `hung` never return.
     fn outcome(names: [&str; 3], limit: Duration) -> Vec<bool> {
         let results = run_on_each_disk(&names.map(PathBuf::from), limit, |device| {
             if device == Path::new("hung") {

@@ -1,6 +1,6 @@
-//! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. For hosts
-//! without that program, and for `fence_sbd`, which calls it. It does not watch slots; the guard
-//! does.
+//! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. It serves
+//! hosts without that program, and Debian's `fence_sbd`, which calls it. It does not watch slots;
+//! the guard does.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

@@ -8,11 +8,11 @@ use super::voter_leases::DetectorState;
 use super::*;
 use crate::presence::types::{LeaseLapseProof, QuorumHeartbeat};
 
-/// A node that other voters hear and the leader does not can take no commands. This long after
-/// the loss timeout it is declared lost without their agreement.
+/// Grace period for a node that other voters can reach but the leader cannot. Such a node receives
+/// no commands, so this long after the loss timeout it is declared lost without their agreement.
 const UNREACHABLE_GRACE_MS: u64 = 15_000;
 
-/// A [`LeaseLapseProof`] stays valid for this long: more than the time between two views.
+/// A [`LeaseLapseProof`] stays valid for this long: more than the time between two lease snapshots.
 const LAPSE_VALID_MS: u64 = 250;
 
 fn is_lost(state: PeerState) -> bool {
@@ -168,8 +168,8 @@ impl Machine {
         }
     }
 
-    /// Returns whether the voters should refuse a node, as the minimum time for which it must have
-    /// been silent to them.
+    /// Returns for how long a node must have been unresponsive to a voter before that voter refuses
+    /// it a lease: 0 to refuse unconditionally, `None` not to refuse.
     fn refusal_threshold_ms(
         &self,
         now: Mono,
@@ -177,7 +177,8 @@ impl Machine {
         verdict: Option<PeerState>,
         detector: &DetectorState,
     ) -> Option<u64> {
-        // Heartbeats do not reach all voters at the same moment.
+        // Allow two heartbeat intervals, because heartbeats do not reach all voters at the same
+        // moment.
         let agreed = |ms: u64| ms.saturating_sub(2 * self.timing.renew_ms).max(1);
         match verdict? {
             PeerState::Alive { .. } => None,
@@ -201,14 +202,14 @@ impl Machine {
         }
     }
 
-    /// When a node that holds addresses under the short lease has been silent for its length.
+    /// Returns when a peer's short lease lapses, if it holds IP addresses under one.
     fn peer_short_lease_expiry(&self, id: NodeId, detector: &DetectorState) -> Option<Mono> {
         let heard = self.quorum.last_heartbeat(id, detector.since);
         let holds = self.quorum.short_leases.contains(&id);
         holds.then(|| heard.plus(self.timing.lease_ms))
     }
 
-    /// The leader's own opinion of a peer.
+    /// Returns a peer's state according to the leader alone, before the voters confirm it.
     fn evaluate_peer(&self, now: Mono, id: NodeId, detector: &DetectorState) -> Option<PeerState> {
         let last_reported = detector.reported.get(&id).copied();
         let tracker = self.quorum.peers.get(&id);
@@ -218,7 +219,7 @@ impl Machine {
             && (now.since(heard) <= timeout_ms || seeded(Bug::NeverSuspect))
         {
             // The previous leader may be frozen and resume its transition. So nothing is planned
-            // before all nodes know of this term or have had the time to fall silent.
+            // before all nodes know of this term or have had time to be suspected.
             let term = tracker.map(|tracker| tracker.term);
             let knows_term = term >= Some(self.term) || now.since(detector.since) > timeout_ms;
             let was_alive = matches!(last_reported, Some(PeerState::Alive { .. }));
@@ -244,8 +245,8 @@ impl Machine {
         })
     }
 
-    /// Silence counts from the last heartbeat, or from when this node last had no contact with a
-    /// majority, whichever is later.
+    /// Returns since when a peer counts as unresponsive: its last heartbeat, or the last time that
+    /// this node had no contact with a majority, whichever is later.
     fn unresponsive_since(&self, id: NodeId, detector: &DetectorState) -> Mono {
         let heard = self.quorum.last_heartbeat(id, detector.since);
         heard.max(self.quorum.isolated_until)
@@ -265,7 +266,8 @@ impl Machine {
         lost.max(self.suspect_at(id, detector))
     }
 
-    /// The longer of this node's loss timeout and the peer's, which may have a slower profile.
+    /// Returns the longer of this node's loss timeout and the peer's, which may have a slower
+    /// profile.
     fn loss_timeout(&self, id: NodeId) -> u64 {
         if self.loss_ms == 0 || seeded(Bug::SuspectIsLost) {
             return 0;
@@ -309,7 +311,7 @@ impl Machine {
         refusals.lease_free_from(now, id, &self.voters, self.voter_config_ids())
     }
 
-    /// Proofs for the nodes that a majority refuses.
+    /// Returns proofs of lease expiry for the nodes that the leader has asked the voters to refuse.
     pub(super) fn lapse_proofs(&self, now: Mono) -> Vec<LeaseLapseProof> {
         let valid_until = now.plus(LAPSE_VALID_MS);
         let lapse = |&node: &NodeId| {
@@ -357,7 +359,7 @@ impl Machine {
         others.map(|id| (*id, end(*id))).collect()
     }
 
-    /// When a node that a majority refuses is past its lease and its stop deadline.
+    /// Returns when a node that a majority refuses is past its lease and its stop deadline.
     fn stop_deadline(&self, now: Mono, id: NodeId) -> Option<Mono> {
         let free = self.lease_free_from(now, id)?;
         let Some(tracker) = self.quorum.peers.get(&id) else {

@@ -19,7 +19,7 @@ struct World {
     stopped: BTreeSet<u32>,
     in_flight: Vec<(Mono, u32, u32, Event)>,
     log: Vec<(Mono, u32, Effect)>,
-    /// Each node's note on disk.
+    /// Each node's voter record on disk.
     records: BTreeMap<u32, VoterRecord>,
 }
 

@@ -30,14 +30,15 @@ pub(super) struct QuorumLeaseState {
     pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,
-    /// When this daemon started. It may have renewed any lease until then.
+    /// When this daemon started. Its predecessor may have renewed any lease until then.
     pub(super) started_at: Mono,
     /// Tracks last renewals as `refusals` tracks lease ends: a renewal is a promise of length zero.
     pub(super) renewals: RefusalTracker,
-    /// Nodes that hold addresses under the short lease.
+    /// Nodes that hold IP addresses under the short lease (see `timing.rs`).
     pub(super) short_leases: BTreeSet<NodeId>,
     /// A voter configuration that is newer than this node's log.
     pub(super) learned_config: Option<LearnedVoterConfig>,
+    /// The failure detector's state; `None` unless this node is the leader.
     pub(super) detector: Option<DetectorState>,
 }
 
@@ -52,7 +53,7 @@ pub(super) struct LearnedVoterConfig {
     confirmed: Mono,
 }
 
-/// Lengths for tracking renewals.
+/// Durations for the tracker of renewals, which treats a renewal as a promise of length zero.
 const RENEWAL_LENGTHS: LeaseDurations = LeaseDurations {
     longest_ms: 0,
     ..LeaseDurations::STANDARD
@@ -92,6 +93,7 @@ pub(super) struct DetectorState {
     /// Suspected nodes that a fence device reports as off.
     pub(super) powered_off: BTreeSet<NodeId>,
     pub(super) startups: BTreeMap<NodeId, Startup>,
+    /// The last state reported for each node with [`Effect::Peer`].
     pub(super) reported: BTreeMap<NodeId, PeerState>,
     pub(super) policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
     pub(super) majority: bool,
@@ -176,7 +178,7 @@ impl QuorumLeaseState {
         self.records.on_persisted(&mut self.voter);
     }
 
-    /// Returns the note to write to disk now, if any.
+    /// Returns the voter record to write to disk now, if any.
     pub(super) fn next_record(&mut self, now: Mono) -> Option<VoterRecord> {
         let voter_configs = (self.voter_config, self.newest_voter_config());
         let trackers = (&mut self.voter, &self.refusals);
@@ -335,9 +337,9 @@ impl Machine {
         }
     }
 
-    /// Leases may still depend on the former voters for the longest length that nodes request. This
-    /// voter's limit covers the recent requests, and a node requests more only after a
-    /// configuration change that the leader knows of.
+    /// Handles a change of the voters. Leases may still depend on the former voters for the longest
+    /// length that nodes request. This voter's limit covers the recent requests, and a node
+    /// requests more only after a configuration change that the leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
         self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
@@ -484,7 +486,7 @@ impl Machine {
         effects.push(Effect::Reply(node, response));
     }
 
-    /// Whether this voter agrees that another node has been silent for this long.
+    /// Whether another node has been unresponsive to this voter for at least `silent_ms`.
     fn is_unresponsive_for(&self, now: Mono, node: NodeId, silent_ms: u64) -> bool {
         let heard = self
             .quorum
@@ -544,7 +546,8 @@ impl Machine {
             Some(newer) if newer > response.number => {
                 self.quorum.answered.insert(from, newer);
             }
-            // Likewise after an interruption.
+            // The same applies after a gap in the responses. Sequence numbers advance with the
+            // clock, so their difference is in milliseconds.
             Some(older)
                 if self.loss_ms > 0
                     && response.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
@@ -597,8 +600,8 @@ impl Machine {
             }
             self.lease_until = until;
         }
-        // The next leader gets this node's latest policy from a majority. The current leader has it
-        // recorded.
+        // A lease-expiry policy takes effect only once a majority has it, from which the next
+        // leader learns it, and the current leader has it too.
         let heard = heard.unwrap_or(0);
         if let Some((_, sent_at)) = self
             .sent_heartbeats

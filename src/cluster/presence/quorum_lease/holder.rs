@@ -20,8 +20,8 @@ struct VoterGrant {
 }
 
 impl LeaseHolder {
-    /// Records a voter's promise for heartbeat `seq`, sent at `sent_at`. The promise counts from
-    /// the send time, so duplicate and late responses do not extend it.
+    /// Records a voter's promise for the heartbeat with sequence number `seq`, sent at `sent_at`.
+    /// The promise counts from the send time, so duplicate and late responses do not extend it.
     pub(crate) fn record_grant(&mut self, voter: NodeId, seq: u64, sent_at: Mono, ms: u64) {
         if ms == 0 {
             return;

@@ -34,9 +34,9 @@
 //!
 //! Threats to this argument, and the rule that handles each:
 //! - *A restarted voter* has forgotten its promises. It reports that they may last until its
-//!   persisted length limit ([`VoterRecord`]) has elapsed since its start, or [`LeaseDurations::longest_ms`] if
-//!   there is no note. It has also forgotten its refusals, so it promises nothing for
-//!   [`LeaseDurations::refusal_ms`].
+//!   persisted length limit ([`VoterRecord`]) has elapsed since its start, or
+//!   [`LeaseDurations::longest_ms`] if there is no voter record. It has also forgotten its
+//!   refusals, so it promises nothing for [`LeaseDurations::refusal_ms`].
 //! - *Leader-granted leases* (the older protocol) derive from a time at which a majority followed
 //!   the leader. Once a voter switches to promises it follows no such leader, and the switch counts
 //!   as a restart: no leader-granted lease outlasts it by more than the maximum lease length.

@@ -1,6 +1,6 @@
-//! Bounded model checker for promises and refusals. It runs the real holder, voters and judges over
-//! every interleaving in a small model of message delays, restarts, elections and voter changes.
-//! Node 0 holds leases; nodes 1 and 2 may lead; all three vote.
+//! Bounded model checker for promises and refusals. It runs the real holder, voters and refusal
+//! trackers over every interleaving in a small model of message delays, restarts, elections and
+//! voter changes. Node 0 holds leases; nodes 1 and 2 may lead; all three vote.
 //!
 //! Time advances in discrete steps and every timestamp is stored relative to now, so the state
 //! space is finite: the search terminates, and its result holds for runs of any length.
@@ -48,8 +48,8 @@ struct Bound {
     changes: bool,
     /// Whether the cluster has just switched from leader-granted leases to promises.
     leader_granted: bool,
-    /// Whether the leader persists notes and reads them after a restart. Only the leader restarts
-    /// then.
+    /// Whether the leader persists voter records and reads them after a restart. Only the leader
+    /// restarts then.
     records: bool,
     /// The voters that node 0 can reach, and those that the leader's refusal requests can reach.
     reached: (&'static [usize], &'static [usize]),
@@ -104,7 +104,7 @@ struct World {
     /// Which nodes have switched to promises.
     promises: [bool; 3],
     records: [VoterRecordTracker; 3],
-    /// Each node's note on disk, and the note being written.
+    /// Each node's voter record on disk, and the voter record being written.
     disks: [(Option<VoterRecord>, Option<VoterRecord>); 3],
     holder: LeaseHolder,
     refusal_trackers: [RefusalTracker; 3],
@@ -131,7 +131,7 @@ enum Step {
     Grant,
     /// A node switches to promises.
     SwitchToPromises(usize),
-    /// A note reaches the disk; its node may be notified afterwards.
+    /// A voter record reaches the disk; its node may be notified afterwards.
     Write(usize),
     RecordPersisted(usize),
 }
@@ -537,7 +537,7 @@ const SCENARIOS: [Bound; 9] = [
     },
 ];
 
-/// A restart in which persisted notes make up for the lost memory.
+/// A restart in which persisted voter records make up for the lost memory.
 const RESTART_WITH_RECORD: Bound = Bound {
     records: true,
     reached: (&[0, 1], &[1, 2]),

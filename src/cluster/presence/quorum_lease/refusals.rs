@@ -14,8 +14,8 @@ pub(crate) struct RefusalTracker {
     lengths: LeaseDurations,
     /// Until this time, a lease may still depend on former voters.
     former_until: Mono,
-    /// The configuration that the note on disk recorded as settled (no lease depends on other
-    /// voters), and the time of this daemon's start.
+    /// The configuration that the voter record on disk recorded as settled (no lease depends on
+    /// other voters), and the time of this daemon's start.
     settled: Option<(VoterConfigId, Mono)>,
     /// By node, then by voter.
     refusals: BTreeMap<NodeId, BTreeMap<NodeId, ReportedRefusal>>,
@@ -30,7 +30,7 @@ struct ReportedRefusal {
 }
 
 impl RefusalTracker {
-    /// Creates the judge of a daemon that has just started, with the note found on disk.
+    /// Creates the tracker of a daemon that has just started, with the voter record found on disk.
     pub(crate) fn new(now: Mono, lengths: LeaseDurations, found: Option<VoterRecord>) -> Self {
         Self {
             lengths,

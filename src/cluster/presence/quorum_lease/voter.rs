@@ -28,7 +28,7 @@ struct IssuedGrant {
 }
 
 impl Voter {
-    /// Creates a voter that has just started, with the note found on disk.
+    /// Creates a voter that has just started, with the voter record found on disk.
     pub(crate) fn new(now: Mono, lengths: LeaseDurations, found: Option<VoterRecord>) -> Self {
         let startup_wait_until = match seeded(Bug::PromiseAtOnce) {
             true => now,
@@ -44,8 +44,8 @@ impl Voter {
         }
     }
 
-    /// Skips the startup wait of a sole voter: no other voter can have been refused by it or rely
-    /// on it.
+    /// Skips the startup wait of a sole voter: no other node can be relying on a refusal that it
+    /// made before the restart.
     pub(crate) fn skip_startup_wait(&mut self) {
         self.startup_wait_until = Mono(0);
     }

@@ -2,10 +2,10 @@
 //!
 //! Inputs: the voter's promises, how long the voter configuration has been known, completed writes.
 //!
-//! Outputs: the next note to write, and the maximum promise length in the meantime.
+//! Outputs: the next voter record to write, and the maximum promise length in the meantime.
 //!
-//! After a crash during a write, the next daemon may find either the old note or the new one. So a
-//! voter uses the shorter of the two limits until the longer one is durable, and writes a shorter
+//! After a crash during a write, the next daemon may find either the old record or the new one. So
+//! a voter uses the shorter of the two limits until the longer one is durable, and writes a shorter
 //! limit only when none of its promises lasts longer.
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ pub struct VoterRecord {
     pub settled: Option<VoterConfigId>,
 }
 
-/// The latest durable note, and the one being written.
+/// The latest durable voter record, and the one being written.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct VoterRecordTracker {
     durable: Option<VoterRecord>,
@@ -35,7 +35,7 @@ pub(crate) struct VoterRecordTracker {
 }
 
 impl VoterRecordTracker {
-    /// Creates the state from the note found at startup.
+    /// Creates the state from the voter record found at startup.
     pub(crate) fn new(durable: Option<VoterRecord>) -> Self {
         Self {
             durable,
@@ -43,7 +43,7 @@ impl VoterRecordTracker {
         }
     }
 
-    /// Returns the note found at startup, or the last one written since.
+    /// Returns the voter record found at startup, or the last one written since.
     pub(crate) fn durable(&self) -> Option<VoterRecord> {
         self.durable
     }
@@ -53,8 +53,8 @@ impl VoterRecordTracker {
         self.requested.insert(node, (wanted_ms, now));
     }
 
-    /// Returns the note to write now, if any. No further note is returned until this one is on
-    /// disk.
+    /// Returns the voter record to write now, if any. No further record is returned until this one
+    /// is on disk.
     pub(crate) fn next_to_write(
         &mut self,
         now: Mono,
@@ -114,7 +114,7 @@ impl VoterRecordTracker {
         }
     }
 
-    /// Records that the pending note is on disk.
+    /// Records that the pending voter record is on disk.
     pub(crate) fn on_persisted(&mut self, voter: &mut Voter) {
         if let Some(record) = self.writing.take() {
             voter.set_limit_ms(record.longest_ms);

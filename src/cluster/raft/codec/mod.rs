@@ -49,7 +49,7 @@ pub(crate) enum RecordEncoding {
 }
 
 impl RecordEncoding {
-    /// Returns the format number of a store whose newest encoding is this one.
+    /// Returns the format number of a store that writes new records in this encoding.
     pub(crate) fn format_number(self) -> u32 {
         match self {
             Self::Json => 1,

@@ -17,11 +17,11 @@
 //!
 //! - *Fencing applies to one incarnation of the peer.* Once another incarnation is heard, the
 //!   result of a pending attempt is ignored: the peer may have restarted after it.
-//! - *Raft traffic is blocked during a fencing attempt* (the gate is closed). A peer that is about
-//!   to be declared dead must not take part in anything meanwhile.
+//! - *Raft traffic is blocked during a fencing attempt.* A peer that is about to be declared dead
+//!   must not take part in anything meanwhile.
 //! - *A starting node waits* for a response from its peer or for an operator. It may have been
-//!   fenced, and the peer may have continued alone. A proof from before a crash is void, because
-//!   the peer may have been told to continue since.
+//!   fenced, and the peer may have continued alone. A proof from before a crash is void, because an
+//!   operator may since have confirmed that this node is off, so that the peer continued alone.
 //! - *Only a node with the latest membership entry may fence.* A returning peer still has its old
 //!   log, in which it is a voter too. Until it receives the new entry, it lacks the writes
 //!   acknowledged without it.
@@ -42,7 +42,7 @@ pub struct Machine {
     phase: Phase,
     /// The latest incarnation of the peer that was heard.
     peer: Option<u64>,
-    /// The incarnation being fenced, and the number of the attempt.
+    /// The peer's incarnation that is being fenced, and the number of the attempt.
     target: (Option<u64>, u64),
     /// Whether the last fencing attempt failed and the peer has not been heard since.
     fencing_failed: bool,
@@ -105,7 +105,7 @@ impl Machine {
         self.peer
     }
 
-    /// Returns the number of the pending fencing request if its target answers again.
+    /// Returns the number of the pending fencing request if its target responds again.
     pub(crate) fn withdrawable_request(&self) -> Option<u64> {
         self.peer_responding.then_some(self.target.1)
     }

@@ -134,6 +134,7 @@ struct World {
     fencing_attempts: [Vec<FencingAttempt>; 2],
     acked: u8,
     written: u8,
+    /// The faults and events that may still occur.
     budget: Bound,
 }
 
@@ -142,11 +143,13 @@ enum Step {
     SendHello(usize),
     DeliverResponse(usize),
     PeerTimeout(usize),
+    /// The fence device executes a pending attempt: the requester, and the index of the attempt.
     PowerOff(usize, usize),
     FencingSucceeded(usize, usize),
     FencingUnknown(usize, usize),
+    /// An attempt that nobody waits for any more never takes effect.
     FencingDropped(usize, usize),
-    /// The peer answers again, and the request is cancelled before the device acts.
+    /// The peer responds again, and the request is cancelled before the device acts.
     Withdraw(usize, usize),
     CompleteDiskWrite(usize),
     Sync(usize),
@@ -154,6 +157,7 @@ enum Step {
     LostVote(usize),
     Write(usize),
     Replicate(usize),
+    /// The sole voter makes its peer a voter again.
     PromotePeer(usize),
     Crash(usize),
     Boot(usize),
@@ -255,7 +259,7 @@ impl Node {
         })
     }
 
-    /// Returns the latest membership entry.
+    /// Returns the payload and position of the latest membership entry.
     fn config(&self) -> (Payload, LogPosition) {
         let found = self
             .log

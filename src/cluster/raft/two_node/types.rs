@@ -87,7 +87,8 @@ pub enum PeerDownProof {
 }
 
 impl PeerDownProof {
-    /// Returns who fenced the peer or confirmed that it is down.
+    /// Returns the source of the proof, as recorded in the CIB: the fence device, or a fixed text
+    /// for a manual confirmation or a clean shutdown.
     pub fn actor(&self) -> &str {
         match self {
             Self::Device(by) => by,
@@ -112,7 +113,7 @@ impl std::fmt::Display for PeerDownProof {
 pub enum Event {
     /// The voters according to the log; sent at startup and after each change.
     Seated(VotingStatus, LogPosition),
-    /// The peer responded to a request from this incarnation.
+    /// The peer responded to a request that this node sent since its daemon started.
     Answered(Hello),
     /// The peer sent a request.
     Asked(Hello),

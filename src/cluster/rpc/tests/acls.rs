@@ -7,7 +7,8 @@ use crate::xml::Limits;
 
 const SECRET: &str = "opensesame";
 
-/// Eve may read everything but passwords, and write one resource; the group `ops` may read everything.
+/// Eve may read everything but passwords, and write one resource; the group `ops` may read
+/// everything.
 pub(super) fn acl_configuration(acls: bool) -> Element {
     let text = format!(
         r#"<configuration>

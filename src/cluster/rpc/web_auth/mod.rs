@@ -2,7 +2,7 @@
 //! shared state that lets each member authenticate them on its own, even without quorum.
 //!
 //! The shared state is replicated like resource secrets, under a name that no resource can have.
-//! Each member writes its own register, so concurrent changes are never lost.
+//! Each member writes its own token ledger, so concurrent changes are never lost.
 //!
 //! Inputs: login codes and access tokens that clients present, and their requests.
 //! Outputs: the caller's identity or the reason for rejection; access tokens, login codes and web
@@ -26,7 +26,7 @@ pub use web_tls::{
 
 use super::Caller;
 
-/// The call name.
+/// The name of the call for web authentication.
 pub const GUESTS: &str = "guests";
 
 /// A web authentication request from a tool or the web server process.

@@ -1,5 +1,5 @@
 //! Replicated web authentication state besides the key: issued API tokens and revocations. Each
-//! member writes its own register and reads all of them.
+//! member writes its own token ledger and reads all of them.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use crate::rpc::{AdminRequest, Caller};
 pub const OWNER: &str = "@web";
 /// Secret name for the web CA's key and certificate. The token signing key is derived from it.
 const WEB_CA_SECRET: &str = "authority";
-/// Secret name prefix of a register, followed by the member id.
+/// Secret name prefix of a token ledger, followed by the member id.
 const TOKEN_LEDGER_PREFIX: &str = "register.";
 
 /// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
@@ -98,7 +98,8 @@ impl TokenRegistry {
     /// Returns the secret names under which the state is replicated, for member ids below
     /// `next_id`.
     pub fn names(next_id: u32) -> Vec<(String, String)> {
-        // A removed member may have revoked a token. Entries of much older members have expired.
+        // Include removed members, which may have revoked a token. Only the last 256 ids are
+        // covered; older members' entries have expired.
         let ids = next_id.saturating_sub(256).max(1)..next_id;
         let ledgers = ids.map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
         let all = std::iter::once(WEB_CA_SECRET.to_owned()).chain(ledgers);
@@ -124,12 +125,12 @@ impl TokenRegistry {
         }
     }
 
-    /// Returns the register written by this member.
+    /// Returns the token ledger written by this member.
     pub fn register(&self, member: u32) -> TokenLedger {
         self.read_ledger(&format!("{TOKEN_LEDGER_PREFIX}{member}"))
     }
 
-    /// Wraps an updated register as a secret to replicate to all members.
+    /// Wraps an updated token ledger as a secret to replicate to all members.
     pub fn new_register(member: u32, ledger: &TokenLedger) -> Secret {
         Secret {
             rsc: OWNER.to_owned(),
@@ -222,7 +223,8 @@ impl TokenRegistry {
     }
 }
 
-/// A member that was offline when the key was created receives it within seconds.
+/// The error for a missing signing key. A member that was offline when the key was created receives
+/// it within seconds.
 const NO_SIGNING_KEY_ERROR: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
      fetch it from the other nodes";
 

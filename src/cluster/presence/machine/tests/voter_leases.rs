@@ -244,7 +244,7 @@ fn voter_restart_costs_no_node_its_lease() {
     w.run(5 * SECOND);
     assert_eq!((w.lost(1), w.lost(3)), (None, None));
     assert!(w.held(2));
-    // The voter lost power and has no note, so its earlier promises must be waited for.
+    // The voter lost power and has no voter record, so its earlier promises must be waited for.
     let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
