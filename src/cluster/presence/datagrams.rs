@@ -156,6 +156,7 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
         Ok(socket) => Rc::new(socket),
         Err(e) => {
             return tracing::warn!(
+                error = %e,
                 "heartbeats arrive over TCP only: failed to bind UDP {address}: {e}"
             );
         }

@@ -140,7 +140,10 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         .spawn(move || {
             // The lease must be renewed even under high load.
             if let Err(e) = crate::process::favour_this_thread() {
-                tracing::debug!("the lease thread runs without realtime scheduling: {e}");
+                tracing::debug!(
+                    error = %e,
+                    "the lease thread runs without realtime scheduling: {e}"
+                );
             }
             let runtime = match tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -149,6 +152,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
                 Ok(runtime) => runtime,
                 Err(e) => {
                     tracing::error!(
+                        error = %e,
                         "failed to start the lease thread's runtime, so this node cannot hold a \
                          lease: {e}"
                     );
@@ -291,7 +295,10 @@ async fn persist_voter_record(
         match tokio::task::spawn_blocking(move || store.write(record)).await {
             Ok(Ok(())) => break,
             Ok(Err(e)) if !has_logged => {
-                tracing::warn!("failed to save this voter's maximum lease length: {e}; retrying");
+                tracing::warn!(
+                    error = %e,
+                    "failed to save this voter's maximum lease length: {e}; retrying"
+                );
                 has_logged = true;
             }
             _ => {}

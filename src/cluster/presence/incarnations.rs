@@ -67,7 +67,7 @@ mod tests {
         assert!(!seen.record_heartbeat(former, 1_000, false));
         assert!(
             seen.record_heartbeat(now, 2_100, false),
-            "it is heard as before"
+            "the current incarnation is still accepted"
         );
         // Another process picks a new random number, which may be lower or higher.
         assert!(seen.record_heartbeat(3 << 40, 10, false));

@@ -55,7 +55,11 @@ impl VoterRecordStore {
 
     fn handle_unreadable(&self, why: &str) -> Option<VoterRecord> {
         let file = self.path.display();
-        tracing::warn!("failed to read {file} ({why}); the file will be recreated");
+        tracing::warn!(
+            path = %file,
+            error = %why,
+            "failed to read {file} ({why}); the file will be recreated"
+        );
         None
     }
 

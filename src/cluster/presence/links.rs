@@ -122,7 +122,7 @@ impl LeaseListeners {
             Err(e) => {
                 let why = cannot_listen(address, &e);
                 if self.bind_errors.get(&address) != Some(&why) {
-                    tracing::warn!("failed to listen for leases: {why}");
+                    tracing::warn!(error = %why, "failed to listen for leases: {why}");
                 }
                 self.bind_errors.insert(address, why);
             }
@@ -143,7 +143,7 @@ async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(e) => {
-                tracing::warn!("failed to accept a lease connection: {e}");
+                tracing::warn!(error = %e, "failed to accept a lease connection: {e}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
@@ -151,7 +151,7 @@ async fn accept(listener: TcpListener, tls: Tls, events: mpsc::Sender<Event>) {
         let (tls, events) = (tls.clone(), events.clone());
         tokio::task::spawn_local(async move {
             if let Err(e) = serve(stream, tls, events).await {
-                tracing::debug!("lease connection closed: {e}");
+                tracing::debug!(error = %e, "a lease connection was closed: {e}");
             }
         });
     }
@@ -253,6 +253,8 @@ pub(super) fn spawn_link(
                 Ok(Ok(stream)) => stream,
                 Ok(Err(e)) => {
                     tracing::debug!(
+                        peer = %to,
+                        error = %e,
                         "failed to open a lease connection to node {to} at {address}: {e}"
                     );
                     continue;
@@ -265,6 +267,8 @@ pub(super) fn spawn_link(
                     .await
             {
                 tracing::debug!(
+                    peer = %to,
+                    error = %e,
                     "failed to set up heartbeat datagrams to node {to} at {address}: {e}"
                 );
             }

@@ -31,6 +31,7 @@ pub(super) async fn probe_node(
     while Instant::now() < end {
         if !is_host_reachable(&addresses, wait).await {
             tracing::debug!(
+                peer = %node,
                 "node {node} closed its connection and no longer responds to TCP probes"
             );
             let _ = events.send(Event::Gone(node)).await;
@@ -85,7 +86,7 @@ mod tests {
         full.bind(&any.into()).expect("a free port");
         full.listen(0).expect("listens");
         let address = full.local_addr().expect("its address").as_socket();
-        let address = address.expect("of the internet");
+        let address = address.expect("an IP address");
         let mut waiting = Vec::new();
         while let Ok(Ok(stream)) = timeout(WAIT, TcpStream::connect(address)).await {
             waiting.push(stream);

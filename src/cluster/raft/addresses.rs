@@ -109,9 +109,10 @@ mod tests {
         assert_eq!(
             validate("10.0.0.1:5405 10.1.0.1:5405"),
             Ok(()),
-            "its own stays"
+            "a member may keep its own address"
         );
-        let error = validate("10.0.0.1:5405 10.0.0.2:5404").expect_err("leases of 1 at 2's port");
+        let error = validate("10.0.0.1:5405 10.0.0.2:5404")
+            .expect_err("node 1's lease port collides with node 2's port");
         assert_eq!(error, "10.0.0.2:5404 is in use by `n2`");
     }
 }

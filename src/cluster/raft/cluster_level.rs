@@ -182,14 +182,15 @@ mod tests {
         assert_eq!(
             next_level_upgrade(&state, reported(None)),
             None,
-            "3 has never been heard"
+            "node 3 has not reported its level"
         );
         assert_eq!(
             next_level_upgrade(&state, reported(Some(1))),
             None,
             "3 is an older release"
         );
-        let upgrade = next_level_upgrade(&state, reported(Some(2))).expect("all speak it");
+        let upgrade =
+            next_level_upgrade(&state, reported(Some(2))).expect("all members support the level");
 
         let mut joined = state.clone();
         let late = Member {
@@ -216,7 +217,7 @@ mod tests {
         state.level = Level(2);
         assert_eq!(check_joining_level(&state, Level(3)), Ok(()));
         let (exit, why) =
-            check_joining_level(&state, Level::FIRST).expect_err("it would not understand");
+            check_joining_level(&state, Level::FIRST).expect_err("the node's level is too low");
         assert_eq!(exit, CrmExit::UNSATISFIED);
         assert!(why.contains("install the members' release"), "{why}");
     }
@@ -224,7 +225,8 @@ mod tests {
     #[test]
     fn level_limit_postpones_the_upgrade() {
         let mut state = state(&[1]);
-        let upgrade = next_level_upgrade(&state, |_| Some(Level(2))).expect("it speaks it");
+        let upgrade =
+            next_level_upgrade(&state, |_| Some(Level(2))).expect("the member supports the level");
         state.cib = with_level_limit(&state.cib, "1");
         assert_eq!(next_level_upgrade(&state, |_| Some(Level(2))), None);
         assert_eq!(state.apply_cluster_change(&upgrade).exit(), CrmExit::UNSAFE);

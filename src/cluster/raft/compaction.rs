@@ -41,7 +41,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 .is_some()
                 && let Err(e) = inner.compact().await
             {
-                tracing::warn!("failed to compact the Raft log: {e}");
+                tracing::warn!(error = %e, "failed to compact the Raft log: {e}");
             }
             sleep(SNAPSHOT_RETRY_INTERVAL).await;
             if state.changed().await.is_err() {

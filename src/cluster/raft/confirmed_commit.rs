@@ -117,7 +117,7 @@ mod tests {
         fn resolve(&mut self, number: u64, keep: bool) -> Outcome {
             let origin = Origin {
                 client: "systole".into(),
-                comment: "taken back".into(),
+                comment: "rolled back".into(),
                 ..Origin::default()
             };
             self.change(ClusterChange::EndTrial {
@@ -155,7 +155,11 @@ mod tests {
         let mut world = World::new();
         let outcome = world.apply_unconfirmed(Command::create("resources", primitive("b")), 60);
         assert_eq!(outcome, Outcome::Done(None));
-        let trial = world.state.trial.clone().expect("on trial");
+        let trial = world
+            .state
+            .trial
+            .clone()
+            .expect("a change awaits confirmation");
         assert_eq!((trial.number, trial.until_s), (2, 1060));
         assert!(world.write(Command::create("resources", primitive("c"))));
         let second = world.apply_unconfirmed(Command::create("resources", primitive("d")), 60);
@@ -180,10 +184,13 @@ mod tests {
         assert_eq!(world.resolve(2, false), Outcome::Done(None));
         assert!(world.has("a") && !world.has("b") && world.has("c"));
         assert_eq!(world.state.trial, None);
-        let newest = world.state.history.get(4).expect("remembered");
-        assert_eq!(newest.comment, "taken back");
+        let newest = world.state.history.get(4).expect("recorded");
+        assert_eq!(newest.comment, "rolled back");
         assert_eq!(newest.objects[0].to_string(), "-b");
-        assert!(world.resolve(2, false).message().is_some(), "it has ended");
+        assert!(
+            world.resolve(2, false).message().is_some(),
+            "the change is already resolved"
+        );
     }
 
     #[test]

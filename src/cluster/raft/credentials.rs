@@ -169,27 +169,27 @@ mod tests {
     fn ca_signs_once_trusted_by_all_and_is_dropped_once_unused() {
         let mut state = cluster(2);
         assert_eq!(state.signing(), None);
-        apply(&mut state, &uses(1, 0, "a")).expect("said");
-        apply(&mut state, &uses(2, 0, "a")).expect("said");
-        apply(&mut state, &add("a", "lost")).expect("begun");
-        apply(&mut state, &trusts(1, &["a", "lost"])).expect("said");
+        apply(&mut state, &uses(1, 0, "a")).expect("applied");
+        apply(&mut state, &uses(2, 0, "a")).expect("applied");
+        apply(&mut state, &add("a", "lost")).expect("rotation started");
+        apply(&mut state, &trusts(1, &["a", "lost"])).expect("applied");
         // Not all members trust it yet, so it has issued no certificates and can be replaced.
-        apply(&mut state, &add("a", "b")).expect("begun anew");
-        apply(&mut state, &trusts(1, &["a", "b"])).expect("said");
+        apply(&mut state, &add("a", "b")).expect("the rotation restarts");
+        apply(&mut state, &trusts(1, &["a", "b"])).expect("applied");
         assert_eq!(state.signing(), Some(&record("a")), "2 does not know b");
-        apply(&mut state, &trusts(2, &["a", "b"])).expect("said");
+        apply(&mut state, &trusts(2, &["a", "b"])).expect("applied");
         assert_eq!(state.signing(), Some(&record("b")));
         assert!(apply(&mut state, &add("a", "c")).is_err(), "one at a time");
-        apply(&mut state, &uses(1, 1, "b")).expect("said");
+        apply(&mut state, &uses(1, 1, "b")).expect("applied");
         let drop = KeyChange::DropAuthority {
             fingerprint: "a".into(),
         };
-        let (_, why) = apply(&mut state, &drop).expect_err("2 needs it");
+        let (_, why) = apply(&mut state, &drop).expect_err("node 2 still uses the old CA");
         assert!(why.contains("node 2 still has"), "{why}");
-        apply(&mut state, &uses(2, 1, "b")).expect("said");
-        apply(&mut state, &drop).expect("nobody needs it");
+        apply(&mut state, &uses(2, 1, "b")).expect("applied");
+        apply(&mut state, &drop).expect("the old CA is unused");
         assert_eq!(*state.authorities, [record("b")]);
         assert!(apply(&mut state, &add("a", "c")).is_err(), "a is gone");
-        apply(&mut state, &add("b", "c")).expect("and so on");
+        apply(&mut state, &add("b", "c")).expect("the next rotation starts");
     }
 }

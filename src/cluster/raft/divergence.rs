@@ -74,7 +74,7 @@ impl Inner {
         // If both nodes of a two-node cluster became sole voters, the two-node protocol decides
         // which one stops.
         if self.two_node.phase() != Phase::Alone && self.diverged.set(reason.clone()).is_ok() {
-            tracing::error!("{reason}");
+            tracing::error!(term = theirs.0, path = %self.config.dir.display(), "{reason}");
             tokio::spawn(Arc::clone(self).stop_diverged(reason.clone()));
         }
         Err(reason)
@@ -89,10 +89,14 @@ impl Inner {
             file.sync_all()
         });
         if let Err(e) = written.await.unwrap_or_else(|e| Err(e.into())) {
-            tracing::error!("failed to write {DIVERGENCE_MARKER_FILE}: {e}");
+            tracing::error!(
+                path = DIVERGENCE_MARKER_FILE,
+                error = %e,
+                "failed to write {DIVERGENCE_MARKER_FILE}: {e}"
+            );
         }
         if let Err(e) = self.core().shutdown().await {
-            tracing::warn!("raft did not stop cleanly: {e}");
+            tracing::warn!(error = %e, "failed to stop Raft cleanly: {e}");
         }
     }
 }

@@ -188,7 +188,7 @@ mod tests {
         );
         assert_eq!(election.step(Mono(1410), INPUT), ElectionAction::PreVote);
         let ElectionAction::Wait(again) = election.step(Mono(1411), INPUT) else {
-            panic!("asks again at once");
+            panic!("the pre-vote was retried without a delay");
         };
         assert!((1710..1860).contains(&again.0), "{again:?}");
         let heard = ElectionInput {
@@ -298,7 +298,10 @@ mod tests {
             last_contact: Mono(0),
             ..INPUT
         };
-        assert!(!grants(899, silent, None, (3, 9)), "promised at 600");
+        assert!(
+            !grants(899, silent, None, (3, 9)),
+            "a pre-vote was granted at 600"
+        );
         assert!(grants(900, silent, None, (3, 9)));
         assert!(!grants(9000, leading, Some(Mono(8900)), (3, 9)));
         assert!(grants(9000, leading, Some(Mono(8000)), (3, 9)));

@@ -471,7 +471,7 @@ impl Raft {
                 )
             }
             Err(why) => {
-                let why = format!("message from node {from} not understood: {why}");
+                let why = format!("failed to decode a Raft message from node {from}: {why}");
                 (Reply::Refused(why), RecordEncoding::Json)
             }
         };
@@ -498,7 +498,7 @@ impl Raft {
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
         if let Err(e) = self.inner.core().shutdown().await {
-            tracing::warn!("raft did not stop cleanly: {e}");
+            tracing::warn!(error = %e, "failed to stop Raft cleanly: {e}");
         }
         let store = self.inner.store.clone();
         // Joining the writer thread blocks.
@@ -506,7 +506,7 @@ impl Raft {
             .await
             .is_err()
         {
-            tracing::warn!("the store did not close cleanly");
+            tracing::warn!("failed to close the Raft store cleanly");
         }
     }
 }
@@ -754,7 +754,11 @@ impl Inner {
                 // Check first: openraft purges the log for a snapshot before it is validated.
                 if let Err(why) = super::snapshot::check_format(raw) {
                     if !self.snapshot_rejection_logged.swap(true, Ordering::Relaxed) {
-                        tracing::error!("rejected the snapshot from node {from}: {why}");
+                        tracing::error!(
+                            peer = %from,
+                            error = %why,
+                            "rejected the snapshot from node {from}: {why}"
+                        );
                     }
                     return Reply::Refused(format!(
                         "node {} cannot install the snapshot: {why}",
@@ -838,7 +842,11 @@ mod tests {
     fn large_writes_are_not_batched() {
         let mib = |sizes: &[usize]| batch_len(sizes.iter().map(|size| size << 20));
         assert_eq!(mib(&[1; 128]), 8);
-        assert_eq!(mib(&[30, 30, 1]), 1, "one alone is as long as it is");
+        assert_eq!(
+            mib(&[30, 30, 1]),
+            1,
+            "an oversized write gets its own entry"
+        );
         assert_eq!(mib(&[7, 30]), 1);
         assert_eq!(batch_len([100; 128].into_iter()), 128);
     }

@@ -128,10 +128,10 @@ impl Inner {
                  longer join",
                 self.state.borrow().level()
             ),
-            SubmitResult::Applied(result) => tracing::info!(
-                "cluster level not raised: {}",
-                result.outcome.message().unwrap_or_default()
-            ),
+            SubmitResult::Applied(response) => {
+                let error = response.outcome.message().unwrap_or_default();
+                tracing::info!(%error, "the cluster level was not raised: {error}");
+            }
             // Leadership was lost; the new leader will retry.
             _ => {}
         }

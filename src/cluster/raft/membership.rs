@@ -25,6 +25,21 @@ pub(crate) enum MembershipStep {
     HandOver,
 }
 
+impl std::fmt::Display for MembershipStep {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let list = |ids: &BTreeSet<NodeId>| {
+            let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+            ids.join(", ")
+        };
+        match self {
+            Self::Add(id) => write!(f, "adding node {id} as a learner"),
+            Self::Voters(ids) => write!(f, "setting the voters to nodes {}", list(ids)),
+            Self::Drop(ids) => write!(f, "removing nodes {}", list(ids)),
+            Self::HandOver => f.write_str("transferring leadership before this node stops voting"),
+        }
+    }
+}
+
 /// Returns the next step, if any.
 pub(crate) fn next_step(
     me: NodeId,

@@ -338,6 +338,7 @@ impl PeerConnection {
             AppendEntriesResponse::PartialSuccess(upto) => self.matched = self.matched.max(*upto),
             AppendEntriesResponse::Conflict if prev_log_id <= self.matched => {
                 tracing::error!(
+                    peer = %self.to,
                     "node {} is missing log entries that it had acknowledged: its disk was rolled \
                      back, for example by restoring a VM snapshot. The entries are being resent, \
                      but any that were stored only there and on a node that has since failed are \
@@ -519,14 +520,14 @@ mod tests {
         assert_eq!(
             ack_time(&[ids(&[1, 2, 3])]),
             Some(Mono(60)),
-            "3 is of an older term"
+            "node 3 acknowledged an older term"
         );
         acks.record(NodeId(3), 4, Mono(80));
         assert_eq!(ack_time(&[ids(&[1, 2, 3])]), Some(Mono(80)));
         assert_eq!(
             ack_time(&[ids(&[1, 2, 3]), ids(&[1, 2])]),
             Some(Mono(60)),
-            "both of a change"
+            "a joint configuration needs both majorities"
         );
         assert_eq!(ack_time(&[ids(&[1, 2, 3, 4, 5])]), Some(Mono(60)));
     }

@@ -393,8 +393,8 @@ fn unsupported_redb_version(path: &Path) -> Option<u8> {
 #[cfg(test)]
 fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
     let db = Database::open(dir.join("raft.redb")).expect("opened");
-    let txn = db.begin_write().expect("begun");
-    let mut meta = txn.open_table(META_TABLE).expect("there");
+    let txn = db.begin_write().expect("transaction started");
+    let mut meta = txn.open_table(META_TABLE).expect("present");
     let sealed = seal(name, content);
     meta.insert(name, sealed.as_slice()).expect("written");
     drop(meta);
@@ -430,7 +430,7 @@ mod tests {
     /// Returns whether the first page is in the page cache, or `None` if the file system cannot
     /// tell.
     fn cached(path: &Path) -> Option<bool> {
-        let file = File::open(path).expect("there");
+        let file = File::open(path).expect("present");
         let mut page = [0; 512];
         let read = preadv2(
             &file,

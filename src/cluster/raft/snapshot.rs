@@ -192,9 +192,12 @@ mod tests {
     #[test]
     fn level_1_snapshot_is_readable_by_older_releases() {
         let bytes = save(&State::default(), &Dedup::default());
-        let content = unseal("snapshot", &bytes).expect("whole");
+        let content = unseal("snapshot", &bytes).expect("intact");
         let json: serde_json::Value = serde_json::from_slice(content).expect("JSON");
         assert_eq!(json["format"], 1);
-        assert!(json.get("level").is_none(), "a word that they do not know");
+        assert!(
+            json.get("level").is_none(),
+            "older releases do not know this key"
+        );
     }
 }

@@ -218,10 +218,13 @@ impl Store {
             && recorded.incarnation == identity.incarnation
             && recorded.commit > commit_number
         {
-            let lost = format!("{} is known to have been written", recorded.commit);
+            let lost = format!(
+                "{TAIL_FILE} shows that commit {} was written",
+                recorded.commit
+            );
             return Err(corruption_error(
                 &path,
-                &format!("commit {commit_number} as the newest"),
+                &format!("the data after commit {commit_number}"),
                 &lost,
             ));
         }
@@ -252,7 +255,7 @@ impl Store {
         let thread = std::thread::Builder::new()
             .name("raft-store".into())
             .spawn(move || writer.run(&queue))
-            .map_err(|e| disk_error("start the writer of", &path, &e))?;
+            .map_err(|e| disk_error("start the writer thread for", &path, &e))?;
         let inner = Inner {
             path,
             identity,
@@ -370,7 +373,10 @@ impl Store {
         if let Some(thread) = thread
             && thread.join().is_err()
         {
-            tracing::error!("the writer of {} panicked", self.inner.path.display());
+            tracing::error!(
+                path = %self.inner.path.display(),
+                "the writer thread of {} panicked", self.inner.path.display()
+            );
         }
         drop(self.inner.db.lock().expect("no panic while held").take());
     }
@@ -424,7 +430,11 @@ impl Writer {
             if let Err(error) = &result
                 && broken.is_none()
             {
-                tracing::error!("{error}: this node can no longer participate in the cluster");
+                tracing::error!(
+                    path = %self.path.display(),
+                    %error,
+                    "{error}: this node can no longer participate in the cluster"
+                );
                 self.sequencer.fail_deferred(error);
                 broken = Some(error.clone());
             }
@@ -473,7 +483,7 @@ impl Writer {
         // The tail file only helps at the next start; a full disk must not stop a node whose log
         // was written.
         if let Err(e) = write_tail(&self.tail, self.incarnation, self.commit_number) {
-            tracing::warn!("failed to write {TAIL_FILE}: {e}");
+            tracing::warn!(path = TAIL_FILE, error = %e, "failed to write {TAIL_FILE}: {e}");
         }
         Ok(())
     }
@@ -580,7 +590,7 @@ pub(super) mod tests {
                 std::thread::sleep(Duration::from_millis(1));
             }
             match self.fails.load(Ordering::SeqCst) {
-                true => Err(io::Error::other("on purpose")),
+                true => Err(io::Error::other("injected failure")),
                 false => Ok(()),
             }
         }

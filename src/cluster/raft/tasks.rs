@@ -110,12 +110,17 @@ pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
         let busy_ms = inner.log.disk_progress().stalled_ms(Mono::now());
         if busy_ms > max_stall_ms && hung_ms == 0 {
             tracing::error!(
+                path = %inner.config.dir.display(),
                 "a disk write in {} has been stalled for {busy_ms} ms: until it completes, this \
                  node cannot lead or acknowledge log entries; check dmesg",
                 inner.config.dir.display()
             );
         } else if busy_ms <= max_stall_ms && hung_ms > 0 {
-            tracing::warn!("the disk has recovered after stalling for at least {hung_ms} ms");
+            tracing::warn!(
+                path = %inner.config.dir.display(),
+                "the disk of {} has recovered after stalling for at least {hung_ms} ms",
+                inner.config.dir.display()
+            );
             hung_ms = 0;
         }
         if busy_ms > max_stall_ms {
@@ -145,13 +150,13 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
                 && let Some(step) = plan
             {
                 busy = true;
-                tracing::info!("membership: {step:?}");
+                tracing::info!("changing the Raft membership: {step}");
                 if step == membership::MembershipStep::HandOver {
                     if let Err(e) = Arc::clone(&inner).step_down(None).await {
-                        tracing::warn!("failed to hand over leadership: {e}");
+                        tracing::warn!(error = %e, "failed to hand over leadership: {e}");
                     }
                 } else if let Err(e) = membership::execute_step(&inner.core(), step).await {
-                    tracing::warn!("failed to change voters, will try again: {e}");
+                    tracing::warn!(error = %e, "failed to change the Raft voters; retrying: {e}");
                 }
             }
             busy |= inner.has_pending_voter_change(&known_members);
@@ -282,10 +287,10 @@ impl Inner {
     }
 
     async fn campaign(&self) {
-        tracing::info!("node {} is starting an election", self.me);
+        tracing::info!(node = %self.me, "node {} is starting an election", self.me);
         self.record_pre_vote_grant(self.me);
         if let Err(e) = self.core().trigger().elect().await {
-            tracing::warn!("failed to start an election: {e}");
+            tracing::warn!(error = %e, "failed to start an election: {e}");
         }
     }
 
@@ -324,6 +329,7 @@ impl Inner {
             }
         }
         tracing::debug!(
+            node = %self.me,
             "pre-vote for node {} got no majority; granted by {granted_by:?}",
             self.me
         );

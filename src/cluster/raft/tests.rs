@@ -29,9 +29,9 @@ pub(super) fn identity(node: u32) -> Identity {
 
 pub(super) fn open(dir: &Path, node: u32) -> (Store, Log, Machine) {
     let opened = Store::open_with_contents(dir, Some(&identity(node)));
-    let (store, contents) = opened.expect("a sound store");
+    let (store, contents) = opened.expect("an intact store");
     let log = Log::new(store.clone(), &contents);
-    let machine = Machine::new(store.clone(), contents).expect("a sound snapshot");
+    let machine = Machine::new(store.clone(), contents).expect("an intact snapshot");
     (store, log, machine)
 }
 

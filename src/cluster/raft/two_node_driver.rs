@@ -89,8 +89,9 @@ impl TwoNode {
     pub(super) fn new(record: Option<TwoNodeRecord>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
         if let Some(record) = record.filter(|record| !record.alone) {
             tracing::warn!(
+                peer = %record.peer,
                 "ignoring the stored proof that node {} was down ({}): this node stopped before \
-                 it could continue alone, and the peer may have been told to continue since",
+                 it could continue alone, and the peer may have continued alone since",
                 record.peer,
                 record.proof
             );
@@ -151,7 +152,7 @@ impl TwoNode {
             .store(protocol.machine.is_raft_enabled(), Ordering::SeqCst);
         let now = protocol.machine.phase();
         if now != before {
-            tracing::info!("two nodes: {before:?} -> {now:?}");
+            tracing::info!("the two-node phase changed from {before:?} to {now:?}");
         }
         if now == Phase::Together && before != Phase::Fencing {
             self.last_response
@@ -544,14 +545,14 @@ impl Inner {
 
     async fn perform_effect(self: &Arc<Self>, effect: Effect) {
         match effect {
-            Effect::Say(text) => tracing::warn!("two nodes: {text}"),
+            Effect::Say(text) => tracing::warn!("two-node mode: {text}"),
             Effect::Fence(number) => {
                 let (peer, led) = {
                     let protocol = self.two_node.lock_state();
                     (protocol.peer, protocol.peer_was_leader)
                 };
                 let Some(peer) = peer else { return };
-                tracing::warn!("node {peer} is not responding; requesting fencing");
+                tracing::warn!(%peer, "node {peer} is not responding; requesting fencing");
                 let _ =
                     self.two_node
                         .request_sender
@@ -567,13 +568,16 @@ impl Inner {
                         let _ = self.two_node.step(&mut protocol, Event::ProofWritten);
                     }
                     Err(e) => {
-                        tracing::error!("failed to persist the proof that the peer is down: {e}")
+                        tracing::error!(
+                            error = %e,
+                            "failed to persist the proof that the peer is down: {e}"
+                        )
                     }
                 }
             }
             Effect::GoOnAlone => {
                 if let Err(e) = self.continue_alone().await {
-                    tracing::error!("failed to continue as the sole voter: {e}");
+                    tracing::error!(error = %e, "failed to continue as the sole voter: {e}");
                     self.instances.finish_restart(None);
                 }
             }
@@ -601,7 +605,7 @@ impl Inner {
         self.instances.begin_restart();
         let old = self.core();
         if let Err(e) = old.shutdown().await {
-            tracing::warn!("raft did not stop cleanly: {e}");
+            tracing::warn!(error = %e, "failed to stop Raft cleanly: {e}");
         }
         // Keep replicating to all nodes; the peer only loses its vote.
         let nodes: BTreeMap<NodeId, EmptyNode> = old
@@ -628,6 +632,7 @@ impl Inner {
         .await
         .map_err(|e| Error::Stopped(e.to_string()))?;
         tracing::warn!(
+            term = term_of(&position),
             "this node is the sole voter as of entry {} in term {}",
             position.index,
             term_of(&position)

@@ -266,7 +266,7 @@ impl std::str::FromStr for MemberRole {
             "learner" => Ok(Self::Learner),
             "witness" => Ok(Self::Witness),
             _ => Err(format!(
-                "`{text}` is not a role of a member: use voter, learner or witness"
+                "`{text}` is not a member role: use voter, learner or witness"
             )),
         }
     }
@@ -488,7 +488,10 @@ pub enum Error {
     #[error("no leader within {0} ms: a majority of the voters must be up and connected")]
     NoLeader(u64),
     /// The write timed out. It may have been applied, or may still be.
-    #[error("no answer within {0} ms: whether the write takes effect is unknown")]
+    #[error(
+        "no answer within {0} ms: whether the write takes effect is unknown; check the CIB before \
+         retrying"
+    )]
     Unknown(u64),
     /// The write is too large; nothing was written.
     #[error("the write is too large: {0} bytes, the limit is {1}")]

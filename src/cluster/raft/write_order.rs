@@ -207,16 +207,21 @@ mod tests {
         let failures = Arc::new(Mutex::new(Vec::new()));
         let callback = || -> WriteCallback {
             let failures = Arc::clone(&failures);
-            Box::new(move |result| failures.lock().expect("ok").push(result.is_err()))
+            Box::new(move |result| {
+                failures
+                    .lock()
+                    .expect("lock not poisoned")
+                    .push(result.is_err())
+            })
         };
         sequencer.submit(append(101), callback(), &mut Vec::new());
         sequencer.fail_deferred(&Error::Stopped("refused".into()));
         sequencer.submit(append(102), callback(), &mut Vec::new());
-        assert_eq!(*failures.lock().expect("ok"), [true, true]);
+        assert_eq!(*failures.lock().expect("lock not poisoned"), [true, true]);
         assert_eq!(
             released_writes(&mut sequencer, append(6)),
             "add 6",
-            "what fits is written"
+            "a contiguous append is still written"
         );
     }
 }

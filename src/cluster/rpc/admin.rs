@@ -61,7 +61,7 @@ pub async fn serve(
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("admin socket listener failed: {e}");
+            tracing::error!(error = %e, "the admin socket listener failed: {e}");
         }
     });
     Ok(ListenerHandle::with_addresses(Vec::new(), stop))
@@ -77,7 +77,7 @@ fn bind(socket: &Path) -> std::io::Result<UnixListener> {
             return Err(std::io::Error::other("the path exists and is not a socket"));
         }
         if std::os::unix::net::UnixStream::connect(socket).is_ok() {
-            return Err(std::io::Error::other("another daemon listens on it"));
+            return Err(std::io::Error::other("another daemon is listening on it"));
         }
         std::fs::remove_file(socket)?;
     }
@@ -129,7 +129,7 @@ impl AdminGrpcService {
         match grant {
             Ok(grant) => Ok((caller, grant, decoded)),
             Err(denied) => {
-                tracing::warn!("{denied}");
+                tracing::warn!(error = %denied, "{denied}");
                 Err(AdminRejection::Response(AdminResponse::failed(
                     CrmExit::INSUFFICIENT_PRIV,
                     denied.to_string(),

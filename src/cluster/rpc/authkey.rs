@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(text, authkey(&elsewhere, &trusted));
         keep_authkey(&path, &text).expect("writable");
         let mode = std::fs::metadata(&path)
-            .expect("there")
+            .expect("present")
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
@@ -239,8 +239,10 @@ mod tests {
             &format!("{GENERATED_FILE_HEADER}{SECRET_LINE_PREFIX}x\n"),
         )
         .expect("left alone");
-        assert_eq!(std::fs::read(&path).expect("there"), [0xff; 4096]);
-        let supplied = Secret::of_people(&path).expect("readable").expect("theirs");
+        assert_eq!(std::fs::read(&path).expect("present"), [0xff; 4096]);
+        let supplied = Secret::of_people(&path)
+            .expect("readable")
+            .expect("operator-supplied");
         let read = Authkey::read(&path).expect("long enough");
         assert!(is_same_secret(&read.secret, &supplied));
         assert!(read.roots().expect("nothing to read").is_none());

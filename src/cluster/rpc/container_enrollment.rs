@@ -229,14 +229,15 @@ pub async fn await_name(
             // enroll this one.
             Ok((_, Ok(Err(e)))) if is_alpn_mismatch(&e) => continue,
             Ok((from, Ok(Err(e)))) => {
-                tracing::warn!(
-                    "refused a connection from {from}: {}",
-                    tls::explain_handshake_error(&e)
-                );
+                let error = tls::explain_handshake_error(&e);
+                tracing::warn!(peer = %from, %error, "refused a connection from {from}: {error}");
                 continue;
             }
             Ok((from, Err(_))) => {
-                tracing::warn!("refused a connection from {from}: handshake timed out");
+                tracing::warn!(
+                    peer = %from,
+                    "refused a connection from {from}: handshake timed out"
+                );
                 continue;
             }
             Err(_) => continue,

@@ -142,7 +142,8 @@ pub(super) fn check_name(name: &NodeName) -> Result<(), Error> {
     Err(Error::Refused {
         exit: CrmExit::USAGE,
         message: format!(
-            "`{text}` cannot be a node's name: use letters, digits, `-`, `_` and `.`, a letter or digit first"
+            "`{text}` is not a valid node name: use letters, digits, `-`, `_` and `.`, and start \
+             with a letter or digit"
         ),
     })
 }
@@ -237,8 +238,8 @@ impl JoinHandler {
         let authority = all.next().ok_or_else(|| Error::Refused {
             exit: CrmExit::UNSATISFIED,
             message:
-                "this member can't sign at the moment because the cluster CA is being rotated: \
-                 try another member"
+                "this member cannot sign certificates while the cluster CA is being rotated: try \
+                 another member"
                     .into(),
         })?;
         let first = authority.fingerprint();
@@ -343,7 +344,7 @@ impl JoinHandler {
             until_s: good_until(&state.cib, clock::wall_s()),
         };
         let certificate = authority.sign(&request, spec)?;
-        tracing::info!("node {id} joined as {role}");
+        tracing::info!(node = %id, "node {id} joined as {role}");
         Ok(JoinAccepted {
             id,
             role,

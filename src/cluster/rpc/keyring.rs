@@ -149,7 +149,8 @@ impl Keyring {
     ) -> std::io::Result<(NodeId, u64)> {
         let fields = tls::parse_certificate_fields(certificate).unwrap_or_default();
         let node = fields.node;
-        let node = node.ok_or_else(|| std::io::Error::other("its certificate names no node"))?;
+        let node =
+            node.ok_or_else(|| std::io::Error::other("its certificate contains no node id"))?;
         Ok((node, fields.generation))
     }
 
@@ -200,7 +201,7 @@ impl Keyring {
         // `node.key` is now ignored, so a crash before its removal is harmless.
         match std::fs::remove_file(data.join("node.key")) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!("failed to remove the old node.key: {e}");
+                tracing::warn!(error = %e, "failed to remove the old node.key: {e}");
             }
             _ => {}
         }
@@ -251,9 +252,9 @@ pub fn renew_if_ended(
         .find(|it| Some(it.fingerprint()) == issuer);
     let Some(authority) = authority else {
         return Err(Error::Tls(format!(
-            "this node's certificate has expired, {} The node can't issue a new one, and other \
-             nodes will reject its connections: remove it (`crm cluster remove`) and let it join \
-             again",
+            "this node's certificate has expired {}. The node has no CA key to issue a new one, \
+             and other nodes will reject its connections: remove it (`crm cluster remove`) and let \
+             it join again",
             tls::clock_hint(now_s)
         )));
     };

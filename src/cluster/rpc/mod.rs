@@ -160,7 +160,8 @@ pub enum Error {
     },
     /// This node is a member already.
     #[error(
-        "this node is already node {node} of cluster `{cluster}`: remove it there and delete {path} first"
+        "this node is already node {node} of cluster `{cluster}`: remove it from that cluster and \
+         delete {path} first"
     )]
     Joined {
         /// The node id.

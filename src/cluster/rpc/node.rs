@@ -412,7 +412,8 @@ pub fn parse_address(text: &str, port: u16) -> Result<SocketAddr, Error> {
     found.ok_or_else(|| Error::Refused {
         exit: CrmExit::NO_HOST,
         message: format!(
-            "`{text}` is not an address: write 192.0.2.11, 192.0.2.11:5405 or [2001:db8::1]:5405"
+            "`{text}` is not an address or a known host name: use a form such as 192.0.2.11, \
+             192.0.2.11:5405 or [2001:db8::1]:5405"
         ),
     })
 }
@@ -436,6 +437,7 @@ pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let parsed = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
     for name in unknown {
         tracing::warn!(
+            path = %path.display(),
             "{}: `{name}` is not a setting of this release and is ignored",
             path.display()
         );
@@ -594,7 +596,9 @@ mod tests {
         let config = NodeConfig::load(&paths).expect("it starts");
         assert_eq!(config.name, "n1");
         std::fs::write(paths.config(), text.replace("node = 1", "node = 'x'")).expect("written");
-        let error = NodeConfig::load(&paths).expect_err("no number").to_string();
+        let error = NodeConfig::load(&paths)
+            .expect_err("the node id is not a number")
+            .to_string();
         assert!(
             error.contains("node.toml") && error.contains("node = 'x'"),
             "{error}"

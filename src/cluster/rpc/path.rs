@@ -230,9 +230,12 @@ impl PathMonitor {
     fn record_response(&self, took: Option<Duration>) {
         let transition = self.health().record_response(Mono::now(), took);
         match transition {
-            Some(PathTransition::Up(None)) => tracing::info!("{} is up", self.name()),
+            Some(PathTransition::Up(None)) => tracing::info!(
+                peer = %self.node,
+                "{} is up", self.name()
+            ),
             Some(PathTransition::Up(Some(ms))) => {
-                tracing::info!("{} is up again after {ms} ms", self.name())
+                tracing::info!(peer = %self.node, "{} is up again after {ms} ms", self.name())
             }
             Some(PathTransition::Down) | None => {}
         }
@@ -241,7 +244,7 @@ impl PathMonitor {
     fn record_failure(&self, why: &str) {
         let transition = self.health().record_failure(Mono::now(), why);
         if transition == Some(PathTransition::Down) {
-            tracing::warn!("{} is down: {why}", self.name());
+            tracing::warn!(peer = %self.node, error = %why, "{} is down: {why}", self.name());
         }
     }
 

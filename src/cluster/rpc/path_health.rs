@@ -154,7 +154,11 @@ mod tests {
             health.record_response(Mono(5), Some(MS)),
             Some(PathTransition::Up(None))
         );
-        assert_eq!(health.record_response(Mono(6), None), None, "told once");
+        assert_eq!(
+            health.record_response(Mono(6), None),
+            None,
+            "the transition is reported once"
+        );
         assert_eq!(
             health.record_failure(Mono(100), "no answer"),
             Some(PathTransition::Down)
@@ -162,20 +166,20 @@ mod tests {
         assert_eq!(
             health.record_failure(Mono(200), "no route"),
             None,
-            "told once"
+            "the transition is reported once"
         );
         assert_eq!(health.error(), Some("no route"), "the newest reason");
         assert_eq!(health.time_in_state_ms(Mono(300)), 200);
         assert_eq!(
             health.record_response(Mono(300), None),
             None,
-            "once is chance"
+            "one response is not enough"
         );
         assert_eq!(health.record_failure(Mono(310), "no answer"), None);
         assert_eq!(
             health.record_response(Mono(400), None),
             None,
-            "counted anew"
+            "a failure resets the count"
         );
         let up = health.record_response(Mono(500), None);
         assert_eq!(up, Some(PathTransition::Up(Some(400))));
@@ -189,7 +193,7 @@ mod tests {
         assert_eq!(
             health.condition(),
             PathCondition::Unknown,
-            "nothing to doubt yet"
+            "an unused path cannot become suspect"
         );
         health.record_response(Mono(1), None);
         health.mark_suspect();

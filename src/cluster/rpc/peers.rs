@@ -278,7 +278,7 @@ impl PeerPaths {
             }
         }
         let why = match reasons.is_empty() {
-            true => "it has no address".to_owned(),
+            true => "no address is configured for it".to_owned(),
             false => reasons.join("; "),
         };
         Err(match maybe_delivered {

@@ -462,7 +462,7 @@ pub async fn serve_remote(
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("listener for cluster members failed: {e}");
+            tracing::error!(error = %e, "the listener for cluster members failed: {e}");
         }
     });
     Ok(ListenerHandle::with_addresses(bound, stop))
@@ -534,17 +534,20 @@ mod tests {
         assert_eq!(known, Ok(Ok(FromRemote::Leaving)));
         let unknown_json = decode_known_message::<FromRemote>(&frame(r#"{"Sings": "loud"}"#));
         assert_eq!(
-            unknown_request_response(&unknown_json.expect_err("nobody knows it")),
+            unknown_request_response(&unknown_json.expect_err("the message is unknown")),
             None
         );
         let malformed = decode_known_message::<FromRemote>(&frame("{"));
-        assert!(malformed.is_ok_and(|item| item.is_err()), "that is no word");
+        assert!(
+            malformed.is_ok_and(|item| item.is_err()),
+            "malformed JSON is an error"
+        );
 
         let request = r#"{"Ask": [7, {"uid": 0}, {"Sing": "loud"}]}"#;
-        let unknown_json =
-            decode_known_message::<FromRemote>(&frame(request)).expect_err("nobody knows it");
+        let unknown_json = decode_known_message::<FromRemote>(&frame(request))
+            .expect_err("the message is unknown");
         let Some(ToRemote::Answer(7, response)) = unknown_request_response(&unknown_json) else {
-            panic!("the tool waits for an answer");
+            panic!("expected an error response for the tool");
         };
         assert!(matches!(*response, AdminResponse::Failed { .. }));
     }

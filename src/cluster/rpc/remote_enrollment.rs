@@ -137,7 +137,7 @@ impl JoinHandler {
         let (authority, ca) = self.signing_ca(&state)?;
         let until_s = good_until(&state.cib, clock::wall_s());
         let certificate = authority.sign_remote(&request, self.cluster, &name, until_s)?;
-        tracing::info!("a machine has enrolled as remote node {name}");
+        tracing::info!(node = %name, "a machine has enrolled as remote node {name}");
         Ok(EnrollmentResponse {
             name,
             cluster_name: state.name.clone(),
@@ -169,7 +169,8 @@ pub(super) fn reject_if_remote_node(paths: &Paths) -> Result<(), Error> {
     Err(Error::Refused {
         exit: CrmExit::EXISTS,
         message: format!(
-            "this machine is a remote node: delete {} first, and its resource from the cluster",
+            "this machine is already a remote node: first delete its resource from the cluster, \
+             and the file {}",
             path.display()
         ),
     })

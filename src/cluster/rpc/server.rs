@@ -122,7 +122,7 @@ pub async fn serve(
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), end)
             .await;
         if let Err(e) = served {
-            tracing::error!("peer listener failed: {e}");
+            tracing::error!(error = %e, "the peer listener failed: {e}");
         }
     });
     Ok(ListenerHandle {
@@ -162,7 +162,7 @@ impl PeerListeners {
             match listen(*address) {
                 Ok(listener) => {
                     if self.bind_errors.remove(address).is_some() {
-                        tracing::info!("listening for peers on {address} now");
+                        tracing::info!("now listening for peers on {address}");
                     }
                     let (keys, preauth_slots) = (self.keys.clone(), self.preauth_slots.clone());
                     let task = tokio::spawn(accept(
@@ -176,7 +176,7 @@ impl PeerListeners {
                 Err(e) => {
                     let why = cannot_listen(*address, &e);
                     if self.bind_errors.get(address) != Some(&why) {
-                        tracing::warn!("failed to listen for peers: {why}");
+                        tracing::warn!(error = %why, "failed to listen for peers: {why}");
                     }
                     self.bind_errors.insert(*address, why);
                 }
@@ -226,7 +226,7 @@ pub(super) async fn accept<Handshake>(
             Ok(accepted) => accepted,
             Err(e) => {
                 // For example, out of file descriptors. Back off instead of spinning.
-                tracing::warn!("failed to accept a connection: {e}");
+                tracing::warn!(error = %e, "failed to accept a connection: {e}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
@@ -245,12 +245,17 @@ pub(super) async fn accept<Handshake>(
                     let _ = streams.send(Ok(connection)).await;
                 }
                 Ok(Err(e)) => {
+                    let error = tls::explain_handshake_error(&e);
                     tracing::warn!(
-                        "refused a connection from {from}: {}",
-                        tls::explain_handshake_error(&e)
+                        peer = %from,
+                        %error,
+                        "refused a connection from {from}: {error}"
                     );
                 }
-                Err(_) => tracing::warn!("refused a connection from {from}: no handshake"),
+                Err(_) => tracing::warn!(
+                    peer = %from,
+                    "refused a connection from {from}: handshake timed out"
+                ),
             }
         });
         handshakes.push_back(pending.abort_handle());
@@ -420,7 +425,10 @@ impl PeerGrpcService {
         let (from, generation) =
             from.ok_or_else(|| Status::unauthenticated("a client certificate is required"))?;
         if self.keys.is_superseded(from, generation) {
-            let why = format!("node {from} has a newer certificate: connect with that");
+            let why = format!(
+                "node {from} has a newer certificate than the one presented: reconnect with the \
+                 newer one"
+            );
             return Err(Status::unauthenticated(why));
         }
         if self.raft.local().was_removed(from) {

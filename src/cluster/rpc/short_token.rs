@@ -299,7 +299,7 @@ mod tests {
         assert!(
             "oil0-0000-0000-0000"
                 .parse::<ShortCode>()
-                .expect("like digits")
+                .expect("lookalike letters are read as digits")
                 .0
                 .starts_with("011")
         );

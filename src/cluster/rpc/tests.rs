@@ -103,7 +103,7 @@ fn directory() -> (Arc<TempDir>, Paths) {
 
 async fn start(dir: Arc<TempDir>, paths: Paths) -> Node {
     let config = Arc::new(NodeConfig::load(&paths).expect("written by init or join"));
-    let keys = Keyring::load(&paths, config.cluster, config.node).expect("fit");
+    let keys = Keyring::load(&paths, config.cluster, config.node).expect("valid keys");
     let peers = Peers::new(keys.clone());
     let raft = Raft::start(config.raft(&paths), Arc::new(peers.clone()))
         .await
@@ -145,21 +145,21 @@ async fn bootstrapped() -> Node {
         addresses: vec![free_address()],
         lease_addresses: Vec::new(),
     };
-    init(&paths, params.clone()).expect("made");
+    init(&paths, params.clone()).expect("created");
     let again = init(&paths, params).expect_err("is a member").to_string();
     assert!(
         again.contains("already node 1 of cluster `demo`"),
         "{again}"
     );
     let node = start(dir, paths).await;
-    wait_until("founded", || node.raft.local().uuid.is_some()).await;
+    wait_until("bootstrapped", || node.raft.local().uuid.is_some()).await;
     node
 }
 
 async fn token(node: &Node, role: MemberRole) -> JoinToken {
     make_token(&node.raft, &node.common.ca_fingerprint(), (role, None), 60)
         .await
-        .expect("handed out")
+        .expect("token issued")
 }
 
 fn joining(token: JoinToken, name: &str) -> JoinParams {
@@ -180,11 +180,11 @@ async fn new_member_inherits_the_timing_profile() {
         addresses: vec![free_address()],
         lease_addresses: Vec::new(),
     };
-    let mut config = init(&paths, params).expect("made");
+    let mut config = init(&paths, params).expect("created");
     config.profile = super::Profile::Wan;
     config.save(&paths).expect("saved");
     let first = start(dir, paths).await;
-    wait_until("founded", || first.raft.local().uuid.is_some()).await;
+    wait_until("bootstrapped", || first.raft.local().uuid.is_some()).await;
 
     let (_dir, paths) = directory();
     let token = token(&first, MemberRole::Learner).await;
@@ -198,9 +198,9 @@ async fn joined(member: &Node, name: &str, role: MemberRole) -> Node {
     let token = token(member, role).await;
     // Round-trip the token through its text form.
     let token = token.to_string().parse().expect("the same");
-    join(&paths, joining(token, name)).await.expect("let in");
+    join(&paths, joining(token, name)).await.expect("admitted");
     let node = start(dir, paths).await;
-    wait_until("it knows itself", || {
+    wait_until("the new member has applied its own join", || {
         node.raft.local().member_named(name).is_some()
     })
     .await;
@@ -251,7 +251,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
             .filter(|node| node.raft.leadership().borrow().mine)
             .count()
     };
-    wait_until("one leads", || leads() == 1).await;
+    wait_until("a leader exists", || leads() == 1).await;
 
     let mut times = Vec::new();
     for (number, node) in nodes.iter().enumerate() {
@@ -259,7 +259,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         let write = AdminRequest::Write {
             client: Uuid::new_v4(),
             seq: 1,
-            command: Box::new(set("word", &format!("w{number}"))),
+            command: Box::new(set("option", &format!("w{number}"))),
         };
         let began = Instant::now();
         let response = tool.call(&write).await.expect("answered");
@@ -288,7 +288,10 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         .expect("written")
         .clone();
     assert_eq!(last.node, "n3");
-    assert!(!last.user.is_empty(), "the user is who the kernel says");
+    assert!(
+        !last.user.is_empty(),
+        "the user comes from the peer credentials"
+    );
     let status = second.common.status();
     assert!(status.quorate);
     assert_eq!(status.paths.len(), 2);
@@ -296,10 +299,10 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         state
             .cib
             .section("nodes")
-            .expect("there")
+            .expect("present")
             .find_id("3")
             .is_none(),
-        "a witness runs nothing"
+        "a witness has no node entry"
     );
 
     let who = PeerRequest::Call("who".into(), serde_json::Value::Null);
@@ -326,7 +329,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
             .common
             .answer(&caller, AccessGrant::All, &request)
             .await
-            .expect("common");
+            .expect("handled by the common handler");
         assert_eq!(response, AdminResponse::Done);
     }
     wait_until("n2 leads", || second.raft.leadership().borrow().mine).await;
@@ -335,13 +338,13 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
         .common
         .answer(&caller, AccessGrant::All, &request)
         .await
-        .expect("common");
+        .expect("handled by the common handler");
     assert_eq!(response, AdminResponse::Done);
     let call_as_removed = async || {
         let call = PeerRequest::Call("who".into(), serde_json::Value::Null);
         third.peers.call(NodeId(1), &call).await
     };
-    wait_until("applied there", || {
+    wait_until("the removal is applied on n1", || {
         first.raft.local().was_removed(NodeId(3))
     })
     .await;
@@ -376,7 +379,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     // The cluster decides expiry, regardless of the token's content and the local clock.
     let authority = first.common.ca_fingerprint();
     let old = make_token(&first.raft, &authority, (MemberRole::Voter, None), 0).await;
-    let mut old = old.expect("handed out");
+    let mut old = old.expect("token issued");
     old.expires_s += 3600;
     let (exit, text) = refused(old).await;
     assert!(
@@ -412,7 +415,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     };
     join(&paths, joining(by_a_wrong_clock, "n2"))
         .await
-        .expect("let in");
+        .expect("admitted");
     let (_dir, paths) = directory();
     let used = join(&paths, joining(good, "n4"))
         .await
@@ -455,8 +458,11 @@ async fn client_receives_changes_and_reports_missing_daemon() {
     let node = bootstrapped().await;
     let mut tool = Client::connect(&node.paths.socket).await.expect("listens");
     let mut changes = tool.subscribe().await.expect("allowed");
-    node.raft.propose(set("word", "x")).await.expect("written");
-    let notice = changes.next().await.expect("one").expect("well");
+    node.raft
+        .propose(set("option", "x"))
+        .await
+        .expect("written");
+    let notice = changes.next().await.expect("one").expect("no stream error");
     assert_eq!(notice.version, node.raft.local().cib.version().to_string());
 
     let (socket, limit) = (node.paths.socket.clone(), Duration::from_secs(5));
@@ -468,7 +474,7 @@ async fn client_receives_changes_and_reports_missing_daemon() {
     ));
     let nobody = node.paths.data.join("nobody.sock");
     let Err(error) = Client::connect(&nobody).await else {
-        panic!("nobody listens");
+        panic!("expected the connection to fail");
     };
     assert!(
         error.to_string().contains("is `systole daemon` running?"),

@@ -398,20 +398,20 @@ pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
             CertError::Expired | CertError::ExpiredContext { .. },
         )) => {
             format!(
-                "its certificate has expired, {}",
+                "its certificate has expired {}",
                 clock_hint(clock::wall_s())
             )
         }
         Some(rustls::Error::InvalidCertificate(
             CertError::NotValidYet | CertError::NotValidYetContext { .. },
         )) => format!(
-            "its certificate is not valid yet, {}",
+            "its certificate is not valid yet {}",
             clock_hint(clock::wall_s())
         ),
         Some(rustls::Error::AlertReceived(rustls::AlertDescription::CertificateExpired)) => {
             format!(
                 "the peer considers this node's certificate expired or not valid yet: compare its \
-                 clock with this machine's, which says {}",
+                 clock with this machine's, which shows {}",
                 DateTime::from_epoch(clock::wall_s())
             )
         }
@@ -428,7 +428,7 @@ pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
 /// Returns a hint with the local time, on which certificate validity depends.
 pub(super) fn clock_hint(now_s: i64) -> String {
     let now = DateTime::from_epoch(now_s);
-    format!("by this machine's clock, which says {now}: is that right?")
+    format!("according to this machine's clock (check that {now} is correct)")
 }
 
 pub(super) fn crypto_provider() -> Arc<CryptoProvider> {

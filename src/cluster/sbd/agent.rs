@@ -234,7 +234,7 @@ mod tests {
     fn lists_slots_and_sends_messages() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let disk = dir.path().join("disk");
-        std::fs::write(&disk, vec![0; 1 << 20]).expect("ours");
+        std::fs::write(&disk, vec![0; 1 << 20]).expect("writable");
         let prepare = |args: &str| {
             let line = format!("sbd -d {} {args}", disk.display());
             let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -258,7 +258,7 @@ mod tests {
         assert!(invoke("off", "h2").0.is_err());
         assert!(invoke("off", "").0.is_err());
         assert!(invoke("metadata", "").1.contains("name=\"devices\""));
-        std::fs::write(&disk, vec![0; 1 << 20]).expect("ours");
+        std::fs::write(&disk, vec![0; 1 << 20]).expect("writable");
         assert!(invoke("monitor", "").0.is_err());
         let args = ["-o", "off", "--devices=a,b", "-n", "h1"].map(str::to_owned);
         assert_eq!(

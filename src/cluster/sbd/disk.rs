@@ -266,7 +266,7 @@ mod tests {
         let path = dir.join("disk");
         let mut bytes = header.encode();
         bytes.resize(1 << 20, 0);
-        std::fs::write(&path, bytes).expect("ours");
+        std::fs::write(&path, bytes).expect("writable");
         path
     }
 
@@ -274,24 +274,24 @@ mod tests {
     fn node_finds_its_slot_and_message() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = create_disk(dir.path(), 1);
-        let mut disk = Disk::open(&path, true).expect("it was made");
-        assert_eq!(disk.slot_of("h1").expect("there is room"), 0);
-        assert_eq!(disk.slot_of("h2").expect("there is room"), 1);
-        assert_eq!(disk.slot_of("H1").expect("it has one"), 0);
-        let mut other = Disk::open(&path, true).expect("it was made");
-        let slot = other.slot_of("h2").expect("it has one");
-        other.order(slot, Message::Reset, "h1").expect("ours");
+        let mut disk = Disk::open(&path, true).expect("the disk is initialized");
+        assert_eq!(disk.slot_of("h1").expect("a slot is free"), 0);
+        assert_eq!(disk.slot_of("h2").expect("a slot is free"), 1);
+        assert_eq!(disk.slot_of("H1").expect("the node has a slot"), 0);
+        let mut other = Disk::open(&path, true).expect("the disk is initialized");
+        let slot = other.slot_of("h2").expect("the node has a slot");
+        other.order(slot, Message::Reset, "h1").expect("writable");
         let mailbox = disk.orders(1, "h2").expect("it is there");
         assert_eq!(
             (mailbox.message, mailbox.from.as_str()),
             (Ok(Message::Reset), "h1")
         );
         assert_eq!(
-            disk.orders(0, "h1").expect("there").message,
+            disk.orders(0, "h1").expect("present").message,
             Ok(Message::Clear)
         );
-        disk.slot_of("h3").expect("there is room");
-        let full = disk.slot_of("h4").expect_err("three have all");
+        disk.slot_of("h3").expect("a slot is free");
+        let full = disk.slot_of("h4").expect_err("all three slots are taken");
         assert!(full.to_string().contains("no free slot"), "{full}");
     }
 
@@ -299,11 +299,11 @@ mod tests {
     fn detects_reinitialized_disk() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = create_disk(dir.path(), 1);
-        let mut disk = Disk::open(&path, true).expect("it was made");
-        let slot = disk.slot_of("h1").expect("there is room");
+        let mut disk = Disk::open(&path, true).expect("the disk is initialized");
+        let slot = disk.slot_of("h1").expect("a slot is free");
         create_disk(dir.path(), 2);
         assert!(matches!(disk.orders(slot, "h1"), Err(Error::Changed(_))));
-        std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
+        std::fs::write(&path, vec![0; 1 << 20]).expect("writable");
         assert!(matches!(disk.orders(slot, "h1"), Err(Error::NoHeader(_))));
         let refused = Disk::open(&path, false).expect_err("it is empty");
         assert!(refused.to_string().contains("create"), "{refused}");

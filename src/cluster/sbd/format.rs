@@ -266,7 +266,7 @@ mod tests {
         for (name, encoded) in MAILBOXES {
             let bytes = sector(encoded, 512);
             let mailbox = Mailbox::parse(&bytes);
-            let message = mailbox.message.expect("a word of sbd");
+            let message = mailbox.message.expect("a known message");
             assert_eq!((message.as_str(), mailbox.from.as_str()), (name, "vm"));
             assert_eq!(header.encode_mailbox(message, "vm"), bytes);
         }

@@ -223,7 +223,7 @@ mod tests {
             .chain(disks)
             .chain(command)
             .collect();
-        called_as(&args).expect("it was called so")
+        called_as(&args).expect("invoked as sbd")
     }
 
     #[test]
@@ -231,17 +231,17 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let [a, b, c] = ["a", "b", "c"].map(|name| dir.path().join(name));
         for disk in [&a, &b] {
-            std::fs::write(disk, vec![0; 1 << 20]).expect("ours");
-            assert_eq!(sbd(&[disk], &["list"]), 1, "nobody has prepared it");
+            std::fs::write(disk, vec![0; 1 << 20]).expect("writable");
+            assert_eq!(sbd(&[disk], &["list"]), 1, "the disk is not initialized");
             assert_eq!(sbd(&[disk], &["-2", "0", "-4", "0", "create"]), 0);
             assert_eq!(sbd(&[disk], &["allocate", "h1"]), 0);
             assert_eq!(sbd(&[disk], &["dump"]), 0);
             assert_eq!(sbd(&[disk], &["list", "None"]), 0, "as fence_sbd calls it");
         }
         assert_eq!(sbd(&[&a, &b, &c], &["message", "h1", "reset"]), 0);
-        let mut disk = Disk::open(&b, false).expect("it was made");
+        let mut disk = Disk::open(&b, false).expect("the disk is initialized");
         assert_eq!(
-            disk.orders(0, "h1").expect("there").message,
+            disk.orders(0, "h1").expect("present").message,
             Ok(Message::Reset)
         );
         assert_eq!(sbd(&[&a, &c], &["message", "h1", "reset"]), 1);

@@ -336,12 +336,16 @@ fn node_that_cannot_receive_counts_as_unresponsive() {
     let since = w.now;
     w.run(10_000);
     assert!(!w.held(3));
-    assert_eq!(w.reported_incarnations(3), [300], "nobody comes and goes");
+    assert_eq!(
+        w.reported_incarnations(3),
+        [300],
+        "the node's incarnation does not change"
+    );
     let suspect = Effect::Peer(NodeId(3), PeerState::Lost { heard: true });
     let suspected = w.when(1, &suspect).expect("suspected").since(since);
     assert!(suspected <= 3 * T.suspect_ms, "after {suspected} ms");
     let lost = w.when(1, &Effect::Peer(NodeId(3), PeerState::Expired));
-    assert!(lost.is_some(), "no lease is given that may not arrive");
+    assert!(lost.is_some(), "a node that cannot receive gets no lease");
     w.cannot_receive.clear();
     w.run(2 * T.renew_ms);
     assert!(w.held(3));
@@ -437,7 +441,7 @@ fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
     w.run(500);
     w.step(1, Event::Condemned(NodeId(1), 99));
     w.run(1);
-    assert!(w.held(1), "that was an earlier life");
+    assert!(w.held(1), "an earlier incarnation was fenced");
     let at = w.now;
     w.step(1, Event::Condemned(NodeId(1), 100));
     assert!(!w.held(1));
@@ -449,7 +453,10 @@ fn leader_declared_dead_drops_its_lease_and_changes_incarnation() {
     let back = Effect::Peer(NodeId(1), PeerState::Alive { incarnation: 101 });
     let back = w.when(1, &back).expect("it is back");
     assert!(back >= at.plus(T.stop_deadline_ms));
-    assert!(w.held(2) && w.held(3), "it leads all the time");
+    assert!(
+        w.held(2) && w.held(3),
+        "the leader keeps renewing the other leases"
+    );
 }
 
 #[test]
@@ -466,7 +473,7 @@ fn daemon_exit_on_running_machine_gets_time_to_restart() {
     };
     assert!(!suspected(&w));
     w.run(T.lease_ms);
-    assert!(suspected(&w), "but no more than that");
+    assert!(suspected(&w), "the node is lost after one lease length");
 }
 
 #[test]
@@ -581,7 +588,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     assert!(may_keep(&w) && w.held(3));
     assert!(
         w.when(1, &policy_reported(true)).is_none(),
-        "it never got there"
+        "the policy never reached the leader"
     );
 }
 
@@ -678,7 +685,7 @@ fn duplicate_request_is_answered_once() {
     assert_eq!(
         leader.view(now.plus(2)),
         before,
-        "nothing is known that was not"
+        "a duplicate changes no state"
     );
 }
 
@@ -694,7 +701,7 @@ fn delayed_duplicate_request_is_no_sign_of_life() {
     }
     let suspect = Effect::Peer(NodeId(2), PeerState::Lost { heard: true });
     assert!(effects.contains(&suspect), "{effects:?}");
-    assert_eq!(granted(&effects), None, "and no lease is given for it");
+    assert_eq!(granted(&effects), None, "a duplicate gets no lease");
 }
 
 #[test]
@@ -721,7 +728,7 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
     assert_eq!(
         deliver_renewal(&mut leader, now.plus(6), &stops),
         [],
-        "a former life"
+        "an earlier incarnation is ignored"
     );
     let unheard = RenewalRequest {
         incarnation: 6,
@@ -730,7 +737,7 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
     assert_eq!(
         deliver_renewal(&mut leader, now.plus(7), &unheard),
         [],
-        "older, though unknown"
+        "an unknown but older incarnation is ignored"
     );
     let view = leader.view(now.plus(8));
     assert_eq!(view.peers[0].1, PeerState::Alive { incarnation: 8 });
@@ -771,7 +778,7 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
     });
     let grant = LeaderGrant {
         term: Term(1),
-        ask: seq.expect("asks its leader"),
+        ask: seq.expect("the follower sends a renewal request"),
         grant: 1,
         valid_ms: 500,
     };
@@ -790,7 +797,11 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
     let near_misses = follower.view(now).near_misses;
     for late in [4, 100, 200, 300, 400, 499] {
         let view = deliver_grant(now.plus(late), &mut follower);
-        assert_eq!(view.until, now.plus(500), "counted from the question");
+        assert_eq!(
+            view.until,
+            now.plus(500),
+            "the lease is measured from the request"
+        );
         assert_eq!(view.near_misses, near_misses, "no renewal");
         assert_eq!(
             follower.last_leader_response,
@@ -798,7 +809,7 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
         );
     }
     let view = deliver_grant(now.plus(501), &mut follower);
-    assert!(!view.held, "a copy gives nothing back");
+    assert!(!view.held, "a duplicate grant does not restore the lease");
 }
 
 #[test]

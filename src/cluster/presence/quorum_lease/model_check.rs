@@ -191,7 +191,10 @@ fn explore(bound: Bound) -> Report {
             }
         }
         at += 1;
-        assert!(at < STATES, "the search does not end: {bound:?}");
+        assert!(
+            at < STATES,
+            "the search exceeded the state limit: {bound:?}"
+        );
     }
     Report {
         states: visited.len(),

@@ -208,7 +208,7 @@ fn responses_round_trip() {
 fn unknown_variant_is_named_in_the_error() {
     // Unknown field 99 of a cluster change.
     let change = store::ClusterChange::decode(&[0x9a, 0x06, 0][..]).expect("skipped");
-    let error = ClusterChange::from_message(change).expect_err("no guess");
+    let error = ClusterChange::from_message(change).expect_err("an unknown change is rejected");
     assert!(
         error.contains("a cluster change that this release"),
         "{error}"
@@ -217,7 +217,10 @@ fn unknown_variant_is_named_in_the_error() {
         id: Some(store::LogId { term: 1, index: 1 }),
         payload: None,
     };
-    assert!(Entry::from_message(entry).is_err(), "no blank one");
+    assert!(
+        Entry::from_message(entry).is_err(),
+        "an entry without a payload is not a blank entry"
+    );
 }
 
 proptest! {

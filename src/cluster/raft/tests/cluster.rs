@@ -51,15 +51,34 @@ impl Transport for NodeTransport {
             to,
             why: why.into(),
         };
-        let node = self.network.nodes.lock().expect("ok").get(&to).cloned();
+        let node = self
+            .network
+            .nodes
+            .lock()
+            .expect("lock not poisoned")
+            .get(&to)
+            .cloned();
         let node = node.ok_or_else(|| unreachable("not running"))?;
-        let is_disconnected = |id| self.network.disconnected.lock().expect("ok").contains(&id);
+        let is_disconnected = |id| {
+            self.network
+                .disconnected
+                .lock()
+                .expect("lock not poisoned")
+                .contains(&id)
+        };
         if is_disconnected(to) || is_disconnected(self.from) {
             return Err(unreachable("cut"));
         }
         let from = self.from;
         let matches = |filter: &Filter| filter(from, to, &message);
-        if self.network.drops.lock().expect("ok").iter().any(matches) {
+        if self
+            .network
+            .drops
+            .lock()
+            .expect("lock not poisoned")
+            .iter()
+            .any(matches)
+        {
             return Err(unreachable("dropped"));
         }
         let slow_ms = self.network.slow_ms.load(Ordering::SeqCst);
@@ -74,7 +93,7 @@ impl Transport for NodeTransport {
                 .network
                 .losing_responses
                 .lock()
-                .expect("ok")
+                .expect("lock not poisoned")
                 .contains(&to)
         {
             return Err(TransportError::Lost {
@@ -106,7 +125,7 @@ impl Cluster {
         let cluster = cluster.with_dir(NodeId(1));
         let first = cluster.start(NodeId(1)).await;
         cluster
-            .wait_until("founded", || first.local().uuid.is_some())
+            .wait_until("bootstrapped", || first.local().uuid.is_some())
             .await;
         cluster
     }
@@ -150,7 +169,7 @@ impl Cluster {
         let cluster = self.with_dir(id);
         let node = cluster.start(id).await;
         cluster
-            .wait_until("the new member knows itself", || {
+            .wait_until("the new member has applied its own join", || {
                 node.local().members.contains_key(&id)
             })
             .await;
@@ -197,28 +216,33 @@ impl Cluster {
         self.network
             .nodes
             .lock()
-            .expect("ok")
+            .expect("lock not poisoned")
             .insert(id, raft.clone());
         Ok(raft)
     }
 
     /// Stops a node as if it had crashed, without notifying the others.
     async fn kill(&self, id: NodeId) {
-        let node = self.network.nodes.lock().expect("ok").remove(&id);
+        let node = self
+            .network
+            .nodes
+            .lock()
+            .expect("lock not poisoned")
+            .remove(&id);
         node.expect("running").shutdown().await;
     }
 
     fn node(&self, id: NodeId) -> Raft {
-        self.network.nodes.lock().expect("ok")[&id].clone()
+        self.network.nodes.lock().expect("lock not poisoned")[&id].clone()
     }
 
     fn any(&self) -> Raft {
-        let nodes = self.network.nodes.lock().expect("ok");
-        nodes.values().next().expect("one runs").clone()
+        let nodes = self.network.nodes.lock().expect("lock not poisoned");
+        nodes.values().next().expect("a node is running").clone()
     }
 
     fn leader(&self) -> Option<NodeId> {
-        let nodes = self.network.nodes.lock().expect("ok");
+        let nodes = self.network.nodes.lock().expect("lock not poisoned");
         let leads = |node: &&Raft| node.leadership().borrow().mine;
         nodes.values().find(leads).map(Raft::node)
     }
@@ -234,7 +258,7 @@ impl Cluster {
     async fn wait_leader(&self) -> NodeId {
         self.wait_until("a leader", || self.leader().is_some())
             .await;
-        self.leader().expect("just seen")
+        self.leader().expect("a leader was just elected")
     }
 }
 
@@ -287,21 +311,21 @@ async fn all_nodes_read_and_write_and_survive_leader_loss() {
     for id in 1..=3 {
         let node = cluster.node(NodeId(id));
         let written = node
-            .propose(set("word", &format!("from {id}")))
+            .propose(set("option", &format!("from {id}")))
             .await
             .expect("written");
         assert!(done(&written), "{written:?}");
         for reader in 1..=3 {
             let reader = cluster.node(NodeId(reader));
-            reader.barrier().await.expect("a majority is there");
-            assert_eq!(value(&reader, "word"), Some(format!("from {id}")));
+            reader.barrier().await.expect("a majority is up");
+            assert_eq!(value(&reader, "option"), Some(format!("from {id}")));
         }
     }
     let state = cluster.any().local();
     let nodes: Vec<_> = state
         .cib
         .section("nodes")
-        .expect("there")
+        .expect("present")
         .children()
         .map(|n| n.get("uname"))
         .collect();
@@ -328,7 +352,7 @@ async fn all_nodes_read_and_write_and_survive_leader_loss() {
     assert_ne!(old, new);
     let node = cluster.any();
     assert!(done(
-        &node.propose(set("word", "after")).await.expect("written")
+        &node.propose(set("option", "after")).await.expect("written")
     ));
     assert!(
         node.highest_term()
@@ -337,10 +361,10 @@ async fn all_nodes_read_and_write_and_survive_leader_loss() {
     );
 
     // A write from the old coordinator's term must be rejected.
-    let late = node.propose_in(old_term, set("word", "late")).await;
+    let late = node.propose_in(old_term, set("option", "late")).await;
     assert!(!done(&late.expect("answered")));
     assert_eq!(
-        value(&cluster.node(new), "word"),
+        value(&cluster.node(new), "option"),
         Some("after".into()),
         "refused"
     );
@@ -350,7 +374,7 @@ async fn all_nodes_read_and_write_and_survive_leader_loss() {
 
     let back = cluster.start(old).await;
     back.barrier().await.expect("it follows");
-    assert_eq!(value(&back, "word"), Some("after".into()));
+    assert_eq!(value(&back, "option"), Some("after".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -396,7 +420,7 @@ async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
             && others
                 .iter()
                 .all(|other| value(other, "count") != incremented),
-        "counted before it is on the leader's disk"
+        "the write was committed before it was on the leader's disk"
     );
     cluster
         .wait_until("another leader", || {
@@ -404,18 +428,24 @@ async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
         })
         .await;
     cluster
-        .wait_until("the old one sees that nobody follows", || {
+        .wait_until("the old leader steps down", || {
             !node.leadership().borrow().mine
         })
         .await;
     let new = others.iter().find(|other| other.leadership().borrow().mine);
-    let written = new.expect("one leads").propose(count()).await;
-    assert!(done(&written.expect("written without the one that hangs")));
+    let written = new.expect("a leader exists").propose(count()).await;
+    assert!(done(
+        &written.expect("the write commits without the stalled node")
+    ));
     hangs.store(false, Ordering::SeqCst);
     writing.await.expect("no panic").expect("written");
     for node in others.iter().chain([&node]) {
-        node.barrier().await.expect("all are there");
-        assert_eq!(value(node, "count"), Some("2".into()), "each once");
+        node.barrier().await.expect("all nodes are up");
+        assert_eq!(
+            value(node, "count"),
+            Some("2".into()),
+            "each write is applied once"
+        );
     }
 }
 
@@ -425,7 +455,7 @@ async fn member_with_a_restored_disk_catches_up() {
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
     assert!(done(
-        &node.propose(set("word", "old")).await.expect("written")
+        &node.propose(set("option", "old")).await.expect("written")
     ));
     let other = (1..=3).map(NodeId).find(|id| *id != leader);
     let other = other.expect("three nodes");
@@ -440,20 +470,20 @@ async fn member_with_a_restored_disk_catches_up() {
     copy(dir, older.path());
     let back = cluster.start(other).await;
     for round in 0..20 {
-        let written = node.propose(set("word", &round.to_string())).await;
+        let written = node.propose(set("option", &round.to_string())).await;
         assert!(done(&written.expect("written")));
     }
-    back.barrier().await.expect("it has all of it");
+    back.barrier().await.expect("the node has caught up");
     cluster.kill(other).await;
     copy(older.path(), dir);
     let back = cluster.start(other).await;
-    let newest = || value(&back, "word").as_deref() == Some("19");
+    let newest = || value(&back, "option").as_deref() == Some("19");
     cluster.wait_until("it has caught up", newest).await;
-    let written = node.propose(set("word", "new")).await;
+    let written = node.propose(set("option", "new")).await;
     assert!(done(&written.expect("the leader still leads")));
     assert!(node.leadership().borrow().mine);
     back.barrier().await.expect("it follows");
-    assert_eq!(value(&back, "word"), Some("new".into()));
+    assert_eq!(value(&back, "option"), Some("new".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -467,14 +497,14 @@ async fn leader_stops_with_the_reason_when_its_disk_fails() {
         .fails
         .store(true, Ordering::SeqCst);
     let writer = node.clone();
-    let writing = tokio::spawn(async move { writer.propose(set("word", "lost?")).await });
+    let writing = tokio::spawn(async move { writer.propose(set("option", "lost?")).await });
     let why = tokio::time::timeout(Duration::from_secs(5), node.stopped()).await;
     let why = why.expect("it stops at once");
-    assert!(why.contains("on purpose"), "{why}");
+    assert!(why.contains("injected failure"), "{why}");
     assert!(writing.await.expect("no panic").is_err());
     cluster.kill(old).await;
     let new = cluster.wait_leader().await;
-    let written = cluster.node(new).propose(set("word", "after")).await;
+    let written = cluster.node(new).propose(set("option", "after")).await;
     assert!(done(&written.expect("written")));
 }
 
@@ -495,7 +525,7 @@ async fn write_retried_across_leader_changes_is_applied_once() {
             .network
             .losing_responses
             .lock()
-            .expect("ok")
+            .expect("lock not poisoned")
             .insert(leader);
         let writer = cluster.node(other);
         let write = ClientWrite::cib(client, round + 1, count());
@@ -507,16 +537,26 @@ async fn write_retried_across_leader_changes_is_applied_once() {
             .network
             .disconnected
             .lock()
-            .expect("ok")
+            .expect("lock not poisoned")
             .insert(leader);
         let response = task.await.expect("no panic").expect("another one leads");
         assert!(done(&response), "{response:?}");
         written += 1;
         // The client retries once more after the response.
-        assert_eq!(writer.write(write).await.expect("remembered"), response);
+        assert_eq!(writer.write(write).await.expect("recorded"), response);
         assert_eq!(value(&writer, "count"), Some(written.to_string()));
-        cluster.network.disconnected.lock().expect("ok").clear();
-        cluster.network.losing_responses.lock().expect("ok").clear();
+        cluster
+            .network
+            .disconnected
+            .lock()
+            .expect("lock not poisoned")
+            .clear();
+        cluster
+            .network
+            .losing_responses
+            .lock()
+            .expect("lock not poisoned")
+            .clear();
     }
 }
 
@@ -529,18 +569,23 @@ async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
         .network
         .disconnected
         .lock()
-        .expect("ok")
+        .expect("lock not poisoned")
         .insert(isolated.node());
     sleep(Duration::from_millis(3000)).await;
     let term = cluster.node(leader).leadership().borrow().term;
     assert_eq!(isolated.leadership().borrow().leader, None);
-    cluster.network.disconnected.lock().expect("ok").clear();
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .clear();
     isolated.barrier().await.expect("it is back");
     assert_eq!(cluster.leader(), Some(leader));
     assert_eq!(
         isolated.leadership().borrow().term,
         term,
-        "no election for nothing"
+        "the returning node causes no election"
     );
 
     // A partitioned leader steps down by itself, and its writes are not acknowledged.
@@ -548,7 +593,7 @@ async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
         .network
         .disconnected
         .lock()
-        .expect("ok")
+        .expect("lock not poisoned")
         .insert(leader);
     let deposed = cluster.node(leader);
     let write = deposed.propose(set("lost", "1")).await;
@@ -560,7 +605,12 @@ async fn partitioned_node_cannot_write_and_does_not_disrupt_on_return() {
     assert!(done(
         &other.propose(set("kept", "1")).await.expect("written")
     ));
-    cluster.network.disconnected.lock().expect("ok").clear();
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .clear();
     deposed.barrier().await.expect("it is back");
     assert_eq!(value(&deposed, "kept"), Some("1".into()));
 }
@@ -634,17 +684,22 @@ async fn join_tokens_are_single_use_and_members_can_be_removed() {
             .collect::<Vec<_>>()
     };
     cluster
-        .wait_until("it is out", || !nodes().contains(&leader))
+        .wait_until("the removed node has left the membership", || {
+            !nodes().contains(&leader)
+        })
         .await;
     cluster.kill(leader).await;
-    let state = stays.barrier().await.expect("the others go on");
+    let state = stays
+        .barrier()
+        .await
+        .expect("the remaining nodes have quorum");
     assert!(state.was_removed(leader));
     assert_eq!(state.next_id, NodeId(5), "its id stays used");
     assert!(
         state
             .cib
             .section("nodes")
-            .expect("there")
+            .expect("present")
             .find_id(&leader.to_string())
             .is_none()
     );
@@ -661,7 +716,7 @@ async fn new_learner_and_restarted_node_start_from_a_snapshot() {
             .expect("written");
     }
     let purged = || first.inner.core().metrics().borrow().purged.is_some();
-    cluster.wait_until("the log is cut", purged).await;
+    cluster.wait_until("the log is purged", purged).await;
     let cluster = cluster.join(MemberRole::Learner).await;
     let learner = cluster.node(NodeId(2));
     assert_eq!(value(&learner, "round"), Some("1399".into()));

@@ -74,9 +74,9 @@ fn copy(from: &Path) -> TempDir {
 async fn any_flipped_bit_is_reported_or_harmless() {
     let original = TempDir::new().expect("a temporary directory");
     fill_store(original.path()).await;
-    let expected = contents(copy(original.path()).path()).expect("sound");
+    let expected = contents(copy(original.path()).path()).expect("intact");
     let bytes = std::fs::metadata(original.path().join("raft.redb"))
-        .expect("there")
+        .expect("present")
         .len();
     // redb panics on some of these flips; silence the panic output.
     let hook = std::panic::take_hook();
@@ -98,7 +98,7 @@ async fn any_flipped_bit_is_reported_or_harmless() {
             .read(true)
             .write(true)
             .open(dir.path().join("raft.redb"));
-        let file = file.expect("there");
+        let file = file.expect("present");
         let mut byte = [0];
         file.read_exact_at(&mut byte, at).expect("read");
         file.write_all_at(&[byte[0] ^ (1 << (round % 8))], at)
@@ -127,7 +127,7 @@ async fn truncated_file_is_reported() {
     let original = TempDir::new().expect("a temporary directory");
     fill_store(original.path()).await;
     let path = original.path().join("raft.redb");
-    let bytes = std::fs::metadata(&path).expect("there").len();
+    let bytes = std::fs::metadata(&path).expect("present").len();
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     for part in [0, 100, bytes / 3, bytes / 2, bytes - 4096] {
@@ -135,7 +135,7 @@ async fn truncated_file_is_reported() {
         let file = OpenOptions::new()
             .write(true)
             .open(dir.path().join("raft.redb"));
-        file.expect("there").set_len(part).expect("cut");
+        file.expect("present").set_len(part).expect("truncated");
         let error = contents(dir.path()).expect_err("torn");
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
     }
@@ -159,7 +159,7 @@ async fn lost_commit_is_detected() {
         .expect_err("a vote is missing")
         .to_string();
     assert!(
-        error.contains("commit 1 as the newest is damaged (2 is known"),
+        error.contains("the data after commit 1 is damaged (raft.tail shows that commit 2 was"),
         "{error}"
     );
 }
@@ -177,7 +177,7 @@ async fn unclean_shutdown_loses_nothing() {
             .expect("written");
     }
     let crashed = copy(dir.path());
-    let text = contents(crashed.path()).expect("sound");
+    let text = contents(crashed.path()).expect("intact");
     assert!(text.contains("log: Some((0, 2))"), "{text}");
 }
 
@@ -193,9 +193,9 @@ async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     let first = Write::Append((0..10).map(entry).collect());
     store.write_wait(first).await.expect("written");
     let upto = log_id::<NodeId>(1, NodeId(0), 30);
-    log.purge(upto).await.expect("cut");
+    log.purge(upto).await.expect("truncated");
     let crashed = copy(dir.path());
-    let text = contents(crashed.path()).expect("it starts as it was before");
+    let text = contents(crashed.path()).expect("the store opens in its previous state");
     assert!(
         text.contains("purged: None") && text.contains("log: Some((0, 9))"),
         "{text}"
@@ -214,7 +214,7 @@ async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     store.write_wait(snapshot).await.expect("written");
     after.await.expect("no panic").expect("written");
     store.close();
-    let text = contents(dir.path()).expect("sound");
+    let text = contents(dir.path()).expect("intact");
     assert!(text.contains("log: Some((31, 31))"), "{text}");
 }
 
@@ -224,7 +224,7 @@ async fn purged_log_without_a_snapshot_is_reported() {
     let dir = TempDir::new().expect("a temporary directory");
     Store::create(dir.path(), identity(1)).expect("created");
     super::super::records::purge_without_snapshot(dir.path(), 30);
-    let error = contents(dir.path()).expect_err("nothing holds what was in it");
+    let error = contents(dir.path()).expect_err("the purged entries are lost");
     let text = error.to_string();
     assert!(
         text.contains("entry 30 is damaged") && text.contains("join again"),
@@ -239,7 +239,7 @@ async fn newer_store_is_not_reported_as_damaged() {
     let newer = copy(dir.path());
     super::super::records::set_future_format(newer.path());
     let error = contents(newer.path())
-        .expect_err("of another release")
+        .expect_err("the store is from a newer release")
         .to_string();
     assert!(
         error.contains("newer release (format 9, this release supports 2): upgrade this node")
@@ -251,7 +251,7 @@ async fn newer_store_is_not_reported_as_damaged() {
     for (layout, expected) in [(2, "start the previous release"), (4, "upgrade this node")] {
         let other = copy(dir.path());
         let path = other.path().join("raft.redb");
-        let file = OpenOptions::new().write(true).open(path).expect("there");
+        let file = OpenOptions::new().write(true).open(path).expect("present");
         for random in [64, 192] {
             file.write_all_at(&[layout], random).expect("written");
         }
@@ -269,12 +269,12 @@ async fn newer_store_is_not_reported_as_damaged() {
 async fn store_is_upgraded_in_one_commit_and_stays_usable() {
     let dir = TempDir::new().expect("a temporary directory");
     fill_store(dir.path()).await;
-    let before = contents(dir.path()).expect("sound");
+    let before = contents(dir.path()).expect("intact");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");
     store.upgrade_encoding();
     store.write_wait(Write::Committed).await.expect("written");
     let crashed = copy(dir.path());
-    assert_eq!(contents(crashed.path()).expect("sound"), before);
+    assert_eq!(contents(crashed.path()).expect("intact"), before);
     let (_, json) = entry(40);
     let next: Entry = serde_json::from_slice(&json).expect("an entry");
     let protobuf = store.encoding().encode_value(&next);
@@ -307,7 +307,7 @@ async fn rejects_another_nodes_data() {
     Store::create(dir.path(), identity(1)).expect("created");
     assert!(
         Store::create(dir.path(), identity(1)).is_err(),
-        "never twice"
+        "an existing store is not overwritten"
     );
     let error = Store::open(dir.path(), Some(&identity(2)))
         .expect_err("node 1's")
@@ -316,7 +316,7 @@ async fn rejects_another_nodes_data() {
     let mut other = identity(1);
     other.incarnation = Uuid::from_u128(99);
     let error = Store::open(dir.path(), Some(&other))
-        .expect_err("another life")
+        .expect_err("the incarnation differs")
         .to_string();
     assert!(error.contains("incarnation"), "{error}");
     let store = Store::open(dir.path(), Some(&identity(1))).expect("opened");

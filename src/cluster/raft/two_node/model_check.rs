@@ -266,7 +266,7 @@ impl Node {
             .iter()
             .enumerate()
             .rfind(|(_, e)| matches!(e.payload, Payload::Both | Payload::Sole(_)));
-        let (index, entry) = found.expect("the first entry is one");
+        let (index, entry) = found.expect("the first entry is a membership entry");
         let position = LogPosition {
             term: u64::from(entry.term),
             index: index as u64,
@@ -694,7 +694,7 @@ impl World {
             match peer.runs {
                 Some((by, term)) if by != x || u64::from(term) < since => {
                     return Some(format!(
-                        "node {x} acts alone, and its peer still runs things"
+                        "node {x} is the sole voter while its peer still runs resources"
                     ));
                 }
                 _ => {}
@@ -733,7 +733,7 @@ impl World {
                 world.take(Step::Elect(x));
             }
             if !world.nodes[x].leads || !world.nodes[x].alone() {
-                return Some(format!("node {x} does not get on without its dead peer"));
+                return Some(format!("node {x} cannot continue without its dead peer"));
             }
         }
         let mut world = self.clone();
@@ -760,7 +760,7 @@ impl World {
             world.fair_round();
         }
         Some(format!(
-            "faults have stopped, and it does not settle: {world:?}"
+            "the cluster does not converge after faults stop: {world:?}"
         ))
     }
 

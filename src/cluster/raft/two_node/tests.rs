@@ -205,7 +205,7 @@ fn survivor_continues_only_after_the_proof_is_persisted() {
     assert_eq!(step(&mut machine, Event::Silent), [Effect::Fence(1)]);
     assert!(
         !machine.is_raft_enabled(),
-        "nothing that the peer says counts now"
+        "Raft traffic is blocked during fencing"
     );
     let device = PeerDownProof::Device("h1".into());
     let fenced = Event::Fenced {
@@ -215,7 +215,10 @@ fn survivor_continues_only_after_the_proof_is_persisted() {
     assert_eq!(step(&mut machine, fenced), [Effect::WriteProof(device)]);
     assert_eq!(machine.hello(2).state, ReportedState::Deciding);
     assert_eq!(step(&mut machine, Event::ProofWritten), [Effect::GoOnAlone]);
-    assert!(!machine.is_raft_enabled(), "not before that is on disk");
+    assert!(
+        !machine.is_raft_enabled(),
+        "Raft stays blocked until the decision is on disk"
+    );
     step(
         &mut machine,
         Event::Seated(VotingStatus::Sole, position(3, 9)),
@@ -263,7 +266,7 @@ fn later_of_two_sole_voters_supersedes_the_other() {
     assert_eq!(
         machine.phase(),
         Phase::Alone,
-        "a sole voter goes on at once"
+        "a sole voter continues immediately"
     );
     step(
         &mut machine,

@@ -234,7 +234,7 @@ impl TwoNodeStatus {
                  data is obsolete; remove this node on {peer} (`crm cluster remove`), delete its \
                  data directory and join again"
             ),
-            Phase::Leaving => "leaves".into(),
+            Phase::Leaving => "this node is shutting down".into(),
         }
     }
 }

@@ -41,7 +41,7 @@ async fn send(node: &Node, caller: &Caller, request: AdminRequest) -> AdminRespo
     match authorise(caller, "haclient", &request, &cib) {
         Ok(grant) => {
             let response = node.common.answer(caller, grant, &request).await;
-            response.expect("common")
+            response.expect("handled by the common handler")
         }
         Err(denied) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string()),
     }
@@ -114,7 +114,7 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
     let response = send(&node, &bob, whole()).await;
     assert_eq!(exit(&response), CrmExit::INSUFFICIENT_PRIV, "no role");
     let AdminResponse::Xml(text) = send(&node, &eve, whole()).await else {
-        panic!("she may read")
+        panic!("expected the query to be allowed")
     };
     assert!(!text.contains(SECRET), "{text}");
 
@@ -130,7 +130,7 @@ async fn with_acls_the_admin_group_has_only_acl_permissions() {
             assert_eq!(exit(&send(&node, caller, request).await), CrmExit::OK);
         }
         let AdminResponse::Xml(text) = send(&node, caller, whole()).await else {
-            panic!("all may be read")
+            panic!("expected an unfiltered query result")
         };
         assert!(text.contains(SECRET), "{text}");
         let bump = Command::new(Op::Bump, Target::Whole, None);
@@ -186,7 +186,7 @@ async fn groups_come_from_peer_credentials_not_the_request() {
     };
     let eve = user("eve", &[]);
     let AdminResponse::Xml(text) = send(&node, &eve, reads(claims.clone())).await else {
-        panic!("she may read")
+        panic!("expected the query to be allowed")
     };
     assert!(!text.contains(SECRET), "she is not in that group");
     let response = write(&node, &eve, dry(claims)).await;
@@ -194,7 +194,7 @@ async fn groups_come_from_peer_credentials_not_the_request() {
     let carl = user("carl", &["ops"]);
     let AdminResponse::Xml(text) = send(&node, &carl, reads(Command::query("resources"))).await
     else {
-        panic!("his group may read")
+        panic!("expected the group's query to be allowed")
     };
     assert!(text.contains(SECRET), "{text}");
 }
@@ -214,7 +214,7 @@ async fn preview_reveals_no_more_than_a_query() {
         let mut dry = command;
         dry.flags.dry_run = true;
         let AdminResponse::Xml(text) = write(&node, &eve, dry).await else {
-            panic!("she may change b")
+            panic!("expected the change of b to be allowed")
         };
         assert_eq!(text.contains(r#"description="new""#), new, "{text}");
         assert!(!text.contains(SECRET), "{text}");

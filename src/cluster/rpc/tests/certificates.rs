@@ -13,7 +13,7 @@ fn who() -> PeerRequest {
 
 /// Gives a node a new certificate, signed by a member that has the CA key.
 fn renewed(node: &Node, signer: &Node, generation: u64) {
-    let key = KeyAndCsr::create(None).expect("drawn");
+    let key = KeyAndCsr::create(None).expect("generated");
     let authority = ClusterCa::all(&signer.paths.data).expect("readable");
     let spec = CertificateSpec {
         cluster: node.common.config.cluster,
@@ -31,7 +31,7 @@ fn renewed(node: &Node, signer: &Node, generation: u64) {
 /// Copies a node's credential files to a new directory.
 fn copied(node: &Node) -> (Arc<TempDir>, Paths) {
     let (dir, paths) = directory();
-    std::fs::create_dir_all(&paths.data).expect("made");
+    std::fs::create_dir_all(&paths.data).expect("created");
     for name in ["node.pem", "node.key", "ca.pem"] {
         let from = node.paths.data.join(name);
         if from.exists() {
@@ -50,7 +50,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     assert_eq!((fields.node, fields.generation), (Some(NodeId(2)), 1));
     assert_eq!(
         fields.key, second.common.config.key,
-        "as it stands in the state"
+        "the key matches the node's configuration"
     );
 
     renewed(&second, &first, 2);
@@ -67,7 +67,10 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
             .expect("answered");
         first.peers.call(NodeId(2), &who()).await.expect("answered");
     }
-    wait_until("all is made anew", || second.peers.are_renewed()).await;
+    wait_until("all connections are re-established", || {
+        second.peers.are_renewed()
+    })
+    .await;
     let min_generations = BTreeMap::from([(NodeId(2), 2)]);
     first.common.keys.set_floors(min_generations.clone());
     for _ in 0..20 {
@@ -80,7 +83,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
 
     // The old key can neither make requests as its node, ...
     let config = &second.common.config;
-    let old = Keyring::load(&stolen, config.cluster, config.node).expect("fits");
+    let old = Keyring::load(&stolen, config.cluster, config.node).expect("valid keys");
     assert_eq!(old.facts(), fields);
     let thief = Peers::new(old.clone());
     thief.learn([(NodeId(1), first.common.config.addresses.clone())]);
@@ -140,16 +143,16 @@ async fn crash_at_any_point_leaves_consistent_keys() {
     let load = |paths: &Paths| Keyring::load(paths, config.cluster, config.node);
     let (_dir, old) = copied(&first);
     renewed(&first, &first, 2);
-    let read = |name: &str| std::fs::read(first.paths.data.join(name)).expect("there");
+    let read = |name: &str| std::fs::read(first.paths.data.join(name)).expect("present");
     let (pair, authority) = (read("node.pem"), read("ca.pem"));
     assert!(!first.paths.data.join("node.key").exists());
-    let generation = |paths: &Paths| load(paths).expect("fits").facts().generation;
+    let generation = |paths: &Paths| load(paths).expect("valid keys").facts().generation;
 
     assert_eq!(generation(&old), 1);
     std::fs::write(old.data.join("node.new"), &pair[..pair.len() / 2]).expect("written");
-    assert_eq!(generation(&old), 1, "half of it was written");
+    assert_eq!(generation(&old), 1, "a partial temporary file is ignored");
     std::fs::write(old.data.join("node.pem"), &pair).expect("written");
-    assert_eq!(generation(&old), 2, "the key before is still there");
+    assert_eq!(generation(&old), 2, "the leftover node.key is ignored");
     std::fs::remove_file(old.data.join("node.key")).expect("removed");
     assert_eq!(generation(&old), 2);
     std::fs::write(old.data.join("ca.new"), &authority[..9]).expect("written");
@@ -157,18 +160,18 @@ async fn crash_at_any_point_leaves_consistent_keys() {
 
     // A mismatched key and certificate are never used.
     let text = String::from_utf8(pair).expect("PEM");
-    let key_of_another = KeyAndCsr::create(None).expect("drawn").key_pem;
-    let certificate = &text[text.find("-----BEGIN CERT").expect("there")..];
+    let key_of_another = KeyAndCsr::create(None).expect("generated").key_pem;
+    let certificate = &text[text.find("-----BEGIN CERT").expect("present")..];
     let mixed = key_of_another + certificate;
     std::fs::write(old.data.join("node.pem"), mixed).expect("written");
-    assert!(load(&old).is_err(), "a key that is not the certificate's");
+    assert!(load(&old).is_err(), "a mismatched key is rejected");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ca_is_rotated_while_both_are_trusted() {
     let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
-    let new = ClusterCa::create(first.common.config.cluster).expect("made");
+    let new = ClusterCa::create(first.common.config.cluster).expect("created");
     let (before, after) = (
         first
             .common
@@ -185,7 +188,7 @@ async fn ca_is_rotated_while_both_are_trusted() {
     }
     // One node has a certificate from the new CA, the other not yet.
     new.keep_as_next(&second.paths.data).expect("written");
-    let key = KeyAndCsr::create(None).expect("drawn");
+    let key = KeyAndCsr::create(None).expect("generated");
     let spec = CertificateSpec {
         cluster: second.common.config.cluster,
         node: NodeId(2),
@@ -202,12 +205,8 @@ async fn ca_is_rotated_while_both_are_trusted() {
     second.peers.renew();
     let fresh = Peers::new(first.common.keys.clone());
     fresh.learn([(NodeId(2), second.common.config.addresses.clone())]);
-    fresh.call(NodeId(2), &who()).await.expect("believed");
-    second
-        .peers
-        .call(NodeId(1), &who())
-        .await
-        .expect("believed");
+    fresh.call(NodeId(2), &who()).await.expect("trusted");
+    second.peers.call(NodeId(1), &who()).await.expect("trusted");
 
     // Once the old CA is dropped, its certificates are rejected.
     second.common.keys.trust(&[after]).expect("written");
@@ -217,7 +216,10 @@ async fn ca_is_rotated_while_both_are_trusted() {
     assert_eq!(held[0].fingerprint(), new.fingerprint());
     let late = Peers::new(second.common.keys.clone());
     late.learn([(NodeId(1), first.common.config.addresses.clone())]);
-    let refused = late.call(NodeId(1), &who()).await.expect_err("a stranger");
+    let refused = late
+        .call(NodeId(1), &who())
+        .await
+        .expect_err("the old CA is no longer trusted");
     assert!(
         refused.to_string().contains("belongs to another cluster"),
         "{refused}"
@@ -231,7 +233,7 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
     let now_s = clock::wall_s();
     let renew = |now_s: i64| renew_if_ended(&first.paths, config, now_s, Some(now_s + 864_000));
     let generation = || {
-        let keys = Keyring::load(&first.paths, config.cluster, config.node).expect("fits");
+        let keys = Keyring::load(&first.paths, config.cluster, config.node).expect("valid keys");
         keys.facts().generation
     };
     renew(now_s).expect("nothing to do");
@@ -242,7 +244,7 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
     let remove = |name: &str| std::fs::remove_file(Path::new(&first.paths.data).join(name));
     remove("ca.key").expect("removed");
     let why = renew(far + 800 * 86_400)
-        .expect_err("as a witness")
+        .expect_err("a node without the CA key cannot renew")
         .to_string();
     assert!(
         why.contains("has expired") && why.contains("join again"),

@@ -21,7 +21,7 @@ async fn impersonated_user_has_their_own_permissions() {
     ));
     let nobody = u32::MAX - 7;
     let AdminResponse::Failed { exit, message } = send(nobody, AdminRequest::Status).await else {
-        panic!("a stranger sees nothing");
+        panic!("expected an unknown user to be denied");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV);
     assert!(message.contains(&format!("uid-{nobody}")), "{message}");

@@ -137,11 +137,15 @@ async fn old_address_is_used_until_the_new_one_responds() {
     let proxy = Proxy::to(direct).await;
     proxy.set(false, false);
     first.peers.learn([(NodeId(2), vec![proxy.address])]);
-    assert_eq!(call_count(&first).await, 1, "where it was");
+    assert_eq!(call_count(&first).await, 1, "the old address is still used");
     let paths = first.peers.every_path();
-    assert_eq!(paths.len(), 1, "only what it has now is shown: {paths:?}");
+    assert_eq!(
+        paths.len(),
+        1,
+        "only current addresses are listed: {paths:?}"
+    );
     proxy.set(true, true);
-    wait_until("it answers where it is", || {
+    wait_until("the new address is in use", || {
         state_of(&first, proxy.address) == (PathState::Up, true)
     })
     .await;

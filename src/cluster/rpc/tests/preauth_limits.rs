@@ -33,11 +33,11 @@ async fn rejected_join_is_not_written_to_the_log() {
     let (_dir, paths) = directory();
     join(&paths, joining(good.clone(), "n2"))
         .await
-        .expect("let in");
+        .expect("admitted");
     let remote = (MemberRole::Learner, Some(NodeName::from("r")));
     let authority = first.common.ca_fingerprint();
     let remote = make_token(&first.raft, &authority, remote, 60).await;
-    let remote = remote.expect("handed out");
+    let remote = remote.expect("token issued");
     // Wait for the writes that follow the join.
     let mut before = 0;
     while before != first.raft.local().index {
@@ -80,10 +80,10 @@ async fn unauthenticated_peer_is_limited_to_one_small_request() {
     );
     for bytes in [100 << 10, 10 << 20] {
         let refused = unauthenticated_client(&token).join(frame(bytes)).await;
-        let refused = refused.expect_err("hung up on");
+        let refused = refused.expect_err("the connection is closed");
         assert!(!refused.message().contains("failed to decode"), "{refused}");
         let refused = unauthenticated_client(&token).call(frame(bytes)).await;
-        let refused = refused.expect_err("hung up on");
+        let refused = refused.expect_err("the connection is closed");
         assert!(!refused.message().contains("certificate"), "{refused}");
     }
 }
@@ -115,12 +115,12 @@ async fn idle_connections_do_not_block_members() {
     let late = join(&paths, joining(token, "n3"));
     tokio::pin!(late);
     let waits = timeout(Duration::from_millis(500), &mut late).await;
-    assert!(waits.is_err(), "all places are taken: {waits:?}");
+    assert!(waits.is_err(), "all connection slots are taken: {waits:?}");
     let fresh = Peers::new(second.common.keys.clone());
     fresh.learn([(NodeId(1), first.common.config.addresses.clone())]);
     fresh.call(NodeId(1), &who).await.expect("a member");
     idle.clear();
-    late.await.expect("let in");
+    late.await.expect("admitted");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,10 +131,10 @@ async fn idle_unauthenticated_peer_is_disconnected() {
     let stream = TcpStream::connect(token.addresses[0]).await;
     let connector = tokio_rustls::TlsConnector::from(config);
     let stream = connector.connect(any_node(token.cluster), stream.expect("listens"));
-    let mut stream = stream.await.expect("certificates are shown");
+    let mut stream = stream.await.expect("the handshake completes");
     let began = Instant::now();
     let hello = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-    stream.write_all(hello).await.expect("taken");
+    stream.write_all(hello).await.expect("accepted");
     let mut response = Vec::new();
     let end = stream.read_to_end(&mut response);
     // A clean close and an error are both fine.
@@ -161,5 +161,5 @@ async fn oversized_write_is_rejected() {
         .local()
         .foresee(&crate::raft::ClusterChange::TwoNode { on: true });
     assert!(matches!(outcome, Outcome::Refused { .. }), "{outcome:?}");
-    assert!(!first.raft.local().two_node, "it is not done");
+    assert!(!first.raft.local().two_node, "a dry run changes nothing");
 }

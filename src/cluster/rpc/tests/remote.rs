@@ -11,7 +11,7 @@ async fn token_for(node: &Node, remote: &str) -> JoinToken {
     let for_it = (MemberRole::Voter, Some(remote.into()));
     make_token(&node.raft, &node.common.ca_fingerprint(), for_it, 60)
         .await
-        .expect("made")
+        .expect("created")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +31,7 @@ async fn remote_and_member_tokens_are_not_interchangeable() {
         .expect_err("a member's")
         .to_string();
     assert!(why.contains("systole token --remote NAME"), "{why}");
-    let config = enrol(&paths, &remote).await.expect("let in");
+    let config = enrol(&paths, &remote).await.expect("admitted");
     assert_eq!(config.name.as_str(), "r.1");
     assert_eq!(first.raft.local().members.len(), 1);
     let (_dir, other) = directory();
@@ -54,7 +54,7 @@ async fn member_connects_only_to_the_intended_remote_node() {
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
         .await
-        .expect("let in");
+        .expect("admitted");
     let keys = RemoteKeys::load(&paths, &config).expect("readable");
     let (connections, mut incoming) = tokio::sync::mpsc::channel(4);
     let at = "127.0.0.1:0".parse().expect("an address");
@@ -65,8 +65,8 @@ async fn member_connects_only_to_the_intended_remote_node() {
     let member = &first.common.keys;
     let mut here = call_remote(member, &"r1".into(), "127.0.0.1", port)
         .await
-        .expect("a line");
-    let (from, mut there) = incoming.recv().await.expect("a line");
+        .expect("a connection");
+    let (from, mut there) = incoming.recv().await.expect("a connection");
     assert_eq!(from, NodeId(1));
     here.out.send(ToRemote::Poke(3)).await.expect("open");
     let received = there.words.recv().await;
@@ -92,7 +92,10 @@ async fn member_connects_only_to_the_intended_remote_node() {
     let foreign = bootstrapped().await;
     let foreign_call = call_remote(&foreign.common.keys, &"r1".into(), "127.0.0.1", port).await;
     foreign_call.expect_err("another cluster's");
-    assert!(incoming.try_recv().is_err(), "nobody else was let in");
+    assert!(
+        incoming.try_recv().is_err(),
+        "no other connection was accepted"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -101,18 +104,18 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
     let (_dir, paths) = directory();
     let config = enrol(&paths, &token_for(&first, "r1").await)
         .await
-        .expect("let in");
+        .expect("admitted");
     let keys = RemoteKeys::load(&paths, &config).expect("readable");
     let before = keys.shows().expect("readable");
     assert!(before.issuer.is_some());
     let (cluster, _) = first.common.keys.identity();
-    let next = ClusterCa::create(cluster).expect("drawn");
+    let next = ClusterCa::create(cluster).expect("generated");
     let sign = |request: &[u8], name: &str| {
         let signed = next.sign_remote(request, cluster, &name.into(), Some(4_000_000_000));
         to_pem(&signed.expect("signed"))
     };
-    keys.replace("").expect_err("nothing was drawn");
-    let request = keys.draw().expect("drawn");
+    keys.replace("").expect_err("no key was generated");
+    let request = keys.draw().expect("generated");
     let signed = sign(&request, "r1");
     let why = keys.replace(&signed).expect_err("unknown").to_string();
     assert!(why.contains("unknown CA"), "{why}");
@@ -128,7 +131,7 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
     assert_eq!(again.shows().expect("readable"), after, "it is on disk");
 
     // A certificate for an earlier key no longer matches.
-    keys.draw().expect("drawn");
+    keys.draw().expect("generated");
     keys.replace(&signed).expect_err("of another key");
     assert_eq!(keys.shows().expect("readable"), after);
 }
@@ -148,7 +151,7 @@ async fn start_container(
     let address = free_address();
     let enrollment = tokio::spawn(async move {
         let enrollment = await_name(&paths, &file, &[address]).await;
-        enrollment.expect("named")
+        enrollment.expect("enrolled")
     });
     // Wait until it accepts connections.
     while tokio::net::TcpStream::connect(address).await.is_err() {
@@ -201,8 +204,10 @@ async fn container_is_enrolled_only_by_a_member() {
         .expect("listens");
     let call =
         async |name: &str| call_remote(&member.common.keys, &name.into(), "127.0.0.1", port).await;
-    call("b-0").await.expect("a line");
-    call("b-1").await.expect_err("it is another one");
+    call("b-0").await.expect("a connection");
+    call("b-1")
+        .await
+        .expect_err("the node has a different name");
     // An enrolled container is not enrolled again.
     assert_eq!(
         enroll_container(&member, "b-1", port).await.ok(),
@@ -210,7 +215,7 @@ async fn container_is_enrolled_only_by_a_member() {
     );
 
     // A container with a different authkey is rejected.
-    let (_dir, port, enrollment) = start_container("a secret that a person has made").await;
+    let (_dir, port, enrollment) = start_container("a secret supplied by the operator").await;
     let why = enroll_container(&member, "b-0", port).await;
     let why = why.expect_err("another secret").to_string();
     assert!(why.contains("copy one to all nodes"), "{why}");

@@ -4,7 +4,7 @@ use super::acls::acl_configuration;
 use super::*;
 use crate::cib::{Op, Target};
 
-const SHARED_SECRET: &str = "what all members keep";
+const SHARED_SECRET: &str = "the secret shared by all members";
 
 fn eve() -> Caller {
     Caller {
@@ -44,7 +44,7 @@ fn write() -> AdminRequest {
 
 fn refusal(response: AdminResponse) -> String {
     let AdminResponse::Failed { exit, message } = response else {
-        panic!("this is refused, and not answered by {response:?}");
+        panic!("expected a rejection, got {response:?}");
     };
     assert_eq!(exit, CrmExit::INSUFFICIENT_PRIV, "{message}");
     message
@@ -62,7 +62,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
         let claims = AccessTokenClaims::program(&eve(), "grafana", scope, now_ms, 60);
         TokenSigner::new(SHARED_SECRET)
             .seal(&claims)
-            .expect("short")
+            .expect("within the size limit")
     };
     let why = refusal(send(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("no key for access tokens yet"), "{why}");
@@ -71,7 +71,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
 
     // She may read everything but passwords, and write one resource.
     let AdminResponse::Xml(text) = send(&node, &sealed(Scope::Read), query()).await else {
-        panic!("she may read");
+        panic!("expected the query to be allowed");
     };
     assert!(
         text.contains("passwd") || text.contains("id=\"b\""),
@@ -81,7 +81,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     let why = refusal(send(&node, &sealed(Scope::Read), write()).await);
     assert!(why.contains("--scope write"), "{why}");
     let AdminResponse::Written(response) = send(&node, &sealed(Scope::Write), write()).await else {
-        panic!("she may change b");
+        panic!("expected the change of b to be allowed");
     };
     assert_eq!(response.outcome.exit(), CrmExit::OK, "{response:?}");
     // A scope does not grant permissions that the user lacks.

@@ -141,8 +141,8 @@ impl TokenSigner {
         match text.len() <= MAX_TOKEN_LENGTH {
             true => Ok(BearerSecret(text)),
             false => Err(format!(
-                "user `{}` is in too many groups that ACLs name: the group names do not fit into \
-                 an access token",
+                "user `{}` belongs to too many groups that are used in ACLs: the group names do \
+                 not fit into an access token",
                 claims.user
             )),
         }
@@ -180,7 +180,7 @@ mod tests {
     fn token_verifies_only_with_the_key_and_unmodified() {
         let signer = TokenSigner::new("kept");
         let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
-        let text = signer.seal(&claims).expect("short").0;
+        let text = signer.seal(&claims).expect("within the size limit").0;
         assert_eq!(signer.open(&text), Some(claims.clone()));
         assert_eq!(TokenSigner::new("kept").open(&text), Some(claims));
         assert_eq!(TokenSigner::new("other").open(&text), None);

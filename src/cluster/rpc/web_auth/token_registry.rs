@@ -147,7 +147,10 @@ impl TokenRegistry {
             Some(Ok(ledger)) => ledger,
             None => TokenLedger::default(),
             Some(Err(e)) => {
-                tracing::error!("failed to parse the local secret {OWNER}/{param}: {e}");
+                tracing::error!(
+                    error = %e,
+                    "failed to parse the local secret {OWNER}/{param}: {e}"
+                );
                 TokenLedger::default()
             }
         }
@@ -252,14 +255,18 @@ mod tests {
 
     #[test]
     fn revocation_applies_on_members_that_have_the_register() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let registry = TokenRegistry::new(dir.path());
         let store = |secret: Secret| secret.write(dir.path()).expect("writable");
         let why = registry.check("x", 0).expect_err("nothing is here");
         assert!(why.contains("no key"), "{why}");
         store(TokenRegistry::new_authority("kept".into(), 7));
-        let sealed =
-            |claims: &AccessTokenClaims| TokenSigner::new("kept").seal(claims).expect("short").0;
+        let sealed = |claims: &AccessTokenClaims| {
+            TokenSigner::new("kept")
+                .seal(claims)
+                .expect("within the size limit")
+                .0
+        };
         let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
         let session = AccessTokenClaims::session(&anna(), 5_000);
         let mut first = TokenLedger::default();
@@ -282,7 +289,11 @@ mod tests {
         let later = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 7_000, 60);
         assert_eq!(registry.check(&sealed(&later), 8), Ok(later));
         second.forget(65);
-        assert_eq!(second.revocations.len(), 1, "the session could still go on");
+        assert_eq!(
+            second.revocations.len(),
+            1,
+            "the session's revocation has not expired"
+        );
     }
 
     #[test]

@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn certificate_is_renewed_when_old_or_names_change() {
-        let authority = WebCa::create("shop").expect("made");
+        let authority = WebCa::create("shop").expect("created");
         let (own, now_s) = (names(&["host1", "192.0.2.11", "fd00::1"]), 1_800_000_000);
         let issued = authority.issue(&own, now_s).expect("signed");
         assert!(issued.is_good(&authority, &own, now_s));
@@ -356,7 +356,7 @@ mod tests {
         assert!(!issued.is_good(&authority, &names(&["host1"]), now_s));
         let read = WebCa::from_pem(&authority.to_pem()).expect("readable");
         assert!(issued.is_good(&read, &own, now_s));
-        let other = WebCa::create("shop").expect("made");
+        let other = WebCa::create("shop").expect("created");
         assert!(!issued.is_good(&other, &own, now_s));
         assert_eq!(issued.fingerprint().expect("there is one").len(), 95);
         assert!(!format!("{issued:?}").contains("PRIVATE"));
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn web_certificate_is_not_a_node_certificate() {
-        let authority = WebCa::create("shop").expect("made");
+        let authority = WebCa::create("shop").expect("created");
         let issued = authority.issue(&names(&["host1"]), 0).expect("signed");
         let fields = tls::parse_certificate_fields(&issued.certificate().expect("there is one"));
         assert_eq!(fields.and_then(|it| it.node), None);

@@ -81,7 +81,7 @@ fn new_leader_reports_old_leader_alive_only_in_new_term() {
     assert_eq!(
         w.first_report(2, 1, alive),
         None,
-        "frozen, it may still want something"
+        "the frozen old leader may resume its transition"
     );
     w.run(500);
     assert_eq!(w.first_report(2, 1, alive), None);
@@ -132,7 +132,7 @@ fn lease_with_fence_device_outlasts_switch_reboot() {
         assert_eq!(
             w.declared_lost(1, id),
             None,
-            "a leader without majority judges nobody"
+            "a leader without a majority declares no node lost"
         );
     }
     // If fencing is disabled now, the long lease that is still held must be waited for.
@@ -162,7 +162,7 @@ fn nodes_switch_to_quorum_leases_in_any_order() {
         }
         assert!(
             w.reported_incarnations(3).is_empty(),
-            "{order:?}: nobody comes or goes"
+            "{order:?}: no incarnation changes"
         );
     }
 }
@@ -189,7 +189,7 @@ fn every_voter_notifies_fenced_incarnation() {
     w.step(1, Event::Condemned(NodeId(3), 300));
     let condemned = w.now;
     w.run(SECOND);
-    let lost = w.lost(3).expect("it lets go");
+    let lost = w.lost(3).expect("the fenced node drops its lease");
     assert!(lost.since(condemned) <= 2 * T.renew_ms + 20);
     w.cut.clear();
     w.run(2 * SECOND);
@@ -229,10 +229,13 @@ fn leader_learns_latest_expiry_policy_from_other_voters() {
     w.cut.insert((1, 3));
     w.step(3, Event::Pledge(policy(false)));
     w.run(300);
-    assert!(!w.nodes[2].view(w.now).may_keep, "who leads does not know");
+    assert!(
+        !w.nodes[2].view(w.now).may_keep,
+        "the leader has not received the new policy"
+    );
     w.run(SECOND);
     let reported = Effect::Pledged(NodeId(3), policy(false));
-    assert!(w.when(1, &reported).is_some(), "node 2 told it");
+    assert!(w.when(1, &reported).is_some(), "node 2 relayed the policy");
 }
 
 #[test]

@@ -19,15 +19,15 @@ async fn isolated_leader_stops_when_its_disk_fails() {
             .network
             .disconnected
             .lock()
-            .expect("ok")
+            .expect("lock not poisoned")
             .insert(other);
     }
     let fails = &node.inner.store.faults().fails;
     fails.store(true, Ordering::SeqCst);
     let writer = node.clone();
-    tokio::spawn(async move { writer.propose(set("word", "lost")).await });
+    tokio::spawn(async move { writer.propose(set("option", "lost")).await });
     let why = tokio::time::timeout(Duration::from_secs(5), node.stopped()).await;
-    let why = why.expect("it ends, so that it can be started again");
+    let why = why.expect("Raft stops, so that the daemon can restart");
     assert!(why.contains("failed"), "{why}");
 }
 
@@ -37,7 +37,7 @@ async fn rejected_snapshot_changes_nothing() {
     let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;
     let node = cluster.node(leader);
-    let written = node.propose(set("word", "kept")).await;
+    let written = node.propose(set("option", "kept")).await;
     assert!(done(&written.expect("written")));
     let other = NodeId(leader.0 % 3 + 1);
     let follower = cluster.node(other);
@@ -62,18 +62,21 @@ async fn rejected_snapshot_changes_nothing() {
         let response = follower.receive(leader, &message).await;
         let (reply, ..) = decode::<Reply>(&response).expect("an answer");
         let Reply::Refused(why) = reply else {
-            panic!("it was taken");
+            panic!("the snapshot was accepted");
         };
         assert!(why.contains(expected), "{why}");
     }
-    let written = node.propose(set("word", "new")).await;
+    let written = node.propose(set("option", "new")).await;
     assert!(done(&written.expect("written")));
-    follower.barrier().await.expect("it goes on");
-    assert_eq!(value(&follower, "word"), Some("new".into()));
+    follower
+        .barrier()
+        .await
+        .expect("the follower keeps running");
+    assert_eq!(value(&follower, "option"), Some("new".into()));
     cluster.kill(other).await;
     let back = cluster.start(other).await;
     back.barrier().await.expect("it starts");
-    assert_eq!(value(&back, "word"), Some("new".into()));
+    assert_eq!(value(&back, "option"), Some("new".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -90,7 +93,7 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     let node = cluster.any();
     assert_eq!(node.level().behind, []);
     for text in 0..120 {
-        let written = node.propose(set("word", &text.to_string())).await;
+        let written = node.propose(set("option", &text.to_string())).await;
         assert!(done(&written.expect("written")));
     }
     for id in 1..=3 {
@@ -102,7 +105,7 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     cluster.wait_leader().await;
     let node = cluster.any();
     node.barrier().await.expect("all are back");
-    assert_eq!(value(&node, "word"), Some("119".into()));
+    assert_eq!(value(&node, "option"), Some("119".into()));
     assert_eq!(node.local().level(), Level::OURS);
 }
 
@@ -113,7 +116,7 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
     let first = NodeId(1);
     cluster.kill(first).await;
     let (store, log, _) = open(cluster.dirs[&first].path(), 1);
-    let mut log_id = log.last().expect("it was founded");
+    let mut log_id = log.last().expect("the log has the bootstrap entry");
     log_id.index += 1;
     let upgrade = ClusterChange::Raise {
         level: Level(9),
@@ -129,7 +132,7 @@ async fn node_below_the_cluster_level_fails_to_start_with_a_hint() {
     store.write_wait(append).await.expect("written");
     store.close();
     let error = cluster.try_start(first).await.err();
-    let error = error.expect("it would not understand the rest").to_string();
+    let error = error.expect("the level is unsupported").to_string();
     assert!(
         error.contains("is at level 9") && error.contains("upgrade this node"),
         "{error}"
@@ -156,14 +159,14 @@ async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
     cluster.start(restored).await;
     cluster.kill(absent).await;
     assert!(done(
-        &node.propose(set("word", "lost")).await.expect("written")
+        &node.propose(set("option", "lost")).await.expect("written")
     ));
 
     cluster
         .network
         .disconnected
         .lock()
-        .expect("ok")
+        .expect("lock not poisoned")
         .insert(first);
     cluster.kill(restored).await;
     copy(&backup, &cluster.dirs[&restored]);
@@ -172,14 +175,19 @@ async fn a_node_stops_when_the_leader_lacks_an_entry_that_it_applied() {
     cluster
         .wait_until("the others elect a leader", has_leader)
         .await;
-    cluster.network.disconnected.lock().expect("ok").clear();
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .clear();
 
     let why = tokio::time::timeout(Duration::from_secs(30), node.stopped()).await;
     assert!(why.expect("it stops").contains("has diverged"));
     cluster.kill(first).await;
     let error = cluster.try_start(first).await.err().expect("it stays down");
     assert!(error.to_string().contains("join again"), "{error}");
-    let written = others[0].propose(set("word", "new")).await;
+    let written = others[0].propose(set("option", "new")).await;
     assert!(done(&written.expect("the others continue")));
 }
 
@@ -189,17 +197,17 @@ async fn a_few_large_entries_are_compacted_and_a_snapshot_can_be_requested() {
     let node = cluster.any();
     let large = |round: u32| format!("{round}{}", "x".repeat(1 << 20));
     for round in 0..5 {
-        let written = node.propose(set("word", &large(round))).await;
+        let written = node.propose(set("option", &large(round))).await;
         assert!(done(&written.expect("written")));
     }
     let purged = || node.inner.metrics().purged.is_some();
     cluster.wait_until("the log is compacted", purged).await;
 
-    let written = node.propose(set("word", "last")).await.expect("written");
+    let written = node.propose(set("option", "last")).await.expect("written");
     node.snapshot_now().await.expect("written");
-    let snapshot = node.inner.metrics().snapshot.expect("taken");
+    let snapshot = node.inner.metrics().snapshot.expect("snapshot taken");
     assert!(snapshot.index >= written.index);
     cluster.kill(NodeId(1)).await;
     let node = cluster.start(NodeId(1)).await;
-    assert_eq!(value(&node, "word"), Some("last".into()));
+    assert_eq!(value(&node, "option"), Some("last".into()));
 }

@@ -30,7 +30,9 @@ async fn two_node_cluster() -> Cluster {
     assert!(done(&on.expect("written")));
     let both = [cluster.node(ONE), cluster.node(TWO)];
     let in_contact = || both.iter().all(|n| phase(n) == Some(Phase::Together));
-    cluster.wait_until("they have met", in_contact).await;
+    cluster
+        .wait_until("the nodes are in contact", in_contact)
+        .await;
     cluster.wait_leader().await;
     cluster
 }
@@ -39,7 +41,7 @@ async fn wait_for_fencing_request(raft: &Raft) -> u64 {
     let mut requests = raft.wants().expect("taken once");
     let request = tokio::time::timeout(Duration::from_secs(20), requests.recv()).await;
     let Ok(Some(TwoNodeRequest::Fence { number, .. })) = request else {
-        panic!("it does not want its peer fenced: {request:?}");
+        panic!("expected a fencing request, got {request:?}");
     };
     number
 }
@@ -64,8 +66,8 @@ async fn wait_until_both_vote(cluster: &Cluster) {
         ));
     }
     let [one, two] = &both;
-    one.barrier().await.expect("they go on");
-    two.barrier().await.expect("they go on");
+    one.barrier().await.expect("the cluster has quorum");
+    two.barrier().await.expect("the cluster has quorum");
     assert_eq!(
         crate::xml::write::compact(one.local().cib.root()),
         crate::xml::write::compact(two.local().cib.root())
@@ -185,7 +187,7 @@ async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
         .network
         .disconnected
         .lock()
-        .expect("ok")
+        .expect("lock not poisoned")
         .insert(leader);
     let old = cluster.node(leader);
     let write = tokio::spawn(async move { old.propose(set("orphan", "1")).await });
@@ -197,7 +199,9 @@ async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
     sleep(Duration::from_secs(1)).await;
     assert_eq!(phase(&survivor), Some(Phase::Together));
     assert!(survivor.propose(set("early", "1")).await.is_err());
-    survivor.peer_is_off(leader, "ann").expect("it is");
+    survivor
+        .peer_is_off(leader, "ann")
+        .expect("the confirmation is accepted");
     cluster
         .wait_until("it leads alone", || {
             cluster.leader() == Some(survivor.node())
@@ -206,7 +210,12 @@ async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
     assert!(done(
         &survivor.propose(set("later", "1")).await.expect("written")
     ));
-    cluster.network.disconnected.lock().expect("ok").clear();
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .clear();
     let back = cluster.start(leader).await;
     wait_until_both_vote(&cluster).await;
     assert_eq!(value(&back, "orphan"), None);
@@ -223,7 +232,9 @@ async fn starting_node_waits_for_its_peer_or_a_confirmation() {
     sleep(Duration::from_secs(3)).await;
     assert_eq!(phase(&first), Some(Phase::Waiting));
     assert_eq!(first.leadership().borrow().leader, None);
-    first.peer_is_off(TWO, "ann").expect("it waits");
+    first
+        .peer_is_off(TWO, "ann")
+        .expect("a waiting node accepts the confirmation");
     cluster
         .wait_until("it leads alone", || cluster.leader() == Some(ONE))
         .await;
@@ -244,7 +255,7 @@ async fn node_that_shuts_down_cleanly_is_not_fenced() {
     let stays = cluster.node(other(leader));
     cluster.node(leader).leave().await;
     cluster
-        .wait_until("the other one leads alone", || {
+        .wait_until("the remaining node leads alone", || {
             stays.leadership().borrow().mine
         })
         .await;
@@ -264,18 +275,30 @@ async fn the_peer_is_fenced_only_after_the_loss_timeout_and_can_return_before_th
     for node in [&one, &two] {
         node.set_loss_timeout(Duration::from_secs(3600));
     }
-    cluster.network.disconnected.lock().expect("ok").insert(TWO);
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .insert(TWO);
     // Longer than Raft's own timers.
     let silent = || one.two_node().is_some_and(|now| now.silent_ms > 3000);
-    cluster.wait_until("the peer is silent", silent).await;
+    cluster.wait_until("the peer is unresponsive", silent).await;
     assert_eq!([phase(&one), phase(&two)], [Some(Phase::Together); 2]);
 
     one.set_loss_timeout(Duration::from_secs(2));
     let number = wait_for_fencing_request(&one).await;
     assert_eq!(one.withdrawable_fencing(), None);
-    cluster.network.disconnected.lock().expect("ok").clear();
+    cluster
+        .network
+        .disconnected
+        .lock()
+        .expect("lock not poisoned")
+        .clear();
     let returned = || one.withdrawable_fencing() == Some(number);
-    cluster.wait_until("the peer answers again", returned).await;
+    cluster
+        .wait_until("the peer responds again", returned)
+        .await;
     one.peer_fenced(number, Err("withdrawn".into()), false);
     assert_eq!(one.withdrawable_fencing(), None);
     cluster.wait_leader().await;

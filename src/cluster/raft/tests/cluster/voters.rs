@@ -26,13 +26,14 @@ async fn interrupt_demotion(sets: usize) {
     for id in 1..=4 {
         let node = cluster.node(NodeId(id));
         assert!(done(
-            &node.propose(set("word", "kept")).await.expect("written")
+            &node.propose(set("option", "kept")).await.expect("written")
         ));
         node.barrier().await.expect("caught up");
     }
-    *cluster.network.drops.lock().expect("ok") = Some(Box::new(move |from, to, message| {
-        from == NodeId(1) && to != NodeId(4) && has_membership(message, sets)
-    }));
+    *cluster.network.drops.lock().expect("lock not poisoned") =
+        Some(Box::new(move |from, to, message| {
+            from == NodeId(1) && to != NodeId(4) && has_membership(message, sets)
+        }));
     let before = fourth.voters();
     let (id, role) = (NodeId(4), MemberRole::Learner);
     let changed = first.change(ClusterChange::SetRole { id, role }).await;
@@ -49,7 +50,7 @@ async fn interrupt_demotion(sets: usize) {
         sleep(Duration::from_millis(10)).await;
     }
     fourth.barrier().await.expect("it follows");
-    assert_eq!(value(&fourth, "word"), Some("kept".into()));
+    assert_eq!(value(&fourth, "option"), Some("kept".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
