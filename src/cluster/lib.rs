@@ -25,3 +25,7 @@ pub mod agents;
 pub mod node;
 
 pub mod rpc;
+
+#[cfg(test)]
+#[path = "../../tests/support/fixtures.rs"]
+mod fixtures;

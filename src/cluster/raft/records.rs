@@ -421,28 +421,34 @@ pub(super) fn set_future_format(dir: &Path) {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{ErrorKind, IoSliceMut};
+    use std::io::ErrorKind;
 
-    use rustix::io::{ReadWriteFlags, preadv2};
+    use rustix::fs::{Mode, OFlags};
 
     use super::*;
+    use crate::fixtures::skip;
 
-    /// Returns whether the first page is in the page cache, or `None` if the file system cannot
-    /// tell.
-    fn cached(path: &Path) -> Option<bool> {
-        let file = File::open(path).expect("present");
-        let mut page = [0; 512];
-        let read = preadv2(
-            &file,
-            &mut [IoSliceMut::new(&mut page)],
-            0,
-            ReadWriteFlags::NOWAIT,
-        );
-        match read.map_err(std::io::Error::from) {
-            Ok(_) => Some(true),
-            Err(e) if e.kind() == ErrorKind::WouldBlock => Some(false),
-            Err(_) => None,
-        }
+    /// A page, aligned as direct I/O requires.
+    #[repr(align(4096))]
+    struct Page([u8; 4096]);
+
+    /// Returns the number of bytes that this thread has fetched from storage.
+    fn storage_bytes_read() -> Option<u64> {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        let mut lines = counters.lines();
+        let value = lines.find_map(|line| line.strip_prefix("read_bytes:"))?;
+        value.trim().parse().ok()
+    }
+
+    /// Reads the first page of a file and returns whether that reached storage. Returns `None` if
+    /// the flags or I/O accounting are not supported.
+    fn read_reaches_storage(path: &Path, flags: OFlags) -> Option<bool> {
+        let file = rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::empty());
+        let file = File::from(file.ok()?);
+        let mut page = Page([0; 4096]);
+        let before = storage_bytes_read()?;
+        file.read_exact_at(&mut page.0, 0).ok()?;
+        Some(storage_bytes_read()? > before)
     }
 
     #[test]
@@ -468,15 +474,21 @@ mod tests {
         let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a temporary directory");
         let path = dir.path().join("file");
         std::fs::write(&path, vec![7; 1 << 16]).expect("written");
-        if cached(&path) != Some(true) {
-            println!("skipped: this file system does not say what it has in memory");
-            return;
+        // A direct read always reaches storage, so it shows whether reads are accounted at all.
+        if read_reaches_storage(&path, OFlags::RDONLY | OFlags::DIRECT) != Some(true) {
+            return skip("this file system does not account reads in /proc/thread-self/io");
         }
-        // The probe starts readahead, which a fast disk may complete before the probe returns.
+        let reaches_storage = || read_reaches_storage(&path, OFlags::RDONLY).expect("readable");
+        // The first read may have to fill the cache, and memory pressure may empty it again.
+        assert!(
+            (0..50).any(|_| !reaches_storage()),
+            "the file is never cached"
+        );
+        // Eviction is best effort: the kernel skips pages that are in use.
         let is_evicted = |_| {
-            drop_page_cache(&path).expect("forgotten");
-            cached(&path) == Some(false)
+            drop_page_cache(&path).expect("the file can be synced");
+            reaches_storage()
         };
-        assert!((0..50).any(is_evicted));
+        assert!((0..50).any(is_evicted), "the file stays in the page cache");
     }
 }
