@@ -78,8 +78,7 @@ impl ClusterCa {
     /// one-way.
     pub(super) fn derive_secret(&self, purpose: &[u8]) -> String {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.key.serialize_der());
-        let tag = ring::hmac::sign(&key, purpose);
-        tag.as_ref().iter().map(|it| format!("{it:02x}")).collect()
+        hex::encode(ring::hmac::sign(&key, purpose))
     }
 
     /// Parses the key and certificate from one PEM text.

@@ -60,7 +60,7 @@ impl ShortCode {
             self.0.as_bytes(),
             &mut key,
         );
-        key.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(key)
     }
 }
 
@@ -167,14 +167,7 @@ fn compute_proof(hash: &str, label: &str, nonce: Uuid, text: &str) -> hmac::Tag 
 fn verify_proof(proof: &str, expected: &hmac::Tag) -> bool {
     let presented = tls::fingerprint(proof.as_bytes());
     // Compare digests to avoid a timing side channel.
-    presented == tls::fingerprint(hex(expected).as_bytes())
-}
-
-fn hex(tag: &hmac::Tag) -> String {
-    tag.as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    presented == tls::fingerprint(hex::encode(expected).as_bytes())
 }
 
 /// Times of recent wrong codes on this member, for rate limiting.
@@ -221,7 +214,7 @@ impl FailedAttempts {
         let token = JoinToken::without_secret(state, ca, record.expires_s)?;
         let rest = serde_json::to_string(&TokenDetails { token, now_s })
             .map_err(|e| Error::Tls(format!("failed to serialize the token: {e}")))?;
-        let proof = hex(&compute_proof(
+        let proof = hex::encode(compute_proof(
             &record.hash,
             RESPONSE_PROOF_LABEL,
             request.nonce,
@@ -243,7 +236,7 @@ impl ShortToken {
         let nonce = Uuid::new_v4();
         let request = ResolveRequest {
             nonce,
-            proof: hex(&compute_proof(&hash, REQUEST_PROOF_LABEL, nonce, "")),
+            proof: hex::encode(compute_proof(&hash, REQUEST_PROOF_LABEL, nonce, "")),
         };
         // Accept any certificate: the code authenticates the exchange, which contains no secrets.
         let channel = path::one_shot_channel(

@@ -36,12 +36,7 @@ impl std::fmt::Debug for Credentials {
 
 /// Returns the SHA-256 in hex.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    digest
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, bytes))
 }
 
 /// The name in the certificate of one node.

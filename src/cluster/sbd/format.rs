@@ -213,12 +213,7 @@ mod tests {
     ];
 
     fn sector(encoded: &str, size: usize) -> Vec<u8> {
-        let digits: Vec<u8> = encoded.bytes().filter(u8::is_ascii_hexdigit).collect();
-        let byte = |two: &[u8]| {
-            let two = std::str::from_utf8(two).expect("digits");
-            u8::from_str_radix(two, 16).expect("digits")
-        };
-        let mut bytes: Vec<u8> = digits.chunks(2).map(byte).collect();
+        let mut bytes = hex::decode(encoded).expect("hexadecimal");
         bytes.resize(size, 0);
         bytes
     }
