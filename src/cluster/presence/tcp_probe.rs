@@ -55,8 +55,8 @@ async fn is_host_reachable(addresses: &[SocketAddr], wait: Duration) -> bool {
         .flat_map(|address| (0..CONNECT_ATTEMPTS).map(|number| attempt(*address, number)));
     let mut attempts: FuturesUnordered<_> = attempts.collect();
     let one = async {
-        while let Some(answered) = attempts.next().await {
-            if answered {
+        while let Some(responded) = attempts.next().await {
+            if responded {
                 return true;
             }
         }

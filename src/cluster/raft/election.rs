@@ -191,12 +191,12 @@ mod tests {
             panic!("the pre-vote was retried without a delay");
         };
         assert!((1710..1860).contains(&again.0), "{again:?}");
-        let heard = ElectionInput {
+        let contact = ElectionInput {
             last_contact: Mono(1500),
             ..INPUT
         };
         assert_eq!(
-            election.step(again, heard),
+            election.step(again, contact),
             ElectionAction::Wait(Mono(1910))
         );
     }
@@ -205,14 +205,14 @@ mod tests {
     fn repeated_elections_back_off_until_stable() {
         let timing = Timing::default();
         let mut election = ElectionTimers::new(timing, 7);
-        let timeout_ms = |election: &mut ElectionTimers, heard: Mono| {
+        let timeout_ms = |election: &mut ElectionTimers, contact: Mono| {
             let input = ElectionInput {
-                last_contact: heard,
+                last_contact: contact,
                 rank: 0,
                 ..INPUT
             };
-            match election.step(heard, input) {
-                ElectionAction::Wait(due) => due.since(heard),
+            match election.step(contact, input) {
+                ElectionAction::Wait(due) => due.since(contact),
                 step => panic!("{step:?}"),
             }
         };

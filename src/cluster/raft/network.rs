@@ -192,13 +192,13 @@ impl Acks {
         now: Mono,
     ) -> Option<Mono> {
         let nodes = self.nodes.lock().expect("no panic while held");
-        let asked = |id: &NodeId| match nodes.get(id) {
+        let sent_at = |id: &NodeId| match nodes.get(id) {
             _ if *id == me => Some(now),
-            Some((ack_term, asked)) if *ack_term == term => Some(*asked),
+            Some((ack_term, sent_at)) if *ack_term == term => Some(*sent_at),
             _ => None,
         };
         let ack_time = joint.iter().map(|voters| {
-            let mut times: Vec<Option<Mono>> = voters.iter().map(asked).collect();
+            let mut times: Vec<Option<Mono>> = voters.iter().map(sent_at).collect();
             times.sort_unstable_by(|a, b| b.cmp(a));
             times.get(voters.len() / 2).copied().flatten()
         });
