@@ -4,7 +4,7 @@
 //!
 //! Outputs: `Effect::Run` with an agent and its environment; agent results for the log.
 //!
-//! Side effects: none, except that `shell` runs agents through `crate::process`.
+//! Side effects: none, except that `driver` runs agents through `crate::process`.
 
 mod types;
 

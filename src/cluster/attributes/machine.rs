@@ -1,6 +1,6 @@
-//! Attribute manager of one node. Every node holds all values. Each value carries the stamp of its
-//! last change and the greater stamp wins (last writer wins), so no leader or log has to order
-//! changes.
+//! Attribute manager of one node. Every node holds all values. Each value carries the logical
+//! timestamp of its last change and the greater one wins, so no leader or log has to order changes.
+//! One node, the *writer*, copies the values to the CIB.
 //!
 //! ```text
 //!   tool ──► this node ──► every other node        (cells; resent until delivered)
@@ -44,7 +44,8 @@ pub(super) struct Attribute {
     pub(super) due: Option<Mono>,
 }
 
-/// Attribute name and node of a value. Without a node, refers only to the attribute's `AttributeSettings`.
+/// Attribute name and node of a value. Without a node, refers only to the attribute's
+/// `AttributeSettings`.
 pub(super) type Key = (String, Option<NodeName>);
 
 /// Updates not yet sent to a peer.
@@ -230,8 +231,8 @@ impl AttributeManager {
         }
     }
 
-    /// Restores this node's values after a reload. Their `AttributeSettings` has no stamp, so the dampening
-    /// known to peers wins.
+    /// Restores this node's values after a reload. Their settings get no timestamp, so the
+    /// dampening known to peers wins.
     fn restore(&mut self, now: CurrentTime, cib: &Cib) {
         let mut before = CibAttributeCache::default();
         before.refresh(cib);

@@ -5,7 +5,7 @@
 //!
 //! Outputs: `Effect::Send` to peers, `Effect::Write` to the CIB, `Effect::Answer` to clients.
 //!
-//! Side effects: none, except that `shell` reads the clock.
+//! Side effects: none, except that `driver` reads the clock.
 
 mod types;
 

@@ -176,7 +176,8 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB changed.
     Cib(Cib),
-    /// The CIB from before a reload. A leader of an older release drops this node's values, so they are set again.
+    /// The CIB from before a daemon reload. A leader of an older release drops this node's values,
+    /// so they are set again from it.
     Restore(crate::cib::Cib),
     /// The cluster membership changed.
     Members {
@@ -185,7 +186,7 @@ pub enum Event {
         /// Members that run no resources.
         witnesses: BTreeSet<NodeId>,
     },
-    /// Whether this node is now the writer.
+    /// Whether this node is now the writer, the one node that writes attributes to the CIB.
     Writer(bool),
     /// A CIB write completed.
     Written(WriteId, Result<(), String>),

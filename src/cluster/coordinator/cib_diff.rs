@@ -37,8 +37,8 @@ pub(super) struct OpHistoryEntry {
     pub(super) exec_ms: Option<u64>,
 }
 
-/// Parses a history entry if it is pending. Other entries are not parsed, because there may be a
-/// million.
+/// Parses a history entry if it is pending. Other entries are not parsed, because a large CIB may
+/// hold a million of them.
 pub(super) fn read_pending(rsc: &str, op: &Element) -> Option<OpHistoryEntry> {
     (status_of(op) == Some(ExecStatus::Pending)).then(|| OpHistoryEntry::read(rsc, op))?
 }

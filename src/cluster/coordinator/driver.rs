@@ -115,8 +115,8 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
     (handle, effects)
 }
 
-/// Starts the policy engine's own thread, because tokio's blocking pool may be waiting for a hung
-/// disk. The queue holds at most one request per change of authority.
+/// Starts a dedicated thread for the policy engine, because tokio's blocking pool may be stuck on a
+/// hung disk. The queue holds at most one request per change of authority.
 fn start_planner(
     planner: Planner,
     events: mpsc::UnboundedSender<Event>,

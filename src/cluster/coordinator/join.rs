@@ -76,13 +76,14 @@ pub(super) fn recorded_expiry_policy(state: &Element) -> Option<LeaseExpiryPolic
     })
 }
 
-/// Whether a node stops its resources when its lease expires. A node that has shut down has
-/// dismissed its guard.
+/// Whether a node can be relied on to stop its resources when its lease expires. This is false
+/// after a clean shutdown, which also stops the guard process that enforces the lease.
 pub(super) fn is_bound_by_lease(state: &Element) -> bool {
     state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
 }
 
-/// Whether the node has been unfenced since it joined: its fence devices cut off storage, not power.
+/// Whether the node has been unfenced since it joined, which means that its fence devices cut off
+/// storage rather than power.
 pub(super) fn is_unfenced(state: &Element) -> bool {
     let attributes = state.child("transient_attributes").into_iter();
     attributes
@@ -181,8 +182,8 @@ pub(super) fn matches_desired(
     }
 }
 
-/// Whether this incarnation has requested a shutdown. The shutdown order for the previous
-/// incarnation may be recorded after this one has joined.
+/// Whether this incarnation has requested a shutdown. `expected="down"` does not show that: the
+/// shutdown of the previous incarnation may be recorded after this one has joined.
 pub(super) fn has_requested_shutdown(state: &Element) -> bool {
     let transient = state.children_named("transient_attributes");
     let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
@@ -190,8 +191,8 @@ pub(super) fn has_requested_shutdown(state: &Element) -> bool {
     pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
 }
 
-/// Accepts both formats: a timestamp or 0, and `true`/`online` or their opposites.
-/// // rules/cluster §8.3
+/// Whether an `in_ccm` or `crmd` value means online. Accepts both formats: a timestamp or 0, and
+/// `true`/`online` or their opposites. // rules/cluster §8.3
 fn is_set(value: &str) -> bool {
     matches!(value, "true" | "online") || value.parse::<i64>().is_ok_and(|n| n > 0)
 }
@@ -354,9 +355,9 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
         .collect()
 }
 
-/// Like [`fenced_commands`], for a remote node. It has no membership to end, but the policy engine checks
-/// this marker. Writes still pending on its connection host predate the fencing and must not be
-/// applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
+/// Like [`fenced_commands`], for a remote node. It has no membership to end, but the policy engine
+/// checks the `node_fenced` attribute. Writes still pending on its connection host predate the
+/// fencing and must not be applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
 pub(super) fn remote_fenced_commands(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
     let state = remote_down_state(name)
         .with("node_fenced", now_s.to_string())

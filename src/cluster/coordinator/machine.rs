@@ -1,6 +1,6 @@
 //! The coordinator state machine. It runs one transition at a time: plan, execute, and replan after
-//! a change. Every event ends in [`CoordinatorMachine::drive`], which re-evaluates the whole state and emits
-//! the effects that are due.
+//! a change. Every event ends in [`CoordinatorMachine::drive`], which re-evaluates the whole state
+//! and emits the effects that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub struct Settings {
     pub startup_grace_ms: u64,
 }
 
-/// The coordinator of one node. It is idle while it has no authority.
+/// The coordinator of one node. It is idle while it has no [`CommandAuthority`].
 #[derive(Debug)]
 pub struct CoordinatorMachine {
     settings: Settings,
@@ -92,22 +92,22 @@ pub struct CoordinatorMachine {
     /// This coordinator's commands, by node and resource, that were abandoned when the node became
     /// unresponsive.
     given_up: BTreeMap<(String, String), (OpKey, TransitionKey)>,
-    /// Whether all members maintain the ownership record.
+    /// Whether all members maintain the ownership record, so that starts are checked against it.
     checks_ownership: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
     /// Owners, by node and resource, that were probed again because they blocked an action.
     probed_again: BTreeSet<(String, String)>,
-    /// Addresses that were released from suspected nodes.
+    /// IP address resources that were released from suspected nodes, as (node, resource).
     evicted: BTreeSet<(NodeId, String)>,
     /// How each node's incarnation began.
     startups: BTreeMap<NodeId, Startup>,
-    /// Nodes whose entry in `startups` belongs to an incarnation that `peers` does not name yet.
+    /// Nodes whose entry in `startups` belongs to an incarnation that is not in `peers` yet.
     announced: BTreeSet<NodeId>,
     /// Leadership was offered to another node so that it can fence this one.
     offered_handover: bool,
     plan_failure: Option<String>,
-    /// From then on another failure to plan hands leadership over.
+    /// If the policy engine still fails at or after this time, leadership is handed over.
     hand_over_after: Option<Mono>,
     now_s: i64,
 }
@@ -157,7 +157,7 @@ enum WritePurpose {
     Watchdog,
     /// Records the DC and that the cluster has quorum.
     Quorum,
-    /// Only the next plan waits for this write.
+    /// Any other write. It only delays the next plan until it is committed.
     Other,
 }
 
@@ -405,7 +405,8 @@ impl CoordinatorMachine {
         }
     }
 
-    /// The policy engine does not run while writes to its input are pending. // rules/cluster §9.1
+    /// Whether the policy engine may run. It must wait for pending writes to its input.
+    /// // rules/cluster §9.1
     fn may_plan(&self, now: Mono) -> bool {
         match self.authority {
             CommandAuthority::None => false,
@@ -440,7 +441,8 @@ impl CoordinatorMachine {
         }
         self.state = State::Idle;
         self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
-        // The first failure may be due to this node's cache, which the planner has dropped by now.
+        // The first failure may be caused by this node's policy cache, which the planner has since
+        // discarded, so retry immediately.
         match self.plan_failure.replace(why) {
             None => self.request_plan(PlanReason::News),
             Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),

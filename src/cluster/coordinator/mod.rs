@@ -6,8 +6,8 @@
 //!
 //! Outputs: `Effect`s: plan a CIB, send a command to a node, fence a node, write to the CIB.
 //!
-//! Side effects: none in the state machine; `shell` runs the policy engine on a separate thread and
-//! drives the timers.
+//! Side effects: none in the state machine; `driver` runs the policy engine on a separate thread
+//! and drives the timers.
 
 mod abort;
 mod cib_diff;

@@ -7,9 +7,10 @@
 //! </ownership></status>
 //! ```
 //!
-//! A node writes its claim in the same transaction as the pending entry of a start, and removes it
-//! with the result of a stop or probe. Otherwise only the coordinator removes it, and only with a
-//! proof. Unlike the operation history, it survives cleanups, restarts and client writes.
+//! A node writes its entry in the same transaction as the pending entry of a start, and removes it
+//! with the result of a stop or probe. Otherwise only the coordinator removes it, and only with
+//! proof that the resource has stopped. Unlike the operation history, the record survives cleanups,
+//! restarts and client writes.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,16 +18,18 @@ use crate::cib::{Cib, Command, Op, Target};
 use crate::seeded::{Bug, seeded};
 use crate::xml::{Element, xpath::literal};
 
-/// What a node does with a resource when its lease ends, from the strictest to the weakest.
+/// What a node does with a resource when its lease expires, ordered from strictest to weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LeaseExpiryAction {
-    /// It stops the resource.
+    /// The node stops the resource.
     Stop,
-    /// It demotes the instance and leaves it running.
+    /// The node demotes the instance and leaves it running.
     Demote,
-    /// It leaves the resource alone, and the cluster does not recover it without a proof.
+    /// The node leaves the resource running, and the cluster recovers it only after fencing or a
+    /// manual confirmation.
     Keep,
-    /// It leaves the resource alone, and the cluster recovers it anyway (`requires=nothing`).
+    /// The node leaves the resource running, and the cluster recovers it anyway
+    /// (`requires=nothing`).
     Ignore,
 }
 
@@ -43,19 +46,20 @@ impl LeaseExpiryAction {
     }
 }
 
-/// What a node has undertaken to do with one resource when its lease ends.
+/// What a node has committed to do with one resource when its lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryCommitment {
-    /// The action.
+    /// The action taken on lease expiry.
     pub on_loss: LeaseExpiryAction,
-    /// The action is complete this long after the end of the lease.
+    /// The stop budget: the action is complete this many milliseconds after lease expiry.
     pub budget_ms: u64,
-    /// For an address that can move independently: its lease ends this long after the last renewal.
+    /// The short lease of an independent address, in milliseconds from the last renewal. It applies
+    /// instead of the run lease.
     pub short_lease_ms: Option<u64>,
 }
 
 impl ExpiryCommitment {
-    /// The undertaking that satisfies both.
+    /// Returns the commitment that satisfies both `self` and `other`.
     pub fn strictest(self, other: Self) -> Self {
         let short = [self.short_lease_ms, other.short_lease_ms];
         Self {
@@ -65,7 +69,7 @@ impl ExpiryCommitment {
         }
     }
 
-    /// Adds the undertaking to an `<owner>` element.
+    /// Adds the commitment to an `<owner>` element.
     pub(crate) fn write_to(self, owner: Element) -> Element {
         let short = self.short_lease_ms.map(|ms| ms.to_string());
         owner
@@ -84,7 +88,7 @@ impl<'a> OwnershipEntry<'a> {
         self.0.get(name).unwrap_or_default()
     }
 
-    /// The resource, as the history names it.
+    /// The resource id as it appears in the operation history, including any instance number.
     pub fn resource(self) -> &'a str {
         self.attribute("resource")
     }
@@ -116,12 +120,13 @@ impl<'a> OwnershipEntry<'a> {
         self.attribute("stop-failed") == "true"
     }
 
-    /// Whether the node is a guest, whose resources end with its container.
+    /// Whether the node is a guest node, whose resources stop with its container.
     pub fn is_on_guest(self) -> bool {
         self.attribute("guest") == "true"
     }
 
-    /// None on remote nodes, and on the target of a migration that has not taken over yet.
+    /// Returns the node's commitment for lease expiry. Remote nodes have none, and neither has the
+    /// target of a migration that is still in progress.
     pub fn commitment(self) -> Option<ExpiryCommitment> {
         let on_loss = self.0.get("on-loss")?;
         Some(ExpiryCommitment {
@@ -133,17 +138,18 @@ impl<'a> OwnershipEntry<'a> {
         })
     }
 
-    /// Whether the node is the target of a migration that it has not taken over yet.
+    /// Whether the node is the target of a migration that is still in progress.
     pub(crate) fn is_incoming(self) -> bool {
         self.commitment().is_none() && self.is_pending()
     }
 
-    /// Whether the migration target's guard stops its watchdog keepalives when the lease ends.
+    /// Whether the node is a migration target that is reset on lease expiry, because its guard then
+    /// stops sending watchdog keepalives.
     pub fn resets_on_loss(self) -> bool {
         self.is_incoming() && self.attribute("reset-for") == self.attribute("pending")
     }
 
-    /// Returns the write by which the migration target promises to reset when its lease ends.
+    /// Returns the write by which the migration target commits to a watchdog reset on lease expiry.
     pub(crate) fn commit_to_reset_command(self) -> Command {
         update(
             identity_element(self.node_id(), self.resource())
@@ -151,7 +157,7 @@ impl<'a> OwnershipEntry<'a> {
         )
     }
 
-    /// The undertaking, if it is still to be carried out and the cluster can rely on it.
+    /// Returns the commitment if it has yet to be fulfilled and the cluster can rely on it.
     pub fn pending_commitment(self) -> Option<ExpiryCommitment> {
         self.commitment().filter(|it| match it.on_loss {
             LeaseExpiryAction::Stop => !self.stop_failed(),
@@ -160,7 +166,7 @@ impl<'a> OwnershipEntry<'a> {
         })
     }
 
-    /// The write that records the undertaking as carried out.
+    /// Returns the write that records the commitment as fulfilled.
     pub(super) fn mark_fulfilled_command(self) -> Command {
         match self.commitment().map(|it| it.on_loss) {
             Some(LeaseExpiryAction::Demote) => {
@@ -180,7 +186,7 @@ pub(crate) fn section(cib: &Cib) -> Option<&Element> {
     cib.status()?.child("ownership")
 }
 
-/// Whether two documents share their record.
+/// Whether the ownership record is the same shared element in both CIBs.
 pub(crate) fn is_unchanged(before: &Cib, after: &Cib) -> bool {
     match (section(before), section(after)) {
         (Some(before), Some(after)) => before.ptr_eq(after),
@@ -212,7 +218,7 @@ fn entry_id(node_id: &str, resource: &str) -> String {
     format!("{resource}@{node_id}")
 }
 
-/// An `<owner>` element that has only its identity.
+/// Returns an `<owner>` element with only its identifying attributes.
 pub(crate) fn identity_element(node_id: &str, resource: &str) -> Element {
     Element::new("owner")
         .with("id", entry_id(node_id, resource))
@@ -248,8 +254,9 @@ pub(super) fn release_all(node_id: &str) -> Command {
     Command::new(Op::DeleteAll, Target::XPath(xpath), None)
 }
 
-/// Returns the releases that a watchdog proves: the node has carried out its undertakings, or was
-/// reset. The node keeps sending watchdog keepalives while only kept resources run.
+/// Returns the ownership releases that a watchdog makes safe: the node has either fulfilled its
+/// commitments or been reset. Resources that keep running on lease expiry are not released, because
+/// they do not stop the node from sending watchdog keepalives.
 pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &OwnershipEntry<'_>| {
         let on_loss = owner.commitment().map(|it| it.on_loss);

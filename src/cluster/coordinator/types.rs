@@ -27,7 +27,7 @@ pub enum PeerLiveness {
         /// The incarnation of its daemon.
         incarnation: u64,
     },
-    /// The node has missed a few heartbeats. Nothing irreversible follows.
+    /// The node has missed a few heartbeats. No irreversible action is taken yet.
     Suspect {
         /// False if the node has not been seen since this daemon started.
         heard: bool,
@@ -44,18 +44,18 @@ pub enum PeerLiveness {
 /// How an incarnation of a node began.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Startup {
-    /// Identifies the current boot of the machine; 0 if unknown.
+    /// The node's boot id; 0 if unknown.
     pub boot: u64,
-    /// No reboot and no clean shutdown came between it and the previous incarnation.
+    /// Whether there was neither a reboot nor a clean shutdown since the previous incarnation.
     pub resumed: bool,
 }
 
-/// For how long a node has provably gone without a lease.
+/// A proven lower bound on how long a node has been without a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeWithoutLease {
-    /// Milliseconds since its last renewal.
+    /// Milliseconds since the last lease renewal.
     pub unrenewed_ms: Option<u64>,
-    /// Milliseconds since the end of its run lease; none while that is valid.
+    /// Milliseconds since the run lease expired; `None` while it is valid.
     pub expired_ms: Option<u64>,
 }
 
@@ -78,11 +78,11 @@ pub enum Event {
     OwnershipKept,
     /// How a node's incarnation began; sent before the node is reported alive.
     Started(NodeId, Startup),
-    /// A node has gone without a lease.
+    /// A node has not renewed its lease for this long.
     Lapsed(NodeId, TimeWithoutLease),
     /// The policy engine panicked.
     PlanFailed {
-        /// The request.
+        /// The request number.
         plan: u64,
         /// The panic message.
         why: String,
@@ -213,7 +213,7 @@ pub enum Effect {
         /// `priority-fencing-delay`, in milliseconds.
         delay_ms: u64,
     },
-    /// The node responds again: cancel its fencing if the agent has not run yet.
+    /// The node is responding again: cancel its fencing if the fence agent has not run yet.
     Withdraw(NodeName),
     /// Transfer leadership to another node, if possible.
     HandOver,
@@ -273,6 +273,6 @@ pub struct CoordinatorStatus {
     pub in_flight: Vec<String>,
     /// Completed actions that keep being rescheduled without effect.
     pub in_vain: Vec<String>,
-    /// Why the last attempt to plan failed, until one succeeds.
+    /// The error of the last policy engine run, if it failed.
     pub plan_failure: Option<String>,
 }

@@ -10,7 +10,8 @@ use crate::terms::Verb;
 /// A priority above that of every synapse: an abort with this priority starts no further actions.
 pub(super) const ABORT_ALL_PRIORITY: i64 = 1_000_000;
 
-/// Completion state of a synapse. `GraphExecution::in_flight` tells whether an open one has started.
+/// Completion state of a synapse. `GraphExecution::in_flight` tells whether an open one has
+/// started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SynapseState {
     Open,
@@ -100,9 +101,9 @@ impl GraphExecution {
         }
     }
 
-    /// Returns the next ready action that is within the limits, has at least priority `floor`,
-    /// activates none of the `held` resources, and is not `blocked`. It is in flight from now until
-    /// `deadline(action)`.
+    /// Returns the next ready action that is within the limits, has at least priority
+    /// `min_priority`, activates none of the `held` resources, and is not `blocked`. It is in
+    /// flight from now until `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
         limits: &ConcurrencyLimits,

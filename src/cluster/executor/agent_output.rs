@@ -165,8 +165,8 @@ pub(super) fn last_output_lines(ended: &ProcessOutput, secrets: &[String]) -> Ve
     lines.split_off(lines.len().saturating_sub(MAX_LINES))
 }
 
-/// The last messages of a successful run, without secrets: `ocf_log` writes them to standard error.
-/// Monitors recur, so only their warnings and errors are logged.
+/// Returns the last log lines of a successful run, with secrets masked. `ocf_log` writes them to
+/// standard error. Monitors recur, so only their warnings and errors are returned.
 pub(super) fn log_lines(
     ended: &ProcessOutput,
     secrets: &[String],

@@ -11,8 +11,8 @@ use std::path::Path;
 const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Empties the directories if the machine has rebooted since the last call, whose boot id is stored
-/// in `mark`. Without that file the directories are kept, because running resources may need their
-/// contents.
+/// in `boot_id_file`. Without that file the directories are kept, because running resources may
+/// need their contents.
 pub(super) fn clear_after_reboot(dirs: &[&Path], mark: &Path) -> io::Result<()> {
     clear_if_boot_id_differs(dirs, mark, fs::read_to_string(BOOT_ID_PATH)?.trim())
 }

@@ -1,9 +1,10 @@
-//! Whether killing a resource's cgroup ends the resource.
+//! Determines whether a resource is *contained*: whether killing its cgroup stops it.
 //!
-//! Processes in the cgroup do not prove it: an agent may leave a helper there and have another
-//! daemon run the service. So a resource is also in doubt while a process that was created outside
-//! the cgroup during its start is alive, or while the cgroup holds a client of another supervisor.
-//! An unrelated process can raise a false doubt, which only makes a failover slower.
+//! Processes in the cgroup do not prove that: an agent may leave a helper there and have another
+//! daemon run the service. So a resource does not count as contained while a process that was
+//! created outside the cgroup during its start is alive, or while the cgroup holds a client of
+//! another supervisor. An unrelated process can cause a false negative, which only makes a failover
+//! slower.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,7 +32,8 @@ const DELEGATING_CLIENTS: [&str; 14] = [
     "virsh",
 ];
 
-/// The extended attribute of a cgroup that carries a verdict across restarts of the daemon.
+/// The extended attribute that marks a cgroup as verified, so that the result survives daemon
+/// restarts.
 const VERIFIED_XATTR: &str = "user.systole.contained";
 
 /// The unit of times in `/proc` (`USER_HZ`).
@@ -53,7 +55,7 @@ impl Ticks {
     }
 }
 
-/// A live process. The start time tells it from a later one with the same pid.
+/// A live process. The start time distinguishes it from a later one with the same pid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Process {
     pub(super) pid: u32,
@@ -62,20 +64,21 @@ pub(super) struct Process {
     started: Ticks,
 }
 
-/// The state of the resource that a cgroup belongs to, while some start was in progress.
+/// The state of the resource that owns a process's cgroup, during the start under examination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CgroupOwnerState {
-    /// It was starting too, which explains any new process.
+    /// The resource was also starting, which accounts for any new process in its cgroup.
     Starting,
-    /// It was already running.
+    /// The resource was already running.
     Running,
 }
 
-/// Reads `/proc`.
+/// A view of the processes in `/proc`.
 #[derive(Debug)]
 pub(super) struct ProcessTable {
     root: PathBuf,
-    /// Start times by pid and inode, so that a mass start reads each process once.
+    /// Start times, cached by pid and inode so that starting many resources reads each process
+    /// once.
     started: BTreeMap<(u32, u64), Ticks>,
 }
 
@@ -117,8 +120,9 @@ impl ProcessTable {
             .is_some_and(|now| now.started == process.started)
     }
 
-    /// The processes created at or after `since` that no resource accounts for. `owner` is given
-    /// the components of a process's cgroup path. Returns none if `/proc` cannot be listed.
+    /// Returns the processes created at or after `since` that no resource accounts for, or `None`
+    /// if `/proc` cannot be listed. `owner` is called with each component of a process's cgroup
+    /// path.
     pub(super) fn unaccounted_processes(
         &mut self,
         since: Ticks,
@@ -144,18 +148,21 @@ impl ProcessTable {
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
             outsiders.extend(self.process(pid).filter(|it| match owner {
                 Some(CgroupOwnerState::Starting) => false,
-                // A server forks copies of itself; a supervisor runs other programs.
+                // A child with its parent's name is a worker of that running service. Any other
+                // child may be our service, run by a supervisor.
                 Some(CgroupOwnerState::Running) => {
                     self.process(it.parent).is_none_or(|p| p.name != it.name)
                 }
-                // Kernel workers come and go. Other kernel threads, such as nfsd, are services.
+                // Kernel workers are transient and ignored. Other kernel threads, such as nfsd, are
+                // services.
                 None => !it.name.starts_with("kworker"),
             }));
         }
         Some(outsiders)
     }
 
-    /// A process in the cgroup that only stands in for a service which runs elsewhere.
+    /// Returns a process in the cgroup that is only a client of a service running elsewhere, such
+    /// as `docker run`.
     pub(super) fn delegating_client(&self, cgroup: &Path) -> Option<Process> {
         let pids = fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
         let pids: BTreeSet<u32> = pids.lines().filter_map(|it| it.parse().ok()).collect();
@@ -179,7 +186,7 @@ pub(super) fn set_verified(cgroup: &Path, is_verified: bool) {
     };
 }
 
-/// Reads the record of [`set_verified`].
+/// Whether [`set_verified`] has marked this cgroup as verified.
 pub(super) fn is_verified(cgroup: &Path) -> bool {
     rustix::fs::getxattr(cgroup, VERIFIED_XATTR, &mut [0_u8; 1][..]).is_ok()
 }

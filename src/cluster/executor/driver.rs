@@ -175,9 +175,9 @@ const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
 /// on the daemon while the daemon blocks on the loop.
 ///
-/// `newest` is the newest term that this node knows, raised before it responds to a vote request
-/// for that term. It is checked before any operation starts, so that no message has to win a race
-/// against an election.
+/// `newest_term` is the newest Raft term that this node knows, raised before the node responds to a
+/// vote request for that term. It is checked before any operation starts, so that rejecting a
+/// deposed coordinator does not depend on an event arriving before the election ends.
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
@@ -278,9 +278,9 @@ fn create_directories(config: &Config) {
 struct ExecutorDriver {
     machine: Machine,
     newest: Arc<AtomicU64>,
-    /// Cached metadata, with the stamp of the agent file that it was read from.
+    /// Cached metadata, with the version of the agent file that it was read from.
     described: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
-    /// Files whose metadata is being read.
+    /// Versions of the agent files whose metadata is being read.
     stamps: BTreeMap<AgentName, FileVersion>,
     calls: CallIdAllocator,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
@@ -481,7 +481,8 @@ impl ExecutorDriver {
 
     fn read_metadata(&mut self, agent: AgentName, stamp: Option<FileVersion>) {
         let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
-        // Stamp the file before running it.
+        // Record the version before running the agent, so that a change to the file during the run
+        // invalidates the cache entry.
         if let Some(stamp) = stamp {
             self.stamps.insert(agent.clone(), stamp);
         }
@@ -700,8 +701,8 @@ pub async fn run_and_hear(
     (outcome, RunOutput::new(ended, secrets))
 }
 
-/// Handles a connection operation from a guard or tool. Connections belong to the daemon and end
-/// with it, so these callers always find none.
+/// Returns the outcome of an operation on a remote node connection that is run by the guard or a
+/// tool. Connections exist only in the daemon, so these callers always find it stopped.
 fn connection_outcome(task: &Verb) -> Outcome {
     match task {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),

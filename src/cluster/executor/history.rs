@@ -37,8 +37,8 @@ pub(super) struct CachedResourceHistory {
     /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
     /// reload or monitor that found the resource running.
     params: Option<Vec<(String, String)>>,
-    /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this also covers probe
-    /// results, starts in progress, and leftovers of a failed start.
+    /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this
+    /// also covers probe results, starts in progress, and leftovers of a failed start.
     may_run: MayRun,
     /// Whether the resource may be promoted.
     promoted: bool,
@@ -97,7 +97,8 @@ impl CachedResourceHistory {
         }
     }
 
-    /// The first call that takes the resource down: a demotion, if it may be promoted.
+    /// Returns the first invocation needed to take the resource down: a demote if it may be
+    /// promoted, otherwise a stop.
     fn teardown_call(&self, order: &OperationCommand) -> MayRun {
         let mut params = self
             .params
@@ -171,9 +172,9 @@ impl CachedResourceHistory {
         }
     }
 
-    /// Whether the entry under the operation's own id holds a result of this command. A failure is
-    /// recorded as the resource's last failure instead, so that entry may belong to an earlier
-    /// command.
+    /// Whether the CIB history entry with the operation's own id holds a result of this command. A
+    /// failure is recorded in the resource's `last_failure` entry instead, so the operation's own
+    /// entry may still belong to an earlier command.
     pub(super) fn has_recorded(&self, order: &OperationCommand, call_id: i64) -> bool {
         let of_it = |known: &Execution| known.call_id == call_id && known.key == order.key;
         self.recurring.iter().any(of_it)

@@ -1,5 +1,5 @@
-//! The resources that may run on this node, and whether each can be killed through a cgroup. The
-//! node's stop budgets follow from this.
+//! Tracks the resources that may be running on this node, and whether each is contained, that is,
+//! can be stopped by killing its cgroup. The node's stop budgets are derived from this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,14 +11,15 @@ use super::types::{Invocation, Outcome};
 use crate::process::ControlGroup;
 use crate::terms::{ExecStatus, RscId, Verb};
 
-/// Where systemd has the cgroups of services.
+/// The parent cgroup of systemd services.
 const SYSTEM_SLICE: &str = "/sys/fs/cgroup/system.slice";
 
-/// A process that outlives a start by this long is taken to be part of the service for good: its
-/// supervisor may replace it with another.
+/// A stray process that outlives a start by this many seconds counts as part of the service
+/// permanently, even after it exits, because its supervisor may replace it with another.
 const STRAY_PROCESS_GRACE_S: u64 = 10;
 
-/// Shared between the executor and the daemon's loop.
+/// The resources that may be running on this node and their containment. Shared between the
+/// executor and the daemon's main loop.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct LocalResourceTracker(Mutex<State>);
@@ -33,14 +34,14 @@ struct State {
     start_ends: BTreeMap<String, Ticks>,
     processes: ProcessTable,
     has_changed: bool,
-    /// Addresses under the short lease, and the file in which the guard publishes its end.
+    /// Addresses under the short lease, and the file in which the guard publishes its expiry time.
     short_leases: Option<(BTreeSet<RscId>, PathBuf)>,
 }
 
-/// What this daemon's start of a resource has shown.
+/// What was observed when this daemon started a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ContainmentEvidence {
-    /// It left processes in the cgroup and nowhere else.
+    /// The start left processes in the cgroup and nowhere else.
     Verified,
     /// The service may run outside the cgroup.
     Escaped,
@@ -59,7 +60,8 @@ impl LocalResourceTracker {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Each resource with whether it is contained, if that has changed since the last call.
+    /// Returns each resource that may be running and whether it is contained, or `None` if nothing
+    /// has changed since the last call.
     pub fn take_change(&self) -> Option<BTreeMap<RscId, bool>> {
         let mut state = self.state();
         state.review_all_strays(Ticks::now());
@@ -71,7 +73,8 @@ impl LocalResourceTracker {
         has_changed.then(|| each.collect())
     }
 
-    /// Names the addresses that must end by themselves if daemon and guard are both killed.
+    /// Sets the addresses that must expire on their own if both the daemon and the guard are
+    /// killed, and the file that holds the lease's expiry time.
     pub fn set_short_leases(&self, addresses: BTreeSet<RscId>, file: PathBuf) {
         self.state().short_leases = Some((addresses, file));
     }
@@ -202,7 +205,7 @@ impl State {
     }
 
     fn review_strays(&mut self, rsc: RscId, mut doubt: StrayProcesses, now: Ticks) {
-        // One survivor is enough, so the others need not be read.
+        // One surviving process rules out containment, so the others need not be read.
         while doubt
             .outsiders
             .pop_if(|it| !self.processes.is_alive(it))
@@ -239,7 +242,7 @@ impl State {
     }
 }
 
-/// What [`LocalResourceTracker::observe`] needs to know of a call.
+/// The details of an agent run that [`LocalResourceTracker::observe`] needs.
 pub(super) struct CallObservation {
     rsc: RscId,
     task: Verb,
@@ -252,7 +255,7 @@ fn cgroup_file_name(cgroup: &Path) -> String {
     name.to_string_lossy().into_owned()
 }
 
-/// True if that changed the set.
+/// Adds `rsc` to the set or removes it, and returns whether the set changed.
 fn set_membership(all: &mut BTreeSet<RscId>, rsc: &RscId, is_in: bool) -> bool {
     match is_in {
         true => all.insert(rsc.clone()),

@@ -2,7 +2,7 @@
 //! independently of other resources.
 //!
 //! ```text
-//!   order ──► accept ──► queue of its resource ──► begin ──► run ──► ended ──► report
+//! command ──► accept ──► queue of its resource ──► begin ──► run ──► ended ──► report
 //!               │            ▲                                         │
 //!               └─ recurring ┴── due ◄──── interval after the end ─────┘
 //! ```
@@ -65,7 +65,7 @@ pub struct Machine {
     reading: BTreeSet<AgentName>,
     /// Results waiting for the metadata that their digests need.
     waiting: Vec<(OperationCommand, Execution)>,
-    /// Stops whose pending entries are not yet on disk on a majority, by the entry's ticket.
+    /// Stops whose pending entries are not yet on disk on a majority, by call id.
     unrecorded: BTreeMap<i64, (Term, OpKey)>,
     /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
     /// until acknowledged.
@@ -77,7 +77,7 @@ pub struct Machine {
     alone: bool,
 }
 
-/// Stands for the coordinator's UUID in the key of an operation that none has ordered.
+/// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
 const NO_COORDINATOR: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
 /// Number of command keys kept for deduplication.
@@ -466,7 +466,8 @@ impl Machine {
         }
     }
 
-    /// Queues a stop that no coordinator has ordered. A stop that has failed is not repeated.
+    /// Queues a stop that no coordinator has requested. Does nothing if the latest operation is
+    /// already a stop, so a failed stop is not repeated.
     fn stop_now(&mut self, now: Now, id: &RscId, effects: &mut Vec<Effect>) {
         let Some(rsc) = self.resources.get(id) else {
             return;
@@ -495,7 +496,7 @@ impl Machine {
         };
         let params = like.params.iter().filter(|(name, _)| !is_timing(name));
         let order = OperationCommand {
-            // No election cancels it.
+            // The maximum term, so that no election cancels this stop.
             term: Term(u64::MAX),
             key: TransitionKey {
                 action: self.next_call,
@@ -564,8 +565,8 @@ impl Machine {
             .values()
             .filter(|rsc| rsc.running.is_some())
             .count();
-        // A frozen daemon resumes where it was, and the resources it would start may already be
-        // running elsewhere.
+        // A daemon that was frozen resumes with its old queue. If its lease has expired, the
+        // resources it would start may already be running elsewhere.
         let leased = self.lease.is_none_or(|until| now.mono < until);
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
         for (id, rsc) in &mut self.resources {

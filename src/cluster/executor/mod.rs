@@ -5,7 +5,7 @@
 //!
 //! Outputs: `Effect::Run` and `Effect::Kill` for agents, `Effect::Report` for history entries.
 //!
-//! Side effects: none in the state machine; `shell` runs agents through `crate::process`.
+//! Side effects: none in the state machine; `driver` runs agents through `crate::process`.
 
 mod types;
 

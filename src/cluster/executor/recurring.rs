@@ -55,8 +55,8 @@ impl RecurringOp {
     /// Merges a duplicate command. The next result is reported under the new key. If the operation
     /// was waiting for its interval, it runs immediately with the new command.
     pub(super) fn merge(&mut self, order: OperationCommand, call_id: i64, now: Mono) {
-        // Take its parameters and timeout too: recorded with the old ones, it would be rescheduled
-        // forever.
+        // Adopt the new parameters and timeout too. If the result were recorded with the old ones,
+        // the policy engine would reschedule the operation forever.
         self.order = order;
         self.call_id = call_id;
         self.told = None;

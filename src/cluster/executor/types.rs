@@ -1,6 +1,6 @@
-//! Types of the executor. An [`OperationCommand`] is self-contained: agent, parameters, timeout, expected
-//! result and requesting action. Its result is an [`Execution`], which the daemon writes to the
-//! status section.
+//! Types of the executor. An [`OperationCommand`] is self-contained: agent, parameters, timeout,
+//! expected result and requesting action. Its result is an [`Execution`], which the daemon writes
+//! to the status section.
 
 use std::fmt;
 use std::sync::Arc;
@@ -233,9 +233,11 @@ pub enum Event {
     /// The stop deadline of a node without quorum has passed: kill all resource processes and drop
     /// recurring operations.
     KillAll,
-    /// Stop these addresses without a command, and report it: their short lease has lapsed.
+    /// Stop these addresses without a coordinator's command and report the result, because their
+    /// short lease has expired.
     StopNow(Vec<RscId>),
-    /// The lease has ended: kill operations that bring these resources up. The ids have no instance number.
+    /// The lease has expired: kill running operations that activate these resources. The ids have
+    /// no instance number.
     Interrupt(Vec<RscId>),
     /// Report all known results, which the coordinator may have missed.
     Tell,

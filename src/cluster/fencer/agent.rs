@@ -1,5 +1,5 @@
-//! Fence agents: `NAME=VALUE` lines on standard input, success only by exit status 0, metadata on standard
-//! output. // rules/cluster §16.3
+//! Fence agents: `NAME=VALUE` lines on standard input, success only by exit status 0, metadata on
+//! standard output. // rules/cluster §16.3
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -96,7 +96,8 @@ fn build_process_spec(
         .env("PATH", &place.path)
         .env("LANG", "C")
         .env("HOME", "/")
-        // Makes fence-agents lift their internal timeouts, so that `pcmk_*_timeout` is the only limit.
+        // Makes fence-agents lift their internal timeouts, so that `pcmk_*_timeout` is the only
+        // limit.
         .env("PCMK_service", "pacemaker-fenced");
     for (name, value) in &place.extra_env {
         spec = spec.env(name, value);
@@ -140,7 +141,8 @@ fn find_agent(place: &FenceAgentEnv, agent: &str) -> std::result::Result<PathBuf
     }
     let all = place.agents.iter().map(|dir| dir.join(agent));
     let installed: Vec<PathBuf> = all.filter(|path| path.exists()).collect();
-    // The distribution's fence_sbd runs `sbd`, which is another package. The built-in one comes last.
+    // The distribution's fence_sbd needs the `sbd` binary, which is in another package. Without it,
+    // fall back to the built-in agent, which is last in the search order.
     let works = |path: &&PathBuf| agent != sbd_check::AGENT || path.with_file_name("sbd").exists();
     let found = installed.iter().find(works).or(installed.last()).cloned();
     found.ok_or_else(|| {

@@ -105,8 +105,8 @@ impl Device {
         listed.iter().any(same)
     }
 
-    /// Whether its `status` action reports a node's power. A fabric device reports access to storage,
-    /// and the others observe nothing.
+    /// Whether the device's `status` action reports a node's power state. Fabric devices report
+    /// storage access instead, and SBD, watchdog and kdump devices cannot observe power.
     pub(super) fn reports_power(&self, features: &FenceAgentFeatures) -> bool {
         let is_fabric = self.provides_unfencing
             || self.param("provides") == Some("unfencing")

@@ -46,7 +46,8 @@ pub enum FencerOutput {
         /// Exit code 0 or 7, or the failure.
         result: Result<i32, Failure>,
     },
-    /// The power devices report this node as off: a reason to fence it now, not a proof.
+    /// The power devices report this node as off. That is a reason to fence it now, but not proof
+    /// that it is down.
     PoweredOff(NodeName),
     /// This node must reset itself at once.
     Panic(String),
@@ -126,8 +127,8 @@ const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// unbounded: it holds a few messages per operation and peer, and the loop must not block on the
 /// daemon while the daemon blocks on the loop.
 ///
-/// `newest` is the newest term that this node knows, raised before it responds to a vote request
-/// for that term.
+/// `newest_term` is the newest Raft term that this node knows, raised before the node responds to a
+/// vote request for that term.
 pub fn start_with_term(
     config: Config,
     newest: Arc<AtomicU64>,
@@ -172,7 +173,7 @@ struct FencerDriver {
     tools: Arc<PendingReplies>,
     ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     reading: BTreeSet<String>,
-    /// Kills a running agent.
+    /// A kill switch for each running agent.
     kills: BTreeMap<RunId, oneshot::Sender<()>>,
     out: mpsc::UnboundedSender<FencerOutput>,
     show: watch::Sender<Arc<Vec<Record>>>,

@@ -33,7 +33,7 @@ const METADATA_BACKOFF_MS: (u64, u64) = (10_000, 160_000);
 const RETRY_WITHIN_PERCENT: u64 = 70;
 /// Initial and maximum backoff before a retry. It doubles with each failure.
 const RETRY_BACKOFF_MS: (u64, u64) = (1_000, 8_000);
-/// How many cancellations are remembered for a [`DeviceRunRequest`] that they may have overtaken.
+/// Number of cancellations remembered, in case one arrives before its [`DeviceRunRequest`].
 const MAX_CANCELLATIONS: usize = 64;
 
 /// The local fence devices and their jobs.
@@ -428,7 +428,8 @@ impl Jobs {
                 Err(Failure::Failed(why.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
-            // The device responds and reports its outlet as off, which is just when it is needed.
+            // The device responds and reports its outlet as off. Its monitor must not fail for
+            // that, because a node is down and the device is needed to fence it.
             (JobKind::Call { .. }, Ok(EXIT_POWERED_OFF)) => Ok(0),
             (_, Ok(code)) => Err(Failure::Failed(format_failure_reason(job, code, output))),
             (_, Err(Failure::TimedOut(_))) if seeded(Bug::FenceTimeoutIsSuccess) => Ok(0),
@@ -803,8 +804,8 @@ impl Job {
 }
 
 impl OpenQuery {
-    /// Whether a partial response is useful. An empty one would mean that there is no device, and
-    /// unfencing needs all devices.
+    /// Whether a partial response may be sent. An empty one would wrongly say that no device can
+    /// fence the node, and unfencing needs the complete list.
     fn allows_partial_response(&self) -> bool {
         !self.able.is_empty() && self.query.action != Action::On
     }
@@ -832,7 +833,8 @@ const NOT_RUNNING: i32 = 7;
 /// Exit code with which a fence agent reports that a node is powered off.
 const EXIT_POWERED_OFF: i32 = 2;
 
-/// How much of a failed agent's output goes into the reason: the last lines, and characters of each.
+/// Limits on the agent output quoted in a failure reason: the number of trailing lines, and the
+/// characters per line.
 const MAX_REASON_LINES: usize = 3;
 const MAX_REASON_LINE_CHARS: usize = 200;
 

@@ -309,7 +309,8 @@ impl Machine {
 
     fn on_peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut StepOutput) {
         let all = self.history.all();
-        // Peers know the history from before this daemon started.
+        // On first contact, also request the peers' history, which covers the time before this
+        // daemon started.
         let first = self.peers.len() == 1;
         for new in peers
             .difference(&self.peers)

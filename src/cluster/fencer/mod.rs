@@ -6,7 +6,7 @@
 //! Outputs: `Effect::Run` for a fence agent, `Effect::Send` to other fencers, `Effect::Done` with
 //! the proven result.
 //!
-//! Side effects: none in the state machine; `shell` runs agents through `crate::process`.
+//! Side effects: none in the state machine; `driver` runs agents through `crate::process`.
 
 mod types;
 

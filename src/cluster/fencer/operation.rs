@@ -82,7 +82,7 @@ pub(super) struct Operation {
     self_fence_due: bool,
     /// The target's run lease is still being renewed.
     pub(super) target_renews: bool,
-    /// The target responds again: no further device or level is tried.
+    /// The target is responding again, so no further device or level is tried.
     withdrawn: bool,
     /// A device of the current level has acted, so the level must not be abandoned halfway.
     level_begun: bool,
@@ -233,7 +233,7 @@ impl Operation {
         });
     }
 
-    /// Adds an equal request. It needs a result, so an earlier withdrawal no longer applies.
+    /// Merges an identical request. It needs a result, so an earlier withdrawal no longer applies.
     pub(super) fn merge_request(&mut self, request: Request) {
         self.withdrawn = false;
         self.waiters.push(request);
@@ -283,8 +283,9 @@ impl Operation {
         }
     }
 
-    /// Asks the target again for its incarnation, without which it rejects the self-fence command. A
-    /// target that has answered and does not renew is left alone: it may have been reset already.
+    /// Queries the target again for its fencer incarnation, without which it rejects the self-fence
+    /// command. A target that has responded and no longer renews its lease is not queried: it may
+    /// have been reset already.
     fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         let is_unanswered = self.target_ask.is_some() && !self.lives.contains_key(target);
@@ -511,7 +512,7 @@ impl Operation {
     /// Advances to the next step; sets `current` or `end`.
     fn start_next_step(&mut self, now: Now, out: &mut StepOutput) {
         if self.withdrawn && (!self.level_begun || self.steps.is_empty()) {
-            // A device that failed is reported as such.
+            // If a device failed before the withdrawal, report that failure instead.
             let failure = self.last.take().unwrap_or_else(Failure::withdrawn);
             return self.fail(failure);
         }

@@ -13,7 +13,7 @@ use crate::terms::Disks;
 pub const AGENT: &str = "fence_sbd";
 
 /// Returns why the agent's success would prove nothing. Returns `None` for other agents and for
-/// actions that fence no node. `name_on` returns the UUID of each disk, or `None` for one that
+/// actions that fence no node. `read_uuids` returns the UUID of each disk, or `None` for one that
 /// cannot be read here.
 pub(super) fn rejection_reason(
     run: &AgentRun,

@@ -185,7 +185,8 @@ pub struct Capability {
     pub reboot_is_off: bool,
 }
 
-/// Why fencing failed. A timeout is *unknown*: never success.
+/// Why fencing failed. After a timeout the node's state is unknown, so a timeout never counts as
+/// success.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Failure {
     /// No node has a device for the target.
@@ -216,8 +217,8 @@ pub enum Failure {
     NoSecret(String),
 }
 
-/// Text of a withdrawn operation. It is not a variant of [`Failure`], which older peers could not
-/// decode.
+/// The failure reason of a withdrawn operation. It is a string rather than a new [`Failure`]
+/// variant, which older peers could not decode.
 const WITHDRAWN_REASON: &str = "fencing was cancelled because the node responds again";
 
 impl Failure {
@@ -245,7 +246,7 @@ pub struct Outcome {
 pub struct OperationUpdate {
     /// The operation's history record.
     pub record: Record,
-    /// Cancels the [`DeviceRunRequest`] of this operation with this number. Older peers ignore the field and
+    /// Cancels this operation's [`DeviceRunRequest`] with this id. Older peers ignore the field and
     /// finish the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancel: Option<PeerRequestId>,
@@ -309,11 +310,11 @@ impl State {
 pub struct Device {
     /// Resource id without an instance number.
     pub id: RscId,
-    /// `fence_ipmilan`, ...
+    /// The fence agent, such as `fence_ipmilan`.
     pub agent: String,
     /// Parameters, `pcmk_*` included.
     pub params: BTreeMap<String, String>,
-    /// Meta-attribute `provides=unfencing` (old).
+    /// Whether the legacy meta attribute `provides=unfencing` is set.
     pub provides_unfencing: bool,
 }
 
@@ -357,7 +358,7 @@ pub struct Level {
 /// Which nodes a level is for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LevelTarget {
-    /// This node.
+    /// The node with this name.
     Node(String),
     /// Nodes whose name matches an extended regular expression.
     Pattern(String),
@@ -398,7 +399,7 @@ pub struct RunId(pub u64);
 /// One call of a fence agent.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AgentRun {
-    /// `fence_ipmilan`, ...
+    /// The fence agent, such as `fence_ipmilan`.
     pub agent: String,
     /// The device, for messages.
     pub device: RscId,
@@ -527,12 +528,12 @@ pub enum Event {
     TermSeen(Term),
     /// This node lost its run lease, so its device offers are void.
     LeaseLost,
-    /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`]. May
-    /// be sent at any rate: the fencer starts at most one query per second and node.
+    /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`].
+    /// May be sent at any rate: the fencer starts at most one query per second and node.
     QueryPower(NodeName),
-    /// The node responds again: cancels the coordinator's operations against it. A running agent is
-    /// not retried, and its result is reported. A topology level in which a device has already acted
-    /// is completed, and so is an operation that another client also waits for.
+    /// The node is responding again: cancel the coordinator's operations against it. A running
+    /// agent is not retried, and its result is reported. A topology level in which a device has
+    /// already acted is completed, and so is an operation that another client also waits for.
     Withdraw(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
@@ -563,7 +564,8 @@ pub enum Effect {
     Run(RunId, AgentRun),
     /// Kill a running agent whose result is no longer needed.
     Kill(RunId),
-    /// The power devices report this node as off. That is a reason to fence it now, not a proof.
+    /// The power devices report this node as off. That is a reason to fence it now, but not proof
+    /// that it is down.
     PoweredOff(NodeName),
     /// Read the metadata of an agent.
     ReadFeatures(String),

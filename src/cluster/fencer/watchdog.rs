@@ -14,7 +14,7 @@ const RESEND_INTERVAL_MS: u64 = 1_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WatchdogWait {
     wait_ms: u64,
-    /// When the target has certainly been reset; none while it renews its lease.
+    /// The time by which the target has certainly been reset; `None` while it renews its lease.
     reset_at: Option<Mono>,
     give_up_at: Mono,
     resend_at: Mono,

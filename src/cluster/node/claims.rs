@@ -1,5 +1,5 @@
-//! This node's side of the ownership record: the claims and releases that are written with its
-//! reports.
+//! This node's writes to the ownership record. Claims (new entries) and releases are written in the
+//! same transaction as the executor reports that cause them.
 
 use super::stop_rules::StopRules;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
@@ -9,7 +9,7 @@ use crate::executor::{Execution, Report};
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 use crate::xml::{Element, xpath::literal};
 
-/// Turns the reports of one node into changes of the record.
+/// Turns the executor reports of one node into changes of the ownership record.
 pub(super) struct OwnershipClaims<'a> {
     /// The local copy of the CIB, which may be slightly behind.
     pub(super) cib: &'a Cib,
@@ -26,7 +26,8 @@ impl OwnershipClaims<'_> {
             Report::Result(execution) => {
                 self.command_for_result(execution, "").into_iter().collect()
             }
-            // Repeated results may be older than a pending start.
+            // These results are being reported again and may predate a pending start, whose entry
+            // they must not change.
             Report::Known(all) => {
                 let is_settled = |it: &&Execution| {
                     !self
@@ -37,7 +38,8 @@ impl OwnershipClaims<'_> {
                 all.filter_map(|it| self.command_for_result(it, "[@pending='']"))
                     .collect()
             }
-            // An earlier incarnation may have been killed in the middle of this start.
+            // Release the claim only if this incarnation made it. An earlier one may have been
+            // killed in the middle of this start, leaving the resource active.
             Report::Withdrawn { op, key } if op.task == Verb::Start => {
                 let same = |life: u64| {
                     let key = literal(&key.to_string());
@@ -107,8 +109,8 @@ impl OwnershipClaims<'_> {
         ownership::release(&self.place.id, rsc.as_str(), condition)
     }
 
-    /// Builds a claim. An existing undertaking is kept: the node changes it separately, after its
-    /// guard has the new one.
+    /// Builds a claim. An existing expiry commitment is kept: the node changes it in a separate
+    /// write, after its guard has received the new one.
     fn claim(&self, rsc: &RscId) -> Element {
         let id = self.place.id.as_str();
         let is_guest = self.place.remote
@@ -130,7 +132,8 @@ impl OwnershipClaims<'_> {
     }
 }
 
-/// The migration targets that a write claims and that have a watchdog, as node id and resource.
+/// Returns the migration targets with a watchdog for which a write claims ownership, as (node id,
+/// resource).
 #[doc(hidden)]
 pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {
     if let Op::CommitTransaction(parts) = &write.op {
@@ -150,7 +153,8 @@ pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String,
         .collect()
 }
 
-/// Fence devices have nothing to stop, and a connection ends with its daemon.
+/// Whether the resource belongs in the ownership record. Fence devices have nothing to stop, and a
+/// remote node connection ends with its daemon.
 fn is_tracked(execution: &Execution) -> bool {
     !execution.agent.is_fencing() && !execution.agent.is_connection()
 }

@@ -2,7 +2,7 @@
 //! the current authority.
 //!
 //! ```text
-//!   presence ──lease──► authority ──► coordinator ──orders──► executor (here, or a peer's)
+//!   presence ──lease──► authority ──► coordinator ─commands─► executor (here, or a peer's)
 //!      ▲                    ▲             │  ▲                    │
 //!   leadership            raft ◄──writes──┘  └──── changes ◄── reports (written through raft)
 //! ```

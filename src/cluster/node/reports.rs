@@ -17,7 +17,7 @@ use crate::terms::{NodeId, NodeName, TransitionKey};
 pub struct ReportBatch {
     place: NodeIdentity,
     reports: Vec<Report>,
-    /// For the undertakings in new claims; a remote node makes none.
+    /// The stop rules that supply the expiry commitments of new claims. A remote node has none.
     rules: Option<Arc<StopRules>>,
 }
 
@@ -28,7 +28,7 @@ impl ReportBatch {
         Self::take_next_for(waiting, &NodeIdentity::new(me, name.clone()))
     }
 
-    /// Like `next`, for any node, including a remote one.
+    /// Like [`Self::take_next`], for any node, including a remote one.
     pub fn take_next_for(waiting: &mut VecDeque<Report>, place: &NodeIdentity) -> Option<Self> {
         let mut reports = Vec::new();
         let mut told = BTreeSet::new();

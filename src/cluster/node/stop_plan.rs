@@ -1,8 +1,9 @@
-//! The stop plan that a node's guard enforces, and its counterpart in the ownership record. Pure.
+//! The stop plan that a node's guard enforces on lease expiry, and the matching commitments in the
+//! ownership record. Pure.
 //!
-//! The majority relies on the recorded undertakings, so the guard's plan is at least as strict as
-//! every undertaking that is recorded or being written. A stricter one takes effect before it is
-//! written, a weaker one after.
+//! The majority relies on the recorded commitments, so the guard's plan is at least as strict as
+//! every commitment that is recorded or being written. A stricter commitment takes effect in the
+//! guard before it is written, a weaker one only after.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,28 +16,29 @@ use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
 use crate::seeded::{Bug, seeded};
 use crate::terms::RscId;
 
-/// What the guard does with one resource.
+/// What the guard does with one resource on lease expiry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopStep {
-    /// The action and its deadline.
+    /// The expiry commitment: the action and its deadline.
     pub undertaking: ExpiryCommitment,
-    /// Resources that stop before it.
+    /// Resources that must stop before this one.
     pub after: Vec<RscId>,
     /// Timeout of its demote operation.
     pub demote_ms: u64,
     /// Timeout of its stop operation.
     pub stop_ms: u64,
-    /// It is migrating to this node and may arrive after any stop, so only a reset ends it.
+    /// Whether the resource is migrating to this node. It may arrive after any stop, so only a
+    /// watchdog reset is certain to end it.
     #[serde(default)]
     pub is_incoming: bool,
-    /// It was derived from a CIB that may lag behind the record, so it must not weaken a step that
-    /// the guard has from an earlier daemon.
+    /// Whether the step was derived from a CIB that may lag behind the ownership record. It must
+    /// then not weaken a step that the guard received from an earlier daemon.
     #[serde(default)]
     pub is_provisional: bool,
 }
 
 impl StopStep {
-    /// The step that applies when this one arrives after `earlier`.
+    /// Returns the step that the guard applies when it receives this one while it holds `earlier`.
     pub fn merged_after(mut self, earlier: Option<&Self>) -> Self {
         let keeps_earlier = self.is_provisional && !seeded(Bug::PlanWeakened);
         if let Some(earlier) = earlier.filter(|_| keeps_earlier) {
@@ -50,17 +52,19 @@ impl StopStep {
 /// The steps by resource, without instance numbers.
 pub type StopPlan = BTreeMap<RscId, StopStep>;
 
-/// Keeps plan and record in line with the rules and with what runs on the node.
+/// Keeps the stop plan and the ownership record consistent with the stop rules and with the
+/// resources on this node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StopPlanner {
     pub(super) rules: Arc<StopRules>,
     pub(super) local: LocalResources,
     pub(super) plan: Arc<StopPlan>,
-    /// Undertakings that were proposed and may have been committed, by resource.
+    /// Commitments that were proposed to Raft and may already be in the log, by resource.
     unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
     is_writing: bool,
-    /// The local CIB has shown this daemon's join, and so everything that earlier daemons recorded.
-    /// After a restart the log is applied only up to the commit index that had reached the disk.
+    /// Whether the local CIB shows this daemon's join, and so everything that earlier daemons
+    /// recorded. After a restart the log is applied only up to the commit index that had reached
+    /// the disk.
     pub(super) has_caught_up: bool,
 }
 
@@ -83,7 +87,8 @@ impl StopPlanner {
         }
         let mut plan = StopPlan::new();
         for (id, rule) in &self.rules.rules {
-            // Without an entry, a claim with the initial undertaking may be in flight.
+            // Even without an ownership entry, a claim with the initial commitment may be in
+            // flight.
             let relied_on = recorded
                 .remove(id)
                 .or_else(|| self.rules.initial_commitment(id.as_str()));
@@ -106,7 +111,7 @@ impl StopPlanner {
                 .reduce(ExpiryCommitment::strictest);
             plan.extend(strictest.map(|it| (id.clone(), step(it))));
         }
-        // Resources that have left the configuration keep their last undertaking.
+        // Resources that were removed from the configuration keep their last commitment.
         for (id, undertaking) in recorded {
             let step = StopStep {
                 undertaking,
@@ -125,7 +130,8 @@ impl StopPlanner {
         changed
     }
 
-    /// The writes that bring the record up to date, one batch at a time. Call it after [`Self::recompute`].
+    /// Returns the writes that bring the ownership record up to date, or none while a batch is in
+    /// flight. Call it after [`Self::recompute`].
     pub(super) fn next_writes(&mut self, cib: &Cib, node_id: &str) -> Vec<Command> {
         if self.is_writing {
             return Vec::new();
@@ -156,7 +162,8 @@ impl StopPlanner {
         commands
     }
 
-    /// The last batch has ended. After an error it may still have been committed.
+    /// Handles the result of the last batch of writes. After an error the batch may still have been
+    /// committed, so its commitments stay in force.
     pub(super) fn on_written(&mut self, is_committed: bool) {
         self.is_writing = false;
         if is_committed {
@@ -164,7 +171,7 @@ impl StopPlanner {
         }
     }
 
-    /// The local resources whose step meets a condition.
+    /// Returns the local resources whose expiry commitment matches a predicate.
     pub(super) fn local_resources_where(
         &self,
         meets: impl Fn(ExpiryCommitment) -> bool,

@@ -12,12 +12,13 @@ use crate::policy::{Input, RscIdx, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
 
-/// The meta attribute that sets the time for a clean stop of a contained resource.
+/// The meta attribute that sets how long a contained resource (one that can be stopped by killing
+/// its cgroup) may take to stop cleanly before it is killed.
 const STOP_GRACE_ATTRIBUTE: &str = "stop-grace";
 const DEFAULT_GRACE_MS: u64 = 2_000;
-/// The end of each budget is reserved for killing what is left.
+/// The time at the end of each stop budget that is reserved for killing leftover processes.
 pub const KILL_RESERVE_MS: u64 = 200;
-/// The time for removing one address, and for each further one on the node.
+/// The time to remove an address, as (base, extra per address on the node).
 const ADDRESS_REMOVAL_MS: (u64, u64) = (140, 10);
 
 /// Agents whose resources are kernel state or children of another daemon, whatever helper
@@ -42,10 +43,11 @@ pub const NEVER_CONTAINED_AGENTS: [&str; 17] = [
     "ZFS",
 ];
 
-/// The resources that may run on a node, each with whether its processes are in a cgroup that can be killed.
+/// The resources that may be running on a node, each with whether it is contained: its processes
+/// are in a cgroup that can be killed.
 pub type LocalResources = BTreeMap<RscId, bool>;
 
-/// What besides the configuration decides the rules of a node.
+/// The inputs to a node's stop rules other than the configuration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct NodeProtection {
     /// Whether a fence device proves the node's loss. Recovery then waits for no stop budget, so
@@ -60,9 +62,9 @@ pub(crate) struct NodeProtection {
 enum Containment {
     /// A virtual IP address: removing it takes milliseconds.
     Address,
-    /// By killing it.
+    /// By killing its processes.
     Always,
-    /// By killing it, if the executor has observed that its cgroup holds the service.
+    /// By killing its processes, if the executor has observed that its cgroup holds the service.
     IfObserved,
     /// Only by its agent.
     Never,
@@ -78,9 +80,10 @@ pub(super) struct StopRule {
     pub(super) stop_ms: u64,
     /// The total timeout of the notifications around demote and stop.
     notify_ms: u64,
-    /// Whether it is an address with no tie to a resource that must wait for the run lease.
+    /// Whether the resource is an address that is not grouped, colocated or ordered with any
+    /// resource that must wait for the run lease.
     is_independent: bool,
-    /// Resources that stop before it.
+    /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
 }
 
@@ -88,10 +91,10 @@ pub(super) struct StopRule {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StopRules {
     pub(super) rules: BTreeMap<RscId, StopRule>,
-    /// Each resource comes after those that stop before it.
+    /// The resources in stop order.
     order: Vec<RscId>,
     short_lease_ms: Option<u64>,
-    /// When a time-based rule may change them, in seconds since 1970.
+    /// The Unix time in seconds at which a time-based CIB rule may change these rules.
     pub(super) recheck_by: Option<i64>,
 }
 
@@ -131,14 +134,15 @@ impl StopRules {
         }
     }
 
-    /// The undertaking for a resource that is about to start: nothing is known to be contained, and
-    /// nothing that depends on it runs yet.
+    /// Returns the commitment for a resource that is about to start. It is not yet known to be
+    /// contained, and nothing that depends on it runs yet.
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
         Some(self.commitment(rule, rule.own_budget_ms(false), 1))
     }
 
-    /// The undertaking for each resource that may run on the node. Times add up along the ordering chain.
+    /// Returns the commitment for each resource that may be running on the node. Stop budgets add
+    /// up along ordering chains.
     pub(crate) fn commitments(&self, local: &LocalResources) -> BTreeMap<RscId, ExpiryCommitment> {
         let mut contained: BTreeMap<&str, bool> = BTreeMap::new();
         for (id, is_contained) in local {
@@ -183,7 +187,7 @@ impl StopRules {
 }
 
 impl StopRule {
-    /// How long the resource itself may take.
+    /// Returns the stop budget of the resource itself, excluding the resources that stop before it.
     fn own_budget_ms(&self, is_contained: bool) -> u64 {
         let timeouts = match self.on_loss {
             LeaseExpiryAction::Stop => self.demote_ms + self.stop_ms + self.notify_ms,
@@ -243,7 +247,7 @@ fn build_rule(
     } else {
         Containment::IfObserved
     };
-    // An unreadable value was probably meant to give the resource more time: no early kill.
+    // An invalid value was probably meant to give the resource more time, so do not kill it early.
     let grace = rsc.meta.get(STOP_GRACE_ATTRIBUTE);
     let grace = grace.map(|text| span::parse_ms(text).unwrap_or(u64::MAX));
     let rounds = 2 * u64::from(rsc.flags.notify) * (1 + u64::from(rsc.flags.promotable));
@@ -284,7 +288,7 @@ fn ordering_pairs(constraints: &Constraints) -> impl Iterator<Item = &constraint
     })
 }
 
-/// Orderings between stops and demotions, configured or implied by a group.
+/// Adds the orderings between stops and demotions, whether configured or implied by a group.
 fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, StopRule>) {
     let going_down = |end: OrderEnd| match end {
         OrderEnd::Task(rsc, task) if matches!(task.folded(), Task::STOP | Task::DEMOTE) => {
@@ -300,7 +304,8 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
             collect_primitives(facts, first),
             collect_primitives(facts, then),
         );
-        // A collective's own stop, and orderings among the instances of a clone.
+        // Skip orderings between a collective resource and its own members, and among the instances
+        // of a clone.
         if !first.is_disjoint(&then) {
             continue;
         }
@@ -312,8 +317,9 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
     }
 }
 
-/// Addresses lose their independence through a tie to any other resource, directly or by way of
-/// another address. Following a plain anonymous clone is no such tie: that already runs elsewhere.
+/// Clears `is_independent` for addresses that are grouped, colocated or ordered with a resource
+/// that is not an independent address, directly or through another address. Depending on an
+/// anonymous, non-promotable clone does not count, because the clone already runs on other nodes.
 fn mark_independent_addresses(
     facts: &Facts,
     constraints: &Constraints,
@@ -365,7 +371,8 @@ fn mark_independent_addresses(
     }
 }
 
-/// Sorts topologically. Orderings in or after a cycle are dropped, so that everything does stop.
+/// Sorts the resources topologically. Orderings in or after a cycle are dropped, so that every
+/// resource is eventually stopped.
 fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
     let known: BTreeSet<RscId> = rules.keys().cloned().collect();
     let mut followers: BTreeMap<RscId, Vec<RscId>> = BTreeMap::new();

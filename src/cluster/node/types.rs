@@ -109,13 +109,13 @@ pub enum Event {
     FencingHistory(Arc<Vec<fencer::Record>>),
     /// A power device reports a suspected node as off.
     PoweredOff(NodeName),
-    /// The cluster level is such that all members keep the ownership record.
+    /// The cluster level is now high enough that all members maintain the ownership record.
     OwnershipKept,
     /// The resources that may run on this node have changed.
     LocalResources(LocalResources),
-    /// A request from Raft.
+    /// Two-node mode: a request from Raft.
     Want(TwoNodeRequest),
-    /// Two-node mode: the peer whose fencing is pending answers again.
+    /// Two-node mode: the peer whose fencing is pending is responding again.
     PeerReturned,
     /// A write requested by the attribute manager.
     Attributes(attributes::WriteId, Command),
@@ -149,9 +149,10 @@ pub enum Effect {
     Attributes(attributes::Event),
     /// A lease update for the guard.
     Guard(Lease),
-    /// The plan for the guard, and the rules for the claims of resources that start from now on.
+    /// The stop plan for the guard, and the stop rules for the ownership claims of resources that
+    /// start from now on.
     StopPlan(Arc<StopPlan>, Arc<StopRules>),
-    /// Two-node mode: how long the peer may be silent before it is fenced, in milliseconds.
+    /// Two-node mode: how long the peer may be unresponsive before it is fenced, in milliseconds.
     LossTimeout(u64),
     /// Transfer leadership to another node, if possible.
     HandOver,
@@ -225,7 +226,8 @@ pub struct Lease {
     pub stop_by: u64,
     /// Whether resources keep running without quorum (`ignore`, `freeze`, maintenance).
     pub keep: bool,
-    /// The last time at which a majority is known to have heard this node.
+    /// The last time at which a majority is known to have received a heartbeat from this node, in
+    /// milliseconds since boot.
     #[serde(default)]
     pub heard: u64,
 }

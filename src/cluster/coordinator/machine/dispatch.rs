@@ -100,7 +100,8 @@ impl CoordinatorMachine {
         }
     }
 
-    /// A coordinator that fences its own node cannot record the result, and its successor would fence it again.
+    /// Whether leadership must be handed over before this fencing action. A coordinator that fences
+    /// its own node cannot record the result, so its successor would fence the node again.
     fn needs_handover(&self, action: &Action) -> bool {
         let me = self.settings.me;
         let is_other = |(id, peer): (&NodeId, &PeerLiveness)| {
@@ -127,7 +128,8 @@ impl CoordinatorMachine {
         self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
     }
 
-    /// What successful fencing of a member changes besides its `node_state`.
+    /// Returns the writes that follow successful fencing of a member, besides marking it offline:
+    /// ownership releases, and the boot id that keeps a fabric-fenced node out until it reboots.
     fn post_fencing_commands(&self, id: NodeId, by: &str) -> Vec<Command> {
         let node_id = id.to_string();
         if by == join::WATCHDOG_DELEGATE {
@@ -352,7 +354,9 @@ impl CoordinatorMachine {
             return;
         }
         if let Some(id) = id.filter(|_| known) {
-            // An earlier proof may have left kept resources blocked, or the node locked out.
+            // The node is already recorded as fenced. That proof may have been a watchdog reset,
+            // which does not release resources that keep running on lease expiry, or fabric
+            // fencing, which locks the node out until it reboots.
             let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
                 state
                     .get(FENCED_BOOT_ID_ATTRIBUTE)

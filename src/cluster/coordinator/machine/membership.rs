@@ -61,9 +61,9 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Records that a node that joined under this leader has never run resources. A node without a
-    /// `node_state` might run anything, and is fenced before any resource starts. The new node's
-    /// daemon may be started at any later time.
+    /// Records that a node that joined under this leader has never run resources. Without a
+    /// `node_state` its resources would be unknown, so it would be fenced before any resource
+    /// starts, although its daemon may not be started until much later.
     pub(super) fn record_new_members(
         &mut self,
         known: &BTreeMap<NodeId, NodeName>,

@@ -1,6 +1,6 @@
-//! The check between the policy and the executors: nothing is started or promoted while the
-//! ownership record says that it may be active elsewhere. It does not depend on the history, from
-//! which the policy decides.
+//! Safety check between the policy engine and the executors: a resource is not started or promoted
+//! while the ownership record shows that it may be active elsewhere. The check is independent of
+//! the operation history, on which the policy engine bases its decisions.
 
 use super::*;
 use crate::cib::status::node_state::NodeIdentity;
@@ -10,7 +10,7 @@ use crate::terms::text::is_true;
 
 /// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct OwnershipCheck<'a> {
-    /// None where the check does not apply: below cluster level 3, and without quorum.
+    /// `None` if the check is disabled: below cluster level 3, and without quorum.
     pub(super) cib: Option<&'a Cib>,
     pub(super) peers: &'a BTreeMap<NodeId, PeerLiveness>,
 }
@@ -27,7 +27,8 @@ impl<'a> OwnershipCheck<'a> {
             return Vec::new();
         };
         let is_clone = action.meta("clone").is_some();
-        // Instances of an anonymous clone are interchangeable, and so are promoted instances.
+        // Instances of an anonymous clone are interchangeable, and so are promoted instances. They
+        // are counted against the clone's limit instead of being matched by name.
         let is_counted = is_clone && (promotes || !is_true(action.meta("globally_unique")));
         let limit = match (is_counted, promotes) {
             (false, _) => Some(1),

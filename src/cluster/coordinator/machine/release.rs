@@ -1,9 +1,9 @@
 //! Recovery without a fence device: ownership expires after a node's lease plus each resource's
 //! stop budget.
 //!
-//! Addresses under the short lease are released while their node is only suspected. The policy
-//! engine still sees the node as online, so their history there is removed and they are banned from
-//! it until it responds again or is lost.
+//! Independent addresses have a shorter lease and are released while their node is only suspected.
+//! The policy engine still sees the node as online, so their history on it is removed and they are
+//! banned from it until it responds again or is lost.
 
 use super::*;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
@@ -68,8 +68,8 @@ impl CoordinatorMachine {
                     .is_some_and(|it| it.short_lease_ms.is_some())
             };
             due = owners().filter(is_short).collect();
-            // All or none: the policy engine would stop the rest of a group before moving part of
-            // it.
+            // Release all of the addresses or none: the policy engine would stop the rest of a
+            // group before moving part of it.
             let is_due = |it: &OwnershipEntry<'_>| {
                 lapse.short_lease_exceeds_stop_budget(*it) && !it.is_pending()
             };

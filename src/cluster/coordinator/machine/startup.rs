@@ -7,15 +7,16 @@ use crate::coordinator::ownership;
 use crate::coordinator::types::Startup;
 use crate::xml::Element;
 
-/// The attribute of a `node_state` that identifies the boot of its machine.
+/// The `node_state` attribute that holds the node's boot id.
 #[doc(hidden)]
 pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
 
-/// The boot during which a node was cut off from its storage and left running.
+/// The `node_state` attribute that holds the boot id at the time of fabric fencing, which cuts a
+/// node off from its storage but leaves it running.
 pub(super) const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
 
 impl Startup {
-    /// Whether the machine has certainly rebooted since this entry was written.
+    /// Whether the node has certainly rebooted since this `node_state` was written.
     fn has_rebooted(self, state: &Element) -> bool {
         let known = state
             .get(BOOT_ID_ATTRIBUTE)
@@ -23,7 +24,7 @@ impl Startup {
         self.boot != 0 && known.is_some_and(|boot| boot != self.boot)
     }
 
-    /// Whether the node has been up since this entry was written.
+    /// Whether the node has stayed up since this `node_state` was written.
     fn has_stayed_up(self, state: &Element) -> bool {
         self.resumed
             && !self.has_rebooted(state)
@@ -53,7 +54,8 @@ impl CoordinatorMachine {
         fenced.and_then(|boot| boot.parse().ok()) == Some(self.startup_of(id).boot)
     }
 
-    /// The writes that accompany a join.
+    /// Returns the additional writes for a joining node: its boot id, the release of its ownership
+    /// entries after a reboot, and the removal of tickets after a full cluster restart.
     pub(super) fn join_commands(&self, id: NodeId) -> Vec<Command> {
         let startup = self.startup_of(id);
         let mut commands = Vec::new();
@@ -100,7 +102,8 @@ impl CoordinatorMachine {
     }
 
     /// Whether there are tickets and no member has stayed up. Another site may hold the tickets by
-    /// now, so they are dropped. They persist here only because the whole status section does.
+    /// now, so they must be dropped. They only survived the restart because the whole status
+    /// section is persisted.
     fn cluster_was_down(&self) -> bool {
         let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
             let (PeerLiveness::Alive { incarnation }, Some(state)) =

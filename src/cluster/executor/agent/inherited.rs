@@ -1,5 +1,5 @@
-//! The part of the daemon's environment that agents inherit: proxies, credentials of cloud tools, and
-//! whatever else the operator sets. // rules/cluster §14.3
+//! The part of the daemon's environment that agents inherit: proxies, credentials of cloud tools,
+//! and whatever else the operator sets. // rules/cluster §14.3
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::process::nss::User;
 
 /// Prefixes of variables that are not passed on.
 const WITHHELD_PREFIXES: [&str; 12] = [
-    // They would redirect the cluster's tools, or pass for part of an agent's call.
+    // These would redirect the cluster's tools, or be mistaken for the agent's own parameters.
     "SYSTOLE_",
     "CIB_",
     "CRM_alert_",
@@ -17,7 +17,7 @@ const WITHHELD_PREFIXES: [&str; 12] = [
     "OCF_RA_",
     // Agents parse the output of programs, so they run in the C locale.
     "LC_",
-    // systemd sets them for the daemon alone.
+    // systemd sets these for the daemon only.
     "LISTEN_",
     "WATCHDOG_",
     "MEMORY_PRESSURE_",
@@ -52,7 +52,7 @@ const WITHHELD_NAMES: [&str; 23] = [
 ];
 
 /// Returns the variables that agents inherit from this process. `PATH` is `path`, followed by the
-/// other directories of this process's own.
+/// remaining absolute directories of this process's `PATH`.
 pub fn environment(path: &str) -> Vec<(String, String)> {
     let all = std::env::vars_os();
     let all = all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));

@@ -41,7 +41,7 @@ pub(crate) fn metadata_text(name: &str, script: &str) -> String {
     super::metadata::generate(name, "LSB", (&short, &long), ("15s", "15s"))
 }
 
-/// A field of the header. It continues on lines that start with `#` and a tab or two blanks.
+/// Returns a field of the LSB header. Continuation lines start with `#` and a tab or two spaces.
 fn header_field(script: &str, name: &str) -> Option<String> {
     let (_, header) = script.split_once("### BEGIN INIT INFO")?;
     let mut lines = header.lines().take_while(|line| !line.starts_with("###"));

@@ -1,9 +1,10 @@
 //! Agent calling conventions: maps a resource action to a process, and its termination to an
 //! outcome.
 //!
-//! Inputs: `Invocation`s, and a `AgentEnvironment` with this node's paths of agents, tools and secrets.
+//! Inputs: `Invocation`s, and an `AgentEnvironment` with this node's paths of agents, tools and
+//! secrets.
 //!
-//! Outputs: a `process::Spec` before the run; an `Outcome` or `Metadata` after it.
+//! Outputs: a `ProcessSpec` before the run; an `Outcome` or `Metadata` after it.
 //!
 //! Side effects: looks up agent and secret files; calls systemd over D-Bus.
 

@@ -241,8 +241,8 @@ async fn unit_proxy<'a>(
     UnitProxy::builder(bus).path(path)?.build().await
 }
 
-/// The failure to report if the unit's file is missing or invalid. That says nothing about whether
-/// the unit is active.
+/// Returns the failure to report if the unit's file is missing or invalid. Such a unit may still be
+/// active.
 async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
     let why = match unit.load_state().await?.as_str() {
         "not-found" => format!("unit {name} does not exist: check with `systemctl cat {name}`"),

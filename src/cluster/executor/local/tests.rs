@@ -1,4 +1,4 @@
-//! Containment verdicts, on a directory that stands in for `/proc` and the cgroup tree.
+//! Containment tests, with a temporary directory in place of `/proc` and the cgroup tree.
 
 use std::fs;
 
@@ -34,7 +34,7 @@ impl Host {
         cgroup
     }
 
-    /// The parent of every process has pid 10.
+    /// Adds a fake process. The parent of every process has pid 10.
     fn spawn(&self, pid: u32, name: &str, started: u64, cgroup: &str) {
         let dir = self.dir.path().join(format!("proc/{pid}"));
         fs::create_dir_all(&dir).unwrap();

@@ -24,7 +24,8 @@ pub(super) fn report_pending(
     execution.ticket = call_id;
     execution.digests = digests::digests(order, None);
     effects.push(Effect::Report(Box::new(Report::Pending(execution))));
-    // A stop only deactivates, so it can do no harm that the entry would prevent.
+    // The pending entry prevents a resource from becoming active twice. A stop cannot cause that,
+    // so it does not wait.
     order.changes_state() && order.op.task != Verb::Stop
 }
 

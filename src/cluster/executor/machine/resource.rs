@@ -8,8 +8,8 @@ pub(super) struct Resource {
     pub(super) running: Option<RunningOp>,
     pub(super) recurring: BTreeMap<OpKey, RecurringOp>,
     pub(super) memory: CachedResourceHistory,
-    /// For an address: the last command that started, used as the template for a stop without a
-    /// command.
+    /// For an IP address resource: the last command that started running. It is the template for a
+    /// stop that the executor initiates itself.
     pub(super) last_order: Option<Box<OperationCommand>>,
 }
 
@@ -22,8 +22,8 @@ pub(super) struct QueuedOp {
     pub(super) turn: u64,
     pub(super) queued: Mono,
     pub(super) entry: PendingEntryState,
-    /// An unrecorded stop that the coordinator did not know about. If set, this operation never
-    /// runs.
+    /// A stop that was not yet in the CIB when this operation was planned. If set, this operation
+    /// never runs.
     pub(super) unaware_of: Option<OpKey>,
     /// End of the start delay, which counts from when the operation reaches the head of the queue.
     pub(super) not_before: Option<Mono>,

@@ -1,6 +1,6 @@
 //! Power status queries for suspected nodes.
 //!
-//! They are not jobs: they take no slot of `pcmk_action_limit`, are not retried, and are killed when
+//! Unlike jobs, they do not count against `pcmk_action_limit`, are not retried, and are killed when
 //! fencing needs their device.
 
 use std::collections::VecDeque;
@@ -87,7 +87,8 @@ impl Jobs {
         }
     }
 
-    /// The next call of a device; none if it cannot report the power of this node.
+    /// Returns the next agent call for a device, or `None` if it cannot report this node's power
+    /// state.
     fn next_power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<PowerCall> {
         let known = self.devices.get(id)?;
         let (device, target) = (&known.device, target.as_str());
@@ -118,7 +119,8 @@ impl Jobs {
         jobs.any(|job| job.device == *id && job.ready_at() <= now.mono && fences(job))
     }
 
-    /// Must precede the start of jobs, so that a query is killed first.
+    /// Advances all power queries. Call this before starting jobs, so that a query is killed before
+    /// fencing uses its device.
     pub(super) fn advance_power_queries(&mut self, now: Now, out: &mut StepOutput) {
         let mut queries = std::mem::take(&mut self.power);
         for (target, query) in &mut queries {

@@ -40,7 +40,9 @@ impl Machine {
             }
             presence::Effect::LeaseLost(at) => {
                 self.knowledge.held = Some(false);
-                // The guard enforces stop budgets, but only from the lease's regular end.
+                // The guard enforces stop budgets, but counts them from the lease's scheduled
+                // expiry. If the lease ended early, or there are no budgets, `tick` enforces the
+                // stop deadline.
                 let is_cut_short = at < self.lease_until;
                 self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
                 effects.push(Effect::TakeOrders(false));
@@ -96,7 +98,8 @@ impl Machine {
                 effects.push(Effect::Executor(lease));
             }
         }
-        // Shortly before the guard would kill the resources, and this daemon with them.
+        // Act shortly before the stop deadline, at which the guard would kill the resources and
+        // this daemon with them.
         let deadline_ms = self.settings.timing.stop_deadline_ms * 4 / 5;
         let due = self
             .lost_at
@@ -204,14 +207,15 @@ impl Machine {
         effects.push(Effect::Fencer(fencer::Event::Command(command)));
     }
 
-    /// Two-node mode: cancels the fencing of a peer that answers again, unless the agent already runs.
+    /// Two-node mode: cancels the fencing of a peer that is responding again, unless the fence
+    /// agent is already running.
     pub(super) fn on_peer_returned(&self, effects: &mut Vec<Effect>) {
         let peers = self.members.iter().filter(|it| it.id != self.settings.me);
         effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
     }
 
-    /// Reports the peer loss known to Raft to a coordinator that has just gained authority through
-    /// it.
+    /// Two-node mode: reports the peer loss known to Raft to the coordinator, which has just gained
+    /// authority as a result of that loss.
     pub(super) fn report_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(loss) = &now.lost_peer else {
             return;

@@ -18,16 +18,16 @@ use crate::presence::{self, PeerState, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
 
-/// The loss timeout unless the cluster option or the profile `fast` says otherwise.
+/// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
 const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
 
-/// The coordinator numbers its writes from 1.
+/// The id of stop plan writes. It cannot clash with the coordinator's ids, which start at 1.
 pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
 
 /// The client name of this node's writes to the ownership record.
 const OWNERSHIP_CLIENT: &str = "executor";
 
-/// Silence after which a node is lost, in milliseconds.
+/// Returns how long a node may be unresponsive before it counts as lost, in milliseconds.
 #[doc(hidden)]
 pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
     let configured = options::value(cib, "node-loss-timeout");
@@ -38,14 +38,15 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
     })
 }
 
-/// The state of a node whose cluster has reached level 3.
+/// Takeover state, which exists once the cluster level is 3 or higher.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
     loss_ms: u64,
     planner: StopPlanner,
-    /// What the rules were computed from, besides the configuration.
+    /// The inputs of the current stop rules besides the configuration: the node's protection and
+    /// its transient `maintenance` attribute.
     rules_for: Option<(NodeProtection, Option<String>)>,
-    /// Whether the plan and the record need to be re-evaluated.
+    /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
     /// Nodes with addresses under the short lease, as last sent to the lease module.
     short_leases: BTreeSet<NodeId>,
@@ -55,7 +56,8 @@ pub(super) struct TakeoverState {
     is_fencing_peer: bool,
 }
 
-/// What the fencer needs to know of other nodes.
+/// State for judging fencing results: operations in progress, and nodes that still renew their
+/// lease.
 #[derive(Debug, Default)]
 pub(super) struct FencingContext {
     /// Open operations, each with its target and the target's boot id when the operation was first
@@ -157,7 +159,8 @@ impl Machine {
         self.on_ownership_changed();
     }
 
-    /// The guard gets the plan before the record does.
+    /// Recomputes the stop plan and updates the ownership record. The guard must get the plan
+    /// first, because other nodes rely on whatever is recorded.
     fn update_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(TakeoverState { planner, .. }) = &mut self.takeover else {
             return;
@@ -193,7 +196,8 @@ impl Machine {
         }
     }
 
-    /// Changes are collected between ticks: a mass start changes the record thousands of times.
+    /// Performs the periodic takeover work. Ownership changes are batched per tick, because
+    /// starting many resources changes the record thousands of times.
     pub(super) fn takeover_tick(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.update_takeover_config(now, false, effects);
         self.withdraw_obsolete_fencing(now, effects);
@@ -222,7 +226,7 @@ impl Machine {
             }
             self.update_stop_plan(now, effects);
         }
-        // A start may have been ordered since the lapse.
+        // Check on every tick: an address may have been started since the short lease expired.
         if now.presence.held && now.mono.since(now.presence.heard) > self.settings.timing.lease_ms {
             self.on_short_lease_expired(now, effects);
         }
@@ -230,7 +234,8 @@ impl Machine {
         self.query_power(now, effects);
     }
 
-    /// Two-node mode: a request that waits for its delay must not hit a peer that has restarted since.
+    /// Two-node mode: withdraws a fencing request that is no longer needed. While it waits out its
+    /// delay, the peer may restart and must then not be fenced.
     fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
         let Some(takeover) = &mut self.takeover else {
@@ -243,7 +248,8 @@ impl Machine {
         }
     }
 
-    /// Reports a lapse to the coordinator once it is long enough to release a resource.
+    /// Reports to the coordinator each node that has been without a lease long enough for one of
+    /// its resources to be released.
     fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
@@ -299,7 +305,8 @@ impl Machine {
         }
     }
 
-    /// A power device reports a node as off, so its fencing need not wait for the loss timeout.
+    /// Handles a power device reporting a node as off: its fencing need not wait for the loss
+    /// timeout.
     pub(super) fn on_powered_off(&mut self, now: &Now, name: &NodeName, effects: &mut Vec<Effect>) {
         let Some(id) = self
             .members
@@ -319,7 +326,8 @@ impl Machine {
         }
     }
 
-    /// The leader may be moving these addresses now, although the run lease is still valid.
+    /// Stops the addresses under the short lease. The leader may be moving them now, although the
+    /// run lease is still valid.
     pub(super) fn on_short_lease_expired(&self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(takeover) = self
             .takeover
@@ -339,7 +347,8 @@ impl Machine {
         }
     }
 
-    /// Stop budgets have no room for the rest of a start or promotion.
+    /// Kills running starts and promotions of resources that must stop on lease expiry. Stop
+    /// budgets leave no time for them to finish.
     pub(super) fn interrupt_starts(&self, now: &Now, effects: &mut Vec<Effect>) {
         if let Some(takeover) = self
             .takeover
@@ -365,21 +374,24 @@ impl Machine {
         }
     }
 
-    /// Whether the target has rebooted and rejoined since the operation began. If the device hits
-    /// the new boot after all, that boot becomes unresponsive and is fenced separately.
+    /// Whether the target has rebooted and rejoined since the fencing operation began. If the
+    /// device then fences the rebooted node after all, the node becomes unresponsive and is fenced
+    /// separately.
     fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
         let boots = boot.as_deref().zip(node_boot_id(&self.cib, target));
         boots.is_some_and(|(then, now)| then != now)
     }
 
-    /// A fencing operation has ended; false if it concerned an earlier boot of its target.
+    /// Stops tracking a finished fencing operation and returns whether its result applies. It does
+    /// not if the target has rebooted since the operation began.
     pub(super) fn fencing_applies(&mut self, record: &fencer::Record) -> bool {
         let pending = self.fencing.pending.remove(&record.op);
         !pending.is_some_and(|it| self.has_rebooted(&it))
     }
 
-    /// A node is marked lost only after a majority has refused it a lease, so one that is still
-    /// online may be feeding its watchdog.
+    /// Tells the fencer which nodes may still be renewing their lease. A node is marked lost only
+    /// after a majority has refused it a lease, so one that is still online may be feeding its
+    /// watchdog.
     pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
         let mut renewing = BTreeSet::new();
         if !self.watchdogs.is_empty() {

@@ -101,7 +101,8 @@ fn result_of_earlier_incarnation_is_rejected() {
     assert!(write(&Cib::new(dead)).answer.is_err(), "it was fenced");
 }
 
-/// The entry of resource `a` on node 1 after these reports: whether it is promoted, pending, and failed to stop.
+/// Returns the ownership entry of resource `a` on node 1 after these reports, as (promoted,
+/// pending, stop failed).
 fn claim_after(reports: Vec<Report>) -> Option<(bool, bool, bool)> {
     let mut cib = Cib::empty();
     for report in reports {

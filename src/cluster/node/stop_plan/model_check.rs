@@ -1,8 +1,8 @@
-//! Explores every interleaving of two migrations to a node with the node's own planning and one
+//! Explores every interleaving of two migrations to a node with that node's stop planning and one
 //! restart of its daemon.
 //!
-//! S21: the coordinator releases a migration target on the strength of its watchdog only if the
-//! target's guard stops the keepalives when the lease ends.
+//! Safety property S21: the coordinator accepts a migration target's watchdog as proof and releases
+//! its ownership only if the target's guard stops the keepalives when the lease expires.
 
 use super::super::stop_rules::NodeProtection;
 use super::*;

@@ -1,9 +1,9 @@
 //! Explores every kind of ownership entry under every sequence of three events, none of which is a
-//! fencing, a reboot or a confirmation.
+//! fencing, a reboot or a manual confirmation.
 //!
-//! S3: a start or promotion goes ahead only if the owner is a member that has committed itself to
-//! end the resource, and its budget has passed. An entry without a commitment (a remote node or a
-//! migration target) and a failed stop always block.
+//! Safety property S3: a start or promotion is dispatched only if the owner is a member that has
+//! committed to stopping or demoting the resource, and its stop budget has elapsed. An entry
+//! without a commitment (a remote node or a migration target) and a failed stop always block.
 
 use super::*;
 use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
@@ -62,7 +62,7 @@ impl Case {
         cases.concat()
     }
 
-    /// Whether the end of the budget proves that the competing action is safe.
+    /// Whether an elapsed stop budget proves that the competing action is safe.
     fn expires(self) -> bool {
         match self.on_loss {
             Some(LeaseExpiryAction::Stop) => !self.stop_failed,

@@ -96,7 +96,8 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
         );
         let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
         w.step(Event::FencedOutside { target, by });
-        // The first answer is to a request from before the confirmation was written.
+        // The first plan may have been requested before the confirmation was written, in which case
+        // it is discarded.
         while w.orders.is_empty() && w.machine.picture().busy {
             w.plan(vec![run(1, "start", 3, &[])]);
         }
