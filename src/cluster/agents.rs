@@ -57,7 +57,7 @@ pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];
 
 /// An agent could not be installed.
 #[derive(Debug, thiserror::Error)]
-#[error("install agent {}: {error}", .path.display())]
+#[error("failed to install agent {}: {error}", .path.display())]
 pub struct InstallError {
     path: PathBuf,
     error: io::Error,
@@ -125,7 +125,7 @@ mod tests {
     fn installed_agents_have_valid_metadata() {
         let dir = tempfile::tempdir().expect("temporary directory");
         install(dir.path(), Path::new("/bin/true")).expect("writable");
-        install(dir.path(), Path::new("/bin/true")).expect("a second time too");
+        install(dir.path(), Path::new("/bin/true")).expect("installation is idempotent");
         for (name, text) in OCF.into_iter().chain(FENCE) {
             let start = text.find("<?xml").expect("metadata");
             let end = text.find("\nXML\n").expect("the end of metadata");
@@ -134,7 +134,7 @@ mod tests {
                 read.actions.iter().any(|action| action == "monitor"),
                 "{name}"
             );
-            assert!(!text.contains("[["), "{name} must run in any sh");
+            assert!(!text.contains("[["), "{name} must use only POSIX sh syntax");
         }
         for (name, text) in ALERT {
             let start = text.find("<?xml").expect("metadata");
@@ -150,11 +150,11 @@ mod tests {
                 ];
                 assert!(
                     ways.iter().any(|way| text.contains(way)),
-                    "help of {name} on {}",
+                    "the help text of {name} does not mention {}",
                     parameter.name
                 );
             }
-            assert!(!text.contains("[["), "{name} must run in any sh");
+            assert!(!text.contains("[["), "{name} must use only POSIX sh syntax");
         }
         let link = std::fs::read_link(dir.path().join("ocf/systole/IPaddr2")).expect("a link");
         assert_eq!(link, Path::new("/bin/true"));

@@ -92,9 +92,11 @@ pub fn start(config: Config) -> Handle {
     if let Some(register) = &config.register {
         if let Err(e) = std::fs::create_dir_all(register) {
             tracing::warn!(
-                "failed to create alert agent registry {}: {e}",
-                register.display()
-            );
+                           path = %register.display(),
+            error = %e,
+            "failed to create alert agent registry {}: {e}",
+                           register.display()
+                       );
         }
         process::kill_leftovers(register);
     }
@@ -156,7 +158,10 @@ impl AlertDriver {
             match effect {
                 Effect::Run(call) => self.start_agent(call),
                 Effect::Dropped(receiver) => {
-                    tracing::warn!("queue of alert {receiver} is full; dropping its oldest call");
+                    tracing::warn!(
+                        alert = %receiver,
+                        "queue of alert {receiver} is full; dropping its oldest call"
+                    );
                 }
             }
         }
@@ -206,12 +211,18 @@ async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output =
         ProcessExit::Exited(code) => format!("exit status {code}"),
         ProcessExit::Signaled(signal) => process::signal_text(signal),
         ProcessExit::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
-        ProcessExit::Stopped => "it was stopped".into(),
+        ProcessExit::Stopped => "it was killed at shutdown".into(),
         ProcessExit::CannotExec(_, why) => why,
     };
     let (receiver, path) = (&call.receiver, call.path.display());
     let said = ended.stderr.text();
-    tracing::warn!("alert {receiver}: {path}: {why}: {}", said.trim());
+    tracing::warn!(
+        alert = %receiver,
+        %path,
+        error = %why,
+        "alert {receiver}: agent {path} failed: {why}: {}",
+        said.trim()
+    );
 }
 
 fn process_spec(config: &Config, call: &AlertCall) -> ProcessSpec {

@@ -422,7 +422,7 @@ fn names_with_one_xml_id_keep_separate_values() {
             pending.extend(writes(&node.step(Event::Written(id, Ok(())))));
             pending.extend(writes(&node.step(Event::Cib(cib.clone()))));
         }
-        panic!("the writes do not end");
+        panic!("the writes do not converge");
     };
     let values = |cib: &Cib| ["a.b", "a/b"].map(|n| attribute::get(cib, "1", n).map(str::to_owned));
     // Both writes are in flight at once.

@@ -60,7 +60,10 @@ impl Handle {
 
     /// Returns the coordinator's status.
     pub fn picture(&self) -> CoordinatorStatus {
-        self.picture.lock().expect("no panic while held").clone()
+        self.picture
+            .lock()
+            .expect("the status lock is not poisoned")
+            .clone()
     }
 }
 
@@ -108,7 +111,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                     return;
                 }
             }
-            *picture.lock().expect("no panic while held") = machine.picture();
+            *picture.lock().expect("the status lock is not poisoned") = machine.picture();
             progress.steps.fetch_add(1, Ordering::Relaxed);
         }
     });
@@ -136,7 +139,7 @@ fn start_planner(
                     let text = panic.downcast_ref::<String>().map(String::as_str);
                     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
                     let why = text.unwrap_or("no message").to_owned();
-                    tracing::error!("the policy engine panicked, so nothing is scheduled: {why}");
+                    tracing::error!(error = %why, "the policy engine panicked, so nothing is scheduled: {why}");
                     Event::PlanFailed { plan, why }
                 }
             };
@@ -146,7 +149,7 @@ fn start_planner(
     });
     if let Err(e) = spawned {
         // The first plan request then terminates the coordinator, and with it the daemon.
-        tracing::error!("failed to start the policy engine thread: {e}");
+        tracing::error!(error = %e, "failed to start the policy engine thread: {e}");
     }
     plans
 }

@@ -332,7 +332,7 @@ mod tests {
             ));
         }
         text.push_str("</transition_graph>");
-        let root = xml::parse(&text, &xml::Limits::default()).expect("it is XML");
+        let root = xml::parse(&text, &xml::Limits::default()).expect("valid XML");
         GraphExecution::new(graph::read(&root).expect("a graph"))
     }
 

@@ -96,13 +96,19 @@ struct Inner {
 impl AgentOutputStore {
     /// Stores the output of an agent that has exited.
     pub(super) fn record_output(&self, rsc: RscId, lines: Vec<String>) {
-        let mut inner = self.0.lock().expect("no panic while held");
+        let mut inner = self
+            .0
+            .lock()
+            .expect("the output store lock is not poisoned");
         inner.fresh.insert(rsc, lines);
     }
 
     /// Evaluates a run's result and returns a failure report if it failed.
     pub(super) fn record_result(&self, result: &Execution, now_s: i64) -> Option<FailureOutput> {
-        let mut inner = self.0.lock().expect("no panic while held");
+        let mut inner = self
+            .0
+            .lock()
+            .expect("the output store lock is not poisoned");
         let lines = inner.fresh.remove(&result.op.rsc).unwrap_or_default();
         // A probe that finds the resource running or not installed has not failed.
         let found = matches!(
@@ -141,7 +147,10 @@ impl AgentOutputStore {
 
     /// Returns the failures of these resources, oldest first.
     pub fn of(&self, rscs: &[String]) -> Vec<FailureOutput> {
-        let inner = self.0.lock().expect("no panic while held");
+        let inner = self
+            .0
+            .lock()
+            .expect("the output store lock is not poisoned");
         let own = inner
             .failures
             .iter()

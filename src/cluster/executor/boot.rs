@@ -44,9 +44,12 @@ mod tests {
         fs::create_dir_all(rsctmp.join("deep")).unwrap();
         fs::write(&state, "").unwrap();
         clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
-        assert!(state.exists(), "it may have been written since the boot");
+        assert!(
+            state.exists(),
+            "without a stored boot id, state files are kept"
+        );
         clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
-        assert!(state.exists(), "the daemon was started again");
+        assert!(state.exists(), "a daemon restart keeps state files");
         clear_if_boot_id_differs(&[&rsctmp], &mark, "two").unwrap();
         assert!(!state.exists() && rsctmp.is_dir());
     }

@@ -43,8 +43,8 @@ impl CallIdAllocator {
         match self.write(next) {
             Ok(()) => self.reserved = next,
             Err(error) => tracing::error!(
-                file = %self.file.display(), %error,
-                "failed to save the call id counter; call ids may repeat after a restart"
+                path = %self.file.display(), %error,
+                "failed to save the call id counter to {}: {error}; call ids may repeat after a restart", self.file.display()
             ),
         }
     }

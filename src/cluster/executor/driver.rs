@@ -207,7 +207,10 @@ pub fn start_with_agent_registry(
         Arc::<AtomicU64>::default(),
     );
     if killed > 0 {
-        tracing::warn!(killed, "killed agents left running by the previous daemon");
+        tracing::warn!(
+            killed,
+            "killed {killed} agents left running by the previous daemon"
+        );
     }
     let said = Arc::<AgentOutputStore>::default();
     let (calls, first) = CallIdAllocator::open(config.state_dir.join("call-id"), config.last_call);
@@ -261,7 +264,8 @@ fn create_directories(config: &Config) {
     ] {
         let made = std::fs::create_dir_all(dir);
         if let Err(error) = made {
-            tracing::error!(dir = %dir.display(), %error, "failed to create a directory for agents");
+            let path = dir.display();
+            tracing::error!(%path, %error, "failed to create the agent directory {path}: {error}");
         }
     }
     let mut state = vec![&*agents];
@@ -271,7 +275,12 @@ fn create_directories(config: &Config) {
         state.push(&config.place.rsctmp);
     }
     if let Err(error) = super::boot::clear_after_reboot(&state, &config.run_dir.join("boot-id")) {
-        tracing::error!(dir = %config.run_dir.display(), %error, "failed to remove agent state from the previous boot");
+        let path = config.run_dir.display();
+        tracing::error!(
+            %path,
+            %error,
+            "failed to remove agent state from the previous boot in {path}: {error}"
+        );
     }
 }
 
@@ -372,7 +381,12 @@ impl ExecutorDriver {
                 Effect::ReadMetadata(agent) => self.supply_metadata(agent),
 
                 Effect::Refused(op, why) => {
-                    tracing::warn!(%op, %why, "executor rejected a command")
+                    tracing::warn!(
+                        resource = %op.rsc,
+                        operation = %op,
+                        error = %why,
+                        "executor rejected a command for {op}: {why}"
+                    )
                 }
                 Effect::KillGroup(rsc) => left.push(rsc),
                 Effect::MayRun(stop) => {
@@ -491,8 +505,12 @@ impl ExecutorDriver {
             let metadata = match read_metadata(&place, &agent).await {
                 Ok(metadata) => Some(Arc::new(metadata)),
                 Err(error) => {
-                    tracing::info!(%agent, %error, "failed to read agent metadata; recording results without restart and \
-                         secure digests");
+                    tracing::info!(
+                        %agent,
+                        %error,
+                        "failed to read the metadata of agent {agent}: {error}; recording results \
+                         without restart and secure digests"
+                    );
                     None
                 }
             };
@@ -514,7 +532,11 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
     for rsc in &of {
         let group = base.and_then(|base| base.child(rsc));
         if let Some(Err(error)) = group.map(|group| group.kill()) {
-            tracing::error!(%rsc, %error, "failed to kill the control group of a resource");
+            tracing::error!(
+                resource = %rsc,
+                %error,
+                "failed to kill the control group of resource {rsc}: {error}"
+            );
         }
     }
     // Processes started by a stop or monitor are in no control group. Search once for all
@@ -526,7 +548,7 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
         all: (ocf::NODE_MARK, node.as_str()),
         each: ("OCF_RESOURCE_INSTANCE", of),
     });
-    tracing::warn!(resources, killed, "killed leftover resource processes");
+    tracing::warn!(%node, resources, killed, "killed leftover resource processes");
 }
 
 /// Identifies a version of a file.
@@ -695,7 +717,7 @@ pub async fn run_and_hear(
     let secrets = agent_output::secret_values(&given, &call.params);
     if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
         for line in agent_output::log_lines(&ended, &secrets, call.task == Verb::Monitor) {
-            tracing::info!(rsc = %call.rsc, task = %call.task, "agent: {line}");
+            tracing::info!(resource = %call.rsc, operation = %call.task, "agent: {line}");
         }
     }
     (outcome, RunOutput::new(ended, secrets))
@@ -739,7 +761,13 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
         AgentLookupError::Unsafe(_) => (ExecStatus::Error, OcfExit::INSUFFICIENT_PRIV),
         AgentLookupError::Class(_) => (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED),
     };
-    tracing::warn!(rsc = %call.rsc, task = %call.task, %error, "failed to run agent");
+    let (resource, operation) = (&call.rsc, &call.task);
+    tracing::warn!(
+        %resource,
+        %operation,
+        %error,
+        "failed to run agent for {operation} of {resource}: {error}"
+    );
     Outcome::failed(status, rc, error.to_string())
 }
 
@@ -747,15 +775,19 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
 fn log_failure(words: &FailureOutput) {
     let FailureOutput {
         op,
+        rsc,
         node,
         how,
         lines,
         ..
     } = words;
     if lines.is_empty() {
-        tracing::warn!("{op} on {node} failed: {how}");
+        tracing::warn!(%node, resource = %rsc, operation = %op, "{op} on {node} failed: {how}");
     } else {
         tracing::warn!(
+            %node,
+            resource = %rsc,
+            operation = %op,
             "{op} on {node} failed: {how}; the agent printed:\n    {}",
             lines.join("\n    ")
         );
@@ -763,17 +795,23 @@ fn log_failure(words: &FailureOutput) {
 }
 
 fn log_output(call: &Invocation, ended: &process::ProcessOutput) {
-    let (rsc, task, ms) = (&call.rsc, &call.task, ended.run_ms);
+    let (resource, operation, ms) = (&call.rsc, &call.task, ended.run_ms);
     match &ended.how {
-        ProcessExit::Exited(0) => tracing::debug!(%rsc, %task, ms, "agent succeeded"),
-        how => tracing::debug!(%rsc, %task, ms, ?how, "agent finished"),
+        ProcessExit::Exited(0) => tracing::debug!(%resource, %operation, ms, "agent succeeded"),
+        how => tracing::debug!(%resource, %operation, ms, ?how, "agent finished"),
     }
     for (stream, captured) in [("stdout", &ended.stdout), ("stderr", &ended.stderr)] {
         if !captured.is_empty() {
-            tracing::debug!(%rsc, %task, stream, text = captured.text().trim_end(), "agent output");
+            let text = captured.text();
+            tracing::debug!(%resource, %operation, stream, text = text.trim_end(), "agent output");
         }
         if captured.truncated() {
-            tracing::warn!(%rsc, %task, stream, "agent output exceeded the size limit and was truncated");
+            tracing::warn!(
+                %resource,
+                %operation,
+                stream,
+                "the {stream} of {operation} of {resource} exceeded the size limit and was truncated"
+            );
         }
     }
 }

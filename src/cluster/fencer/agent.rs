@@ -57,7 +57,7 @@ pub(super) async fn run_until(
     let ended = process::run(spec, stop).await;
     let said = format!("{}\n{}", ended.stdout.text(), ended.stderr.text());
     tracing::debug!(
-        device = %run.device, action = run.action, how = ?ended.how, ms = ended.run_ms, "fence agent finished"
+        device = %run.device, action = run.action, exit = ?ended.how, ms = ended.run_ms, "fence agent finished"
     );
     let result = exit_result(&ended, &program, run.timeout_ms);
     // A list is read from standard output only. Failures and parameter validation may report on
@@ -281,7 +281,7 @@ mod tests {
 <resource-agent name="fence_scsi" shortdesc="x"><parameters>
 <parameter name="action"/><parameter name="plug"/><parameter name="port"/></parameters>
 <actions><action name="on" on_target="1" automatic="1"/><action name="off"/></actions></resource-agent>"#;
-        let features = parse_features(text).expect("agents print such text");
+        let features = parse_features(text).expect("the metadata parses");
         assert!(features.plug && features.port && features.unfences);
         assert!(features.on_target.contains("on") && !features.on_target.contains("off"));
         assert_eq!(features.actions.len(), 2);

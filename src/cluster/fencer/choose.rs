@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(
             next(&answers, false, true, &[]),
             "-",
-            "somebody may still be verified"
+            "a peer that has not responded may have a verified device"
         );
         assert_eq!(next(&answers, true, true, &[]), "h2 a");
         assert_eq!(next(&answers, true, true, &[("h2", "a")]), "h2 b");

@@ -104,7 +104,7 @@ struct PendingReplies(Mutex<(Ticket, BTreeMap<Ticket, oneshot::Sender<Reply>>)>)
 
 impl PendingReplies {
     fn register(&self, answer: oneshot::Sender<Reply>) -> Ticket {
-        let mut waiting = self.0.lock().expect("no panic while held");
+        let mut waiting = self.0.lock().expect("the reply lock is not poisoned");
         waiting.0 += 1;
         let ticket = waiting.0;
         waiting.1.insert(ticket, answer);
@@ -112,7 +112,7 @@ impl PendingReplies {
     }
 
     fn reply(&self, ticket: Ticket, reply: Reply) {
-        let mut waiting = self.0.lock().expect("no panic while held");
+        let mut waiting = self.0.lock().expect("the reply lock is not poisoned");
         if let Some(tool) = waiting.1.remove(&ticket) {
             // The tool may have disconnected.
             let _ = tool.send(reply);
@@ -305,7 +305,11 @@ impl FencerDriver {
         tokio::spawn(async move {
             let features = agent::features(&place, &agent).await;
             if let Err(error) = &features {
-                tracing::warn!(agent, error, "failed to read fence agent metadata");
+                tracing::warn!(
+                    agent,
+                    error,
+                    "failed to read fence agent metadata of {agent}: {error}"
+                );
             }
             let _ = ends.send(Event::Features(agent, features.ok()));
         });

@@ -272,7 +272,13 @@ impl Jobs {
         let delays = device.delays_ms(run.target.as_str());
         let delay = delay::delay_ms(run.action, run.delay, delays, now.random);
         if delay > 0 {
-            tracing::info!(target = %run.target, device = %run.device, delay, "fencing is delayed");
+            let (node, device) = (&run.target, &run.device);
+            tracing::info!(
+                %node,
+                %device,
+                delay_ms = delay,
+                "fencing is delayed by {delay} ms for node {node} on device {device}"
+            );
         }
         let word = action.as_str();
         self.jobs.push(Job {

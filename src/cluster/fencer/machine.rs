@@ -202,7 +202,12 @@ impl Machine {
             self.on_term_seen(term, out);
         }
         if let Some(record) = self.recent_success(now, &request) {
-            tracing::info!(target = %request.target, op = %record.op, "skipping fencing: the node was fenced within the tolerance period");
+            tracing::info!(
+                node = %request.target,
+                operation = %record.op,
+                "skipping fencing of node {}: it was fenced within the tolerance period",
+                request.target
+            );
             let outcome = Outcome {
                 delegate: record.delegate,
                 result: Ok(()),
@@ -216,14 +221,23 @@ impl Machine {
                 && op.request.action == request.action
         };
         if let Some(running) = self.operations.iter_mut().find(same) {
-            tracing::info!(target = %request.target, op = %running.id, "fencing request merged into an operation in progress");
+            tracing::info!(
+                node = %request.target,
+                operation = %running.id,
+                "fencing request for node {} merged into an operation in progress",
+                request.target
+            );
             running.merge_request(request);
             return;
         }
         let id = self.allocate_op_id();
         tracing::info!(
-            target = %request.target, action = %request.action, client = request.client, op = %id,
-            "fencing operation started"
+            node = %request.target,
+            action = %request.action,
+            client = request.client,
+            operation = %id,
+            "fencing operation started for node {}",
+            request.target
         );
         let levels = self.levels_for(&request.target);
         let same = |(name, _): &(&NodeName, &u64)| same_node(name, &request.target);
@@ -471,18 +485,25 @@ impl Machine {
             let record = op.record(now);
             self.publish(record.clone(), out);
             let outcome = op.end.expect("only finished operations get here");
+            let (node, operation) = (&op.request.target, &op.id);
             match &outcome.result {
                 Ok(()) => tracing::info!(
-                    target = %op.request.target,
-                    op = %op.id,
-                    by = outcome.delegate.as_deref().unwrap_or("nobody"),
-                    "fenced"
+                    %node,
+                    %operation,
+                    action = %op.request.action,
+                    delegate = outcome.delegate.as_deref().unwrap_or("none"),
+                    "fencing operation succeeded for node {node}"
                 ),
                 Err(why) if why.is_withdrawn() => {
-                    tracing::info!(target = %op.request.target, op = %op.id, "{why}");
+                    tracing::info!(%node, %operation, "{why}");
                 }
                 Err(why) => {
-                    tracing::error!(target = %op.request.target, op = %op.id, %why, "fencing failed");
+                    tracing::error!(
+                        %node,
+                        %operation,
+                        error = %why,
+                        "fencing failed for node {node}: {why}"
+                    );
                 }
             }
             if !record.is_withdrawn() {

@@ -660,8 +660,13 @@ impl Operation {
             return;
         };
         tracing::warn!(
-            target = %self.request.target, device = %step.device, %peer, %failure,
-            "fence device failed"
+            node = %self.request.target,
+            device = %step.device,
+            %peer,
+            error = %failure,
+            "fence device {} failed on {peer} for node {}: {failure}",
+            step.device,
+            self.request.target
         );
         self.failed.insert((peer, step.device.clone()));
         let elsewhere = matches!(failure, Failure::Unreachable(_) | Failure::CannotRun(_));

@@ -75,8 +75,9 @@ pub(super) fn read_disk_uuids(devices: &[&str]) -> Vec<Option<Uuid>> {
     let devices: Vec<PathBuf> = devices.iter().map(PathBuf::from).collect();
     let headers = sbd::read_headers(&devices, sbd::IO_TIMEOUT).into_iter();
     let uuids = headers.map(|header| {
-        let header = header
-            .inspect_err(|e| tracing::warn!("failed to read an SBD disk header for fencing: {e}"));
+        let header = header.inspect_err(|e| {
+            tracing::warn!(error = %e, "failed to read an SBD disk header for fencing: {e}");
+        });
         header.ok()?.uuid
     });
     uuids.collect()

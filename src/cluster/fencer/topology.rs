@@ -35,7 +35,12 @@ pub(super) fn levels_for(
     let mut by_index: BTreeMap<u32, Vec<RscId>> = BTreeMap::new();
     for level in matching {
         if !(1..=9).contains(&level.index) {
-            tracing::warn!(%target, index = level.index, "fencing level ignored: index must be 1 to 9");
+            let index = level.index;
+            tracing::warn!(
+                node = %target,
+                index,
+                "fencing level ignored for node {target}: index must be 1 to 9, but is {index}"
+            );
             continue;
         }
         by_index
@@ -52,7 +57,11 @@ fn matches_pattern(pattern: &str, target: &NodeName) -> bool {
     match regex {
         Ok(regex) => regex.is_match(target.as_str()),
         Err(error) => {
-            tracing::warn!(pattern, %error, "fencing level ignored: invalid target pattern");
+            tracing::warn!(
+                pattern,
+                %error,
+                "fencing level ignored: invalid target pattern '{pattern}': {error}"
+            );
             false
         }
     }

@@ -173,11 +173,17 @@ mod tests {
         let cib = Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
         let belongs = |life| has_joined(&cib, NodeId(2), life);
         assert!(belongs(Some(7)));
-        assert!(!belongs(Some(8)), "it has a lease, but has not joined");
-        assert!(!belongs(None), "it has never had a lease");
+        assert!(
+            !belongs(Some(8)),
+            "this incarnation has a lease but has not joined"
+        );
+        assert!(!belongs(None), "the node has never had a lease");
         let shot = text.replace("\"6\"", "\"7\"");
         let cib = Cib::parse(&shot, &crate::xml::Limits::default()).expect("a CIB");
-        assert!(!super::has_joined(&cib, NodeId(2), Some(7)), "it is dead");
+        assert!(
+            !super::has_joined(&cib, NodeId(2), Some(7)),
+            "this incarnation was fenced"
+        );
     }
 
     #[test]

@@ -250,7 +250,7 @@ mod tests {
              <node id=\"2\" uname=\"h2\"/></nodes><resources>{resources}</resources>\
              <constraints>{constraints}</constraints></configuration><status/></cib>"
         );
-        Cib::parse(text, &Limits::default()).expect("the test's XML is right")
+        Cib::parse(text, &Limits::default()).expect("valid XML")
     }
 
     fn names(event: &fencer::Event) -> Vec<String> {
@@ -330,7 +330,7 @@ mod tests {
                  <node_state id=\"3\" uname=\"h3\" watchdog-ms=\"0\"/>\
                  <node_state id=\"4\" uname=\"h4\" watchdog-ms=\"5000\" lets-go=\"false\"/></status></cib>"
             );
-            let cib = Cib::parse(text, &Limits::default()).expect("the test's XML is right");
+            let cib = Cib::parse(text, &Limits::default()).expect("valid XML");
             match fencer_config_event(&cib, &"h1".into(), &policy::Input::at(0), |_| 1_000) {
                 fencer::Event::Configured {
                     watchdogs, devices, ..

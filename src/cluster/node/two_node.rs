@@ -127,7 +127,7 @@ mod tests {
             node(1, "h1"),
             node(2, "h2"),
         );
-        Cib::parse(text, &Limits::default()).expect("the test's XML is right")
+        Cib::parse(text, &Limits::default()).expect("valid XML")
     }
 
     fn asked(cib: &Cib, led: bool) -> fencer::Request {

@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(
             repeats.record_plan(&plan, PlanReason::TimePassed),
             None,
-            "it has waited"
+            "the backoff has elapsed"
         );
         assert_eq!(
             repeats.record_plan(&plan, PlanReason::Complete),
@@ -113,7 +113,11 @@ mod tests {
             repeats.record_plan(&plan, PlanReason::Complete),
             Some(900_000)
         );
-        assert_eq!(repeats.record_plan(&plan, PlanReason::News), None, "news");
+        assert_eq!(
+            repeats.record_plan(&plan, PlanReason::News),
+            None,
+            "a state change resets the backoff"
+        );
         assert!(repeats.repeating_actions().is_empty());
     }
 

@@ -116,7 +116,7 @@ impl World {
     /// Applies a write from another source.
     fn write(&mut self, command: &Command) {
         let applied = apply(&self.cib, command);
-        applied.answer.expect("the test writes what may be written");
+        applied.answer.expect("the write is valid");
         let before = std::mem::replace(&mut self.cib, applied.cib);
         let after = self.cib.clone();
         self.step(Event::CibChanged { before, after });
@@ -147,13 +147,13 @@ impl World {
         w.plan(vec![]);
         w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
         w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
-        let (key, _) = w.fenced.pop().expect("fencing was asked for");
+        let (key, _) = w.fenced.pop().expect("fencing was requested");
         (w, key)
     }
 
     /// Answers the latest plan request with this graph.
     fn plan(&mut self, synapses: Vec<Synapse>) {
-        let plan = *self.asked.last().expect("the policy was asked");
+        let plan = *self.asked.last().expect("a plan was requested");
         let graph = Box::new(Graph {
             synapses,
             ..Graph::default()
@@ -170,8 +170,8 @@ impl World {
     fn reported(&mut self, order: &ActionCommand, status: ExecStatus, rc: i32) {
         let action = &order.action;
         let (node, rsc) = (
-            action.node.clone().expect("placed"),
-            action.rsc.clone().expect("real"),
+            action.node.clone().expect("the action has a node"),
+            action.rsc.clone().expect("the action has a resource"),
         );
         let execution = record::Execution {
             agent: AgentName::new(&rsc.class, rsc.provider.as_deref(), &rsc.kind),
@@ -304,7 +304,7 @@ fn transition_delay_batches_changes() {
     ));
     assert!(
         w.asked.is_empty(),
-        "what comes meanwhile does not make it longer"
+        "further changes do not extend the delay"
     );
     w.now = w.now.plus(1_000);
     w.step(Event::Tick);
@@ -368,7 +368,7 @@ fn repeated_identical_plan_backs_off() {
     w.lead();
     for _ in 0..3 {
         w.plan(vec![run(1, "start", 1, &[])]);
-        let order = Arc::clone(w.orders.last().expect("an order"));
+        let order = Arc::clone(w.orders.last().expect("a command was sent"));
         w.result(&order, 0);
     }
     let orders = w.orders.len();
@@ -381,10 +381,10 @@ fn repeated_identical_plan_backs_off() {
     let questions = w.asked.len();
     w.now = w.now.plus(10_000);
     w.step(Event::Tick);
-    assert_eq!(w.asked.len(), questions + 1, "it is tried again");
+    assert_eq!(w.asked.len(), questions + 1, "the plan is retried");
     w.plan(vec![run(1, "start", 1, &[])]);
     assert_eq!(w.orders.len(), orders + 1);
-    let order = Arc::clone(w.orders.last().expect("an order"));
+    let order = Arc::clone(w.orders.last().expect("a command was sent"));
     w.result(&order, 0);
     w.plan(vec![]);
     assert!(w.machine.picture().in_vain.is_empty());
@@ -414,7 +414,11 @@ fn nodes_join_and_new_incarnation_clears_history() {
     assert!(!history(&w));
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("21"));
     assert_eq!(w.state("2", "probe-all").as_deref(), Some("true"));
-    assert_eq!(w.state("3", "probe-all"), None, "its first life");
+    assert_eq!(
+        w.state("3", "probe-all"),
+        None,
+        "h3 is in its first incarnation"
+    );
 }
 
 #[test]
@@ -425,7 +429,7 @@ fn delete_clears_orphan_history_without_running_agent() {
     let stop = Arc::clone(&w.orders[0]);
     let history = |w: &World| w.cib.root().find_id("vip").is_some();
     w.result(&stop, 0);
-    assert_eq!(w.orders.len(), 1, "only the stop is an agent's");
+    assert_eq!(w.orders.len(), 1, "only the stop runs an agent");
     assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Forget("vip".into()))]);
     assert!(!history(&w));
     w.plan(vec![]);
@@ -444,12 +448,19 @@ fn rejected_command_triggers_replan() {
         why: "vip_start_0: the node leaves".into(),
     };
     w.step(not_done(&start));
-    assert_eq!(w.asked.len(), questions, "the other order is still out");
+    assert_eq!(
+        w.asked.len(),
+        questions,
+        "the other command is still in flight"
+    );
     w.result(&other, 0);
     assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
     w.plan(vec![]);
     w.step(not_done(&other));
-    assert!(!w.machine.picture().busy, "that one was done");
+    assert!(
+        !w.machine.picture().busy,
+        "the command had already completed"
+    );
 }
 
 #[test]
@@ -482,7 +493,7 @@ fn command_stays_in_flight_until_lease_expires() {
     w.plan(vec![run(1, "start", 2, &[])]);
     let (questions, start) = (w.asked.len(), Arc::clone(&w.orders[0]));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    assert_eq!(w.asked.len(), questions, "it may be starting right now");
+    assert_eq!(w.asked.len(), questions, "the start may still be running");
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 20 },
@@ -493,7 +504,7 @@ fn command_stays_in_flight_until_lease_expires() {
     w.plan(vec![run(1, "stop", 2, &[])]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
-    assert_eq!(w.asked.len(), questions + 2, "its lease has run out");
+    assert_eq!(w.asked.len(), questions + 2, "the lease has expired");
 }
 
 #[test]
@@ -505,12 +516,12 @@ fn start_on_unresponsive_node_is_recorded_as_pending_before_fencing() {
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert!(
         pending_on(&w, "2"),
-        "or it would be started elsewhere without waiting for proof"
+        "otherwise the resource would start elsewhere before the loss is proven"
     );
     w.step(Event::Peer(NodeId(3), PeerLiveness::Silent { heard: true }));
     assert!(
         !pending_on(&w, "3"),
-        "a stop leaves nothing that could run twice"
+        "a stop cannot make the resource active twice"
     );
 }
 
@@ -543,7 +554,7 @@ fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
     assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
-    assert_eq!(w.asked.len(), questions, "the order is still out");
+    assert_eq!(w.asked.len(), questions, "the command is still in flight");
     w.result(&start, 0);
     assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
 }
@@ -573,7 +584,7 @@ fn fail_counts_accumulate() {
     promote.action.key = "vip_promote_0".into();
     for expected in ["1", "2"] {
         w.plan(vec![promote.clone()]);
-        let order = Arc::clone(w.orders.last().expect("ordered"));
+        let order = Arc::clone(w.orders.last().expect("a command was sent"));
         w.result(&order, 1);
         assert_eq!(
             w.attribute("2", "fail-count-vip#promote_0").as_deref(),
@@ -593,9 +604,12 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
         synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
         run(2, "start", 3, &[1]),
     ]);
-    let (key, target) = w.fenced.pop().expect("fencing was asked for");
+    let (key, target) = w.fenced.pop().expect("fencing was requested");
     assert_eq!(target, "h2");
-    assert!(w.orders.is_empty(), "nothing starts before the proof");
+    assert!(
+        w.orders.is_empty(),
+        "nothing starts before fencing succeeds"
+    );
     w.step(Event::Fenced {
         key,
         result: Ok("power".into()),
@@ -621,7 +635,7 @@ fn unfencing_is_recorded() {
         ("CRM_meta_stonith_action".into(), "on".into()),
     ];
     w.plan(vec![on]);
-    let (key, _) = w.fenced.pop().expect("asked");
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
     let result = Ok("scsi".into());
     w.step(Event::Fenced { key, result });
     let known = w.attribute("2", "#digests-all");
@@ -643,7 +657,7 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
             synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
             run(2, "start", 3, &[1]),
         ]);
-        let (key, _) = w.fenced.pop().expect("asked");
+        let (key, _) = w.fenced.pop().expect("fencing was requested");
         w.step(Event::Fenced {
             key,
             result: Err(FencingFailureReason::Failed("timed out".into())),
@@ -723,13 +737,15 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
         "most nodes have no such disks"
     );
     w.step(Event::Pledged(NodeId(2), pledge(disks)));
-    let (life, known) = obeyed(&w).expect("it is there");
+    let (life, known) = obeyed(&w).expect("h2 has an incarnation");
     assert_eq!(known, disks);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(obeyed(&w), Some((life, disks)));
     // An older release updates the incarnation but not the disks.
-    let mut state = join::state_of(&w.cib, NodeId(2)).expect("there").clone();
+    let mut state = join::state_of(&w.cib, NodeId(2))
+        .expect("h2 has a node_state")
+        .clone();
     state.set("incarnation", "99");
     assert_eq!(join::obeyed(&state), Some((99, Disks::NONE)));
 }
@@ -746,7 +762,7 @@ fn have_watchdog_follows_node_reports() {
             .collect::<Vec<_>>()
     };
     w.lead();
-    assert_eq!(said(&w), ["true"], "not all have said what they have");
+    assert_eq!(said(&w), ["true"], "not all nodes have reported yet");
     for id in 1..=3 {
         let pledge = LeaseExpiryPolicy {
             lets_go: true,
@@ -783,7 +799,11 @@ fn manual_fencing_confirmation_is_proof() {
         target: "h2".into(),
         by: by(),
     });
-    assert_eq!(w.cib.version(), version, "once is enough");
+    assert_eq!(
+        w.cib.version(),
+        version,
+        "a repeated confirmation writes nothing"
+    );
 }
 
 #[test]
@@ -821,7 +841,7 @@ fn configuration_change_aborts_pending_actions() {
     let stop = Arc::clone(&w.orders[0]);
     let questions = w.asked.len();
     w.result(&stop, 0);
-    assert_eq!(w.orders.len(), 1, "the start is not begun");
+    assert_eq!(w.orders.len(), 1, "the start is not dispatched");
     assert_eq!(w.asked.len(), questions + 1);
 }
 
@@ -866,7 +886,7 @@ fn unsatisfiable_input_ends_transition_without_replan() {
     assert_eq!(
         w.asked.len(),
         questions,
-        "asking again would bring the same graph"
+        "replanning would return the same graph"
     );
     assert!(!w.machine.picture().busy);
 }

@@ -115,7 +115,7 @@ mod tests {
 <parameters><parameter name="ip " unique="1" required="1"><content type="string"/></parameter>
 <parameter name="pw" private="1" reloadable="1"/></parameters>
 <actions><action name="start" timeout=" 20"/><action name="reload-agent"/></actions></resource-agent>"#;
-        let metadata = parse(text).expect("agents print such text");
+        let metadata = parse(text).expect("the metadata parses");
         let [ip, pw] = metadata.parameters.as_slice() else {
             panic!("{metadata:?}")
         };
@@ -132,7 +132,7 @@ mod tests {
         let text = r#"<resource-agent name="fence_x"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"/><parameter name="ipaddr" required="1" deprecated="1"/>
 <parameter name="key" required="1"/></parameters></resource-agent>"#;
-        let metadata = parse(text).expect("agents print such text");
+        let metadata = parse(text).expect("the metadata parses");
         assert_eq!(missing(&metadata, &[]), ["ip", "key"]);
         assert_eq!(missing(&metadata, &["ip"]), ["key"]);
         assert_eq!(missing(&metadata, &["ipaddr", "key"]), [""; 0]);

@@ -58,7 +58,8 @@ impl Lab {
     fn agent(&self, name: &str, text: &str, mode: u32) {
         let path = self.dir.path().join("ocf/resource.d/test").join(name);
         std::fs::write(&path, text).expect("writable");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).expect("ours");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode))
+            .expect("the file is owned by the test");
     }
 
     async fn order(&mut self, agent: &str, op: &str, timeout_ms: u64) {
@@ -128,7 +129,7 @@ async fn remote_connection_ignores_installed_agent() {
     let script = folder.join("remote");
     std::fs::write(&script, "#!/bin/sh\nexit 1\n").expect("writable");
     let mode = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(&script, mode).expect("ours");
+    std::fs::set_permissions(&script, mode).expect("the file is owned by the test");
     let remote = AgentName::new("ocf", Some("pacemaker"), "remote");
     lab.order_of(remote.clone(), "r_start_0", 5000).await;
     let wanted = tokio::time::timeout(Duration::from_secs(20), lab.out.recv()).await;
@@ -174,7 +175,10 @@ async fn passes_environment_and_reports_result_and_call_id() {
     let execution = lab.result().await;
     assert_eq!((execution.status, execution.rc.0), (ExecStatus::Done, 255));
     assert_eq!(execution.exit_reason, "word is a b");
-    assert_eq!(execution.call_id, 42, "numbers go on where the CIB ends");
+    assert_eq!(
+        execution.call_id, 42,
+        "call ids continue from the highest in the CIB"
+    );
     let env =
         std::fs::read_to_string(lab.dir.path().join("rsctmp/env")).expect("the agent wrote it");
     for line in [
@@ -193,7 +197,7 @@ async fn passes_environment_and_reports_result_and_call_id() {
     }
     assert!(
         !env.contains("CARGO"),
-        "nothing of ours leaks into agents:\n{env}"
+        "the test's environment leaked into the agent:\n{env}"
     );
 }
 
@@ -283,7 +287,10 @@ async fn nothing_is_started_before_the_guard_knows_how_to_stop_it() {
     lab.order("plain", "r_start_0", 60_000).await;
     tokio::time::sleep(Duration::from_millis(200)).await;
     let started = lab.dir.path().join("rsctmp/started");
-    assert!(!started.exists(), "started without a guard");
+    assert!(
+        !started.exists(),
+        "the resource started before the guard was notified"
+    );
     answers.store(true, Ordering::SeqCst);
     while !started.exists() {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -315,7 +322,7 @@ async fn kill_all_kills_leftover_processes() {
             std::fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
         !stat.is_empty() && !stat.contains(") Z")
     };
-    assert!(alive(&pid), "the daemon runs on after its agent");
+    assert!(alive(&pid), "the service outlives its agent");
     lab.handle.send(Event::KillAll).await;
     for _ in 0..500 {
         if !alive(&pid) {
@@ -341,7 +348,7 @@ async fn emergency_address_stop_survives_kill_all() {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("its last stop was killed");
+    panic!("the emergency stop was killed");
 }
 
 #[tokio::test]

@@ -182,11 +182,15 @@ fn operations_are_serial_per_resource_and_parallel_across_resources() {
     assert_eq!(play.go(0, "a_start_0", ""), "run 1 a start");
     assert_eq!(play.go(1, "a_promote_0", ""), "");
     assert_eq!(play.go(2, "b_start_0", ""), "run 2 b start");
-    assert_eq!(play.go(3, "c_start_0", ""), "", "two at once is the limit");
+    assert_eq!(
+        play.go(3, "c_start_0", ""),
+        "",
+        "the concurrency limit is two"
+    );
     assert_eq!(
         play.go(3, "d_stop_0", ""),
         "run 3 d stop",
-        "a stop may always"
+        "stops are exempt from the limit"
     );
     assert_eq!(play.end(40, 1, 0), "");
     play.at(
@@ -211,10 +215,14 @@ fn recurring_reports_first_and_changed_results_and_ends_on_stop() {
     assert_eq!(
         play.machine.next_wake(),
         Some(Mono(10_100)),
-        "counted from the end"
+        "the interval counts from the end of the run"
     );
     assert_eq!(play.at(10_100, Event::Tick), "run 2 a monitor p=1");
-    assert_eq!(play.end(10_200, 2, 0), "", "no news");
+    assert_eq!(
+        play.end(10_200, 2, 0),
+        "",
+        "an unchanged result is not reported"
+    );
     assert_eq!(play.at(20_200, Event::Tick), "run 3 a monitor p=1");
     assert_eq!(
         play.end(20_300, 3, 7),
@@ -246,7 +254,7 @@ fn duplicate_recurring_operation_is_merged() {
     assert_eq!(
         play.go(200, "a_monitor_10000", ""),
         "run 2 a monitor",
-        "it waited, so it runs"
+        "a merge runs a waiting monitor immediately"
     );
     assert_eq!(play.end(300, 2, 0), "result a_monitor_10000 #2 0:0 @1000");
 }
@@ -297,7 +305,7 @@ fn cancel_without_recorded_success_removes_any_entry_with_its_id() {
     assert_eq!(
         play.cancel(200, "a_monitor_5000"),
         "cancelled a_monitor_5000 by 99",
-        "a failure has another id, and an entry of an earlier order would stay for ever"
+        "a failure is recorded under another id, so an earlier command's entry must be removed"
     );
 }
 
@@ -359,7 +367,7 @@ fn operation_waiting_for_a_slot_sets_no_timer() {
     assert_eq!(
         play.at(500, Event::Tick),
         "",
-        "the delay is over, but two run already"
+        "the delay has elapsed, but the concurrency limit is reached"
     );
     assert_eq!(play.machine.next_wake(), None);
 }
@@ -400,7 +408,7 @@ fn nothing_is_started_without_a_lease() {
     let mut play = Play::new();
     play.at(0, Event::Lease(Mono(100)));
     assert_eq!(play.go(99, "a_start_0", ""), "run 1 a start");
-    assert_eq!(play.go(100, "b_start_0", ""), "", "its lease is over");
+    assert_eq!(play.go(100, "b_start_0", ""), "", "the lease has expired");
     play.at(
         100,
         Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
@@ -410,15 +418,18 @@ fn nothing_is_started_without_a_lease() {
     assert_eq!(
         play.go(210, "a_stop_0", ""),
         "run 3 a stop",
-        "a stop may begin"
+        "a stop needs no lease"
     );
     play.go(220, "c_start_0", "");
     let told = play.at(230, Event::Alone);
-    assert!(told.contains("c_start_0"), "nobody waits for it: {told}");
+    assert!(
+        told.contains("c_start_0"),
+        "the queued start is reported as rejected: {told}"
+    );
     assert_eq!(
         play.at(240, Event::Lease(Mono(400))),
         "",
-        "it was forgotten"
+        "the queued start was dropped"
     );
 }
 
@@ -503,7 +514,7 @@ fn guard_is_notified_before_start_runs() {
     let ended = play.end(10, 1, 1);
     assert!(
         !ended.contains("gone"),
-        "a failed start may have left anything"
+        "a failed start may have left the resource active"
     );
     play.go(20, "db_stop_0", "a=1");
     assert!(play.end(30, 2, 0).starts_with("gone db"));
@@ -572,7 +583,7 @@ fn forget_keeps_awaited_operations() {
     assert_eq!(
         play.at(7, forget("a")),
         "forgotten a",
-        "what is answered ends"
+        "a monitor that has reported a result is removed"
     );
     assert_eq!(play.machine.next_wake(), None);
 }
@@ -693,14 +704,21 @@ mod random {
                             assert!(x.call_id > 0);
                             let newer = self.told.get(&x.op.rsc).is_some_and(|t| *t > x.call_id);
                             let one_id = x.op.interval_ms == 0;
-                            assert!(!(one_id && newer), "{} takes a pending entry away", x.op);
+                            assert!(
+                                !(one_id && newer),
+                                "{} overwrites a newer pending entry",
+                                x.op
+                            );
                         }
                         _ => {}
                     },
                     _ => {}
                 }
             }
-            assert!(self.running.len() <= 2 + 3, "limit, and stops above it");
+            assert!(
+                self.running.len() <= 2 + 3,
+                "only stops exceed the concurrency limit"
+            );
         }
 
         fn key(rsc: usize, op: usize) -> OpKey {

@@ -36,7 +36,8 @@ impl Lab {
         );
         let path = self.dir.path().join("fence_test");
         std::fs::write(&path, text).expect("writable");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
+            .expect("the file is owned by the test");
         let params = params
             .iter()
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()));
@@ -74,7 +75,7 @@ impl Lab {
             let wait = Duration::from_secs(20);
             let out = tokio::time::timeout(wait, self.out.recv())
                 .await
-                .expect("an end in time");
+                .expect("fencing finishes in time");
             if let Some(FencerOutput::Done(_, _, outcome)) = out {
                 return outcome;
             }
@@ -92,7 +93,7 @@ async fn the_agent_reads_its_parameters() {
         secrets.join("passwd.sign"),
         crate::xml::digest::bytes(b"geheim"),
     )
-    .expect("ours");
+    .expect("the file is owned by the test");
     let outcome = lab
         .fence("echo \"$input\" > $here/seen", &[("passwd", "lrm://")])
         .await;
@@ -120,7 +121,7 @@ async fn an_agent_that_hangs_proves_nothing() {
     let outcome = lab
         .fence("sleep 100", &[("pcmk_off_timeout", "500ms")])
         .await;
-    let why = outcome.result.expect_err("unknown is not success");
+    let why = outcome.result.expect_err("a timeout is not a success");
     assert!(matches!(why, Failure::TimedOut(_)), "{why:?}");
 }
 
@@ -143,6 +144,6 @@ async fn an_agent_that_crashes_or_is_missing_proves_nothing() {
         .fence("exit 0", &[("passwd", "lrm://")])
         .await
         .result
-        .expect_err("no secret");
+        .expect_err("a missing secret is a failure");
     assert!(why.to_string().contains("passwd"), "{why}");
 }

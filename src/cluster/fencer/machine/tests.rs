@@ -214,7 +214,7 @@ fn peer_with_device_executes_fencing() {
         assert_eq!(
             (history.len(), history[0].state),
             (1, State::Done),
-            "all fencers know it"
+            "every fencer has the record"
         );
     }
 }
@@ -240,7 +240,7 @@ fn verified_device_is_used_without_waiting_for_dead_peer() {
     assert_eq!(
         net.log(),
         "h1: f off h3",
-        "at once, without the answer of h2"
+        "fencing starts without waiting for h2"
     );
 }
 
@@ -250,7 +250,7 @@ fn unresponsive_peer_is_awaited_until_unreachable() {
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.deaf.insert("h2".into());
     net.fence("h1", "h3", Action::Off);
-    assert_eq!(net.log(), "", "h2 may have a verified one");
+    assert_eq!(net.log(), "", "h2 may have a verified device");
     let next = net.nodes[&NodeName::from("h1")].next_wake(Mono(0));
     assert_eq!(next, Some(Mono(12_000)));
     net.tell("h1", Event::Unreachable("h2".into()));
@@ -263,7 +263,11 @@ fn failure_is_retried_then_moved_to_another_peer() {
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
     net.fail_and_pause();
-    assert_eq!(net.log(), "h1: f off h3; h1: f off h3", "two tries");
+    assert_eq!(
+        net.log(),
+        "h1: f off h3; h1: f off h3",
+        "two attempts on the same node"
+    );
     net.end(1);
     assert_eq!(net.log(), "h2: f off h3");
     net.fail_and_pause();
@@ -350,7 +354,7 @@ fn topology_falls_back_and_reboots_dual_power_supplies() {
     assert_eq!(
         net.log(),
         "h1: a on h2; h1: b on h2",
-        "power that does not come back is no failure"
+        "a failure to restore power does not fail the fencing"
     );
     net.end(0);
     assert_eq!(net.log(), "h1: done h2 by h1");
@@ -390,7 +394,11 @@ fn delay_applies_to_first_device_only() {
             ..request("h2")
         },
     );
-    assert_eq!(net.log(), "h1: f off h2", "-1 is no delay at all");
+    assert_eq!(
+        net.log(),
+        "h1: f off h2",
+        "a delay of -1 disables all delays"
+    );
 }
 
 #[test]
@@ -418,7 +426,7 @@ fn dynamic_list_is_cached() {
     let log = net.log();
     assert!(
         log.contains("no fence device can fence 'h3'"),
-        "the list is still good: {log}"
+        "the cached list is used: {log}"
     );
 }
 
@@ -473,7 +481,7 @@ fn offered_devices_are_void_after_lease_loss() {
     net.tell("h2", asked);
     assert_eq!(net.log(), "", "nothing was run");
     net.fence("h1", "h3", Action::Off);
-    assert_eq!(net.log(), "h2: f off h3", "who asks anew is served");
+    assert_eq!(net.log(), "h2: f off h3", "a new request is executed");
 }
 
 #[test]
@@ -495,7 +503,7 @@ fn device_is_not_retried_for_deposed_leader() {
     net.tell("h2", Event::TermSeen(Term(2)));
     net.fail_and_pause();
     let log = net.log();
-    assert!(!log.contains("off h3"), "h3 may be back: {log}");
+    assert!(!log.contains("off h3"), "h3 may have rejoined: {log}");
 }
 
 #[test]
@@ -541,7 +549,7 @@ fn poison_pill_on_lost_disk_proves_nothing() {
         net.tell("h1", configured((1, disks)));
         net.fence("h1", "h2", Action::Reboot);
         let (node, run, call) = net.runs.pop().expect("the agent runs");
-        let target = call.target.expect("it ends somebody");
+        let target = call.target.expect("the run has a target");
         assert_eq!(
             (target.node.as_str(), target.life, target.disks),
             ("h2", 1, disks)
@@ -571,7 +579,7 @@ fn watchdog_is_used_when_no_device_can_fence() {
     };
     net.tell("h1", event);
     net.fence("h1", "h2", Action::Off);
-    assert_eq!(net.log(), "h2: panic", "a node that hears it goes at once");
+    assert_eq!(net.log(), "h2: panic", "a reachable target resets at once");
     net.deaf.insert("h2".into());
     net.at(4999);
     assert_eq!(net.log(), "");
@@ -695,7 +703,7 @@ mod random {
                     done += 1;
                     let (target, result) = rest.split_once(' ').expect("a result");
                     if result.starts_with("by ") {
-                        assert!(proven.contains(target), "nothing was done, but: {line}");
+                        assert!(proven.contains(target), "success was reported although no agent succeeded: {line}");
                     }
                 }
                 done

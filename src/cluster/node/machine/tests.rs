@@ -283,7 +283,10 @@ fn effects_of_previous_authority_are_discarded() {
     };
     assert_eq!(node.does(write(1)), ["write 1 in Some(Term(4))"]);
     node.lost();
-    assert!(node.does(write(2)).is_empty(), "it was decided before");
+    assert!(
+        node.does(write(2)).is_empty(),
+        "the write was decided under the previous authority"
+    );
     node.step(Event::Coordinator(Wanted::Heard));
     let told = node.does(write(3));
     assert!(
@@ -342,7 +345,10 @@ fn remaining_resources_are_killed_before_stop_deadline() {
     assert!(!node.does(tick()).contains(&killed));
     node.now.mono = node.now.mono.plus(1);
     assert!(node.does(tick()).contains(&killed));
-    assert!(!node.does(tick()).contains(&killed), "once");
+    assert!(
+        !node.does(tick()).contains(&killed),
+        "resources are killed only once"
+    );
 }
 
 #[test]

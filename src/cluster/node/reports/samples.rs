@@ -1,6 +1,6 @@
 //! Sample executor reports for tests. The daemon's tests include this file by path.
 
-#![allow(dead_code, reason = "each crate's tests use a part")]
+#![allow(dead_code, reason = "each crate's tests use only some of the samples")]
 
 use crate::executor::{self, Execution, Report};
 use crate::terms::{ExecStatus, NodeName, OcfExit, OpKey, TransitionKey};

@@ -34,7 +34,7 @@ fn a_result_is_never_written_together_with_what_hides_it() {
     assert_eq!(
         sizes(vec![result("a_monitor_5", 1), result("a_monitor_7", 1)]),
         [1, 1],
-        "both are the last failure"
+        "both results use the last_failure entry"
     );
     assert_eq!(
         sizes(vec![result("a_stop_0", 0), Report::Known(Vec::new())]),
@@ -57,7 +57,7 @@ fn every_result_shows_in_some_version_of_the_document() {
             &cib,
             &batch.command(&cib, None).expect("something to write"),
         );
-        applied.answer.expect("it is accepted");
+        applied.answer.expect("the write is accepted");
         cib = applied.cib;
         let entry = cib.root().find_id("a_last_0");
         seen.push(entry.and_then(|op| op.get("rc-code")).map(str::to_owned));
@@ -89,7 +89,7 @@ fn result_of_earlier_incarnation_is_rejected() {
     let batch = ReportBatch::take_next(&mut waiting, NodeId(1), &name).expect("a batch");
     let write = |cib: &Cib| apply(cib, &batch.command(cib, Some(7)).expect("a write"));
     let same = write(&entry("7"));
-    same.answer.expect("it is taken");
+    same.answer.expect("the write is accepted");
     assert!(same.cib.root().find_id("a_last_0").is_some());
     let later = entry("8");
     let refused = write(&later);
@@ -98,7 +98,10 @@ fn result_of_earlier_incarnation_is_rejected() {
     let mut dead = same.cib.root().clone();
     let states = dead.child_mut("status").expect("a status").children_mut();
     states.for_each(|state| state.set("fenced-incarnation", "7"));
-    assert!(write(&Cib::new(dead)).answer.is_err(), "it was fenced");
+    assert!(
+        write(&Cib::new(dead)).answer.is_err(),
+        "a fenced incarnation's write is rejected"
+    );
 }
 
 /// Returns the ownership entry of resource `a` on node 1 after these reports, as (promoted,
@@ -111,7 +114,7 @@ fn claim_after(reports: Vec<Report>) -> Option<(bool, bool, bool)> {
             .and_then(|it| it.command(&cib, None))
             .expect("a write");
         let applied = apply(&cib, &command);
-        applied.answer.expect("it is accepted");
+        applied.answer.expect("the write is accepted");
         cib = applied.cib;
     }
     let owner = crate::coordinator::ownership::find(&cib, "1", "a")?;

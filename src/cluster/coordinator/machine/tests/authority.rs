@@ -26,7 +26,7 @@ fn command_targets_incarnation_known_at_decision_time() {
     assert_eq!(
         said.first().and_then(life),
         Some((NodeId(2), Some(21))),
-        "before whatever is ordered now"
+        "the incarnation is announced before any command"
     );
     let said = effects(&mut w.machine, peer(PeerLiveness::Silent { heard: true }));
     assert!(!said.iter().any(|effect| life(effect).is_some()));
@@ -38,7 +38,7 @@ fn command_targets_incarnation_known_at_decision_time() {
     assert_eq!(
         said.iter().find_map(life),
         Some((NodeId(2), None)),
-        "as soon as it is dead, however long its lease lasts"
+        "commands are dropped once the node is fenced, even if its lease is still valid"
     );
 }
 
@@ -88,7 +88,7 @@ fn regaining_leadership_discards_peer_states() {
     assert_eq!(
         w.asked.len(),
         questions,
-        "nothing is decided before it has been judged"
+        "no plan is requested until the state of h3 is known"
     );
     let h3 = w
         .cib
@@ -96,7 +96,7 @@ fn regaining_leadership_discards_peer_states() {
         .and_then(|all| all.child_by_id("node_state", "3"));
     assert!(
         h3.is_some_and(|h3| h3.get("in_ccm") != Some("0")),
-        "not lost"
+        "h3 is not declared lost"
     );
     w.step(Event::Peer(
         NodeId(3),

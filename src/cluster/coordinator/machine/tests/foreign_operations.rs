@@ -62,12 +62,24 @@ fn dependent_waits_for_stop_of_previous_coordinator() {
     let stop = Arc::clone(&w.orders[1]);
     w.leads_again_while(&stop);
     w.plan(vec![start(1, "web"), start(2, "other")]);
-    assert_eq!(w.ordered_from(2), ["other"], "the policy thinks vip stays");
+    assert_eq!(
+        w.ordered_from(2),
+        ["other"],
+        "web waits although the plan leaves vip running"
+    );
     let (other, questions) = (Arc::clone(&w.orders[2]), w.asked.len());
     w.result(&other, 0);
-    assert_eq!(w.asked.len(), questions, "it is not done, it waits");
+    assert_eq!(
+        w.asked.len(),
+        questions,
+        "the transition waits for the stop"
+    );
     w.result(&stop, 0);
-    assert_eq!(w.asked.len(), questions + 1, "now the policy knows");
+    assert_eq!(
+        w.asked.len(),
+        questions + 1,
+        "the outcome triggers a new plan"
+    );
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.ordered_from(2), ["other", "web"]);
 }
@@ -82,7 +94,7 @@ fn start_under_way() -> (World, Arc<ActionCommand>) {
     assert_eq!(
         w.ordered_from(1),
         ["other"],
-        "the policy takes vip for started"
+        "web waits although the plan treats vip as started"
     );
     let other = Arc::clone(&w.orders[1]);
     w.result(&other, 0);
@@ -94,7 +106,11 @@ fn dependent_waits_for_start_of_previous_coordinator() {
     let (mut w, up) = start_under_way();
     let questions = w.asked.len();
     w.result(&up, 0);
-    assert_eq!(w.asked.len(), questions + 1, "now the policy knows");
+    assert_eq!(
+        w.asked.len(),
+        questions + 1,
+        "the outcome triggers a new plan"
+    );
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.ordered_from(1), ["other", "web"]);
 }
@@ -106,7 +122,11 @@ fn dependent_waits_until_pending_start_is_withdrawn() {
     let op = OpKey::new("vip", "start", 0);
     let h2 = NodeIdentity::new("2", NodeName::from("h2"));
     w.write(&record::withdrawn(&h2, &op, &up.key));
-    assert_eq!(w.asked.len(), questions + 1, "now the policy knows");
+    assert_eq!(
+        w.asked.len(),
+        questions + 1,
+        "the outcome triggers a new plan"
+    );
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.ordered_from(1), ["other", "web"]);
 }
@@ -127,7 +147,7 @@ fn node_is_queried_about_foreign_pending_entry() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
     let mut foreign = (*w.orders[0]).clone();
-    foreign.key.uuid = "of another".into();
+    foreign.key.uuid = "other-coordinator".into();
     let told = w.told.len();
     w.reported(&foreign, ExecStatus::Pending, 193);
     let op = OpKey::new("vip", "start", 0);
@@ -152,7 +172,11 @@ fn stop_on_remote_node_is_awaited_only_while_connected() {
     assert_eq!(w.ordered_from(1), ["other"]);
     connected(&mut w, "0");
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(1), ["other", "web"], "nobody would tell");
+    assert_eq!(
+        w.ordered_from(1),
+        ["other", "web"],
+        "a disconnected node reports no result, so it is not awaited"
+    );
 }
 
 #[test]
@@ -204,7 +228,11 @@ fn abandoned_stop_is_awaited_when_node_responds_again() {
     w.result(&stop, 0);
     let other = Arc::clone(&w.orders[2]);
     w.result(&other, 0);
-    assert_eq!(w.asked.len(), questions + 1, "now the policy knows");
+    assert_eq!(
+        w.asked.len(),
+        questions + 1,
+        "the outcome triggers a new plan"
+    );
     w.plan(vec![start(1, "web")]);
     assert_eq!(w.ordered_from(2), ["other", "web"]);
 }
@@ -214,7 +242,7 @@ fn undelivered_abandoned_stop_blocks_nothing() {
     let (mut w, stop) = stop_given_up();
     w.step(Event::NotDone {
         key: stop.key.clone(),
-        why: "nobody knows of it".into(),
+        why: "unknown operation".into(),
     });
     assert_eq!(w.ordered_from(2), ["other", "web"]);
 }

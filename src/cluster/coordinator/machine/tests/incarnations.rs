@@ -17,7 +17,7 @@ fn fencing_does_not_apply_to_later_incarnation() {
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
     assert_eq!(w.state("2", "fenced-incarnation"), None);
     assert!(w.condemned.is_empty());
-    assert_eq!(w.asked.len(), questions + 1, "and it goes on");
+    assert_eq!(w.asked.len(), questions + 1, "a new plan is requested");
 }
 
 #[test]
@@ -78,7 +78,10 @@ fn coordinator_confirmed_as_fenced_loses_its_lease() {
     assert_eq!(w.state("1", "probe-all").as_deref(), Some("true"));
     w.condemned.clear();
     w.step(Event::Tick);
-    assert!(w.condemned.is_empty(), "this life is another one");
+    assert!(
+        w.condemned.is_empty(),
+        "the new incarnation is not denied a lease"
+    );
 }
 
 #[test]
@@ -96,7 +99,7 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     w.commit_slow();
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("20"));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
-    let (key, _) = w.fenced.pop().expect("fencing was asked for");
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
     w.step(Event::Fenced {
         key,
         result: Ok("power".into()),
@@ -115,7 +118,7 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
 fn is_unclean(w: &World, name: &str) -> bool {
     let input = crate::policy::Input::at(1_700_000_000);
     let facts = crate::policy::schedule(w.cib.root(), &input).facts;
-    let node = facts.node_by_name(name).expect("it is configured");
+    let node = facts.node_by_name(name).expect("the node is configured");
     facts.nodes[node].unclean
 }
 
@@ -160,9 +163,12 @@ fn new_leader(w: &mut World) {
 fn newly_added_node_is_not_fenced() {
     let mut w = h4_joins();
     assert!(!is_unclean(&w, "h4"));
-    assert!(!w.machine.has_unseen_member(), "nobody waits for it");
+    assert!(
+        !w.machine.has_unseen_member(),
+        "planning does not wait for h4"
+    );
     new_leader(&mut w);
-    assert!(!is_unclean(&w, "h4"), "nor later");
+    assert!(!is_unclean(&w, "h4"), "h4 stays clean under a new leader");
     let leader = w.machine.latest_incarnation_of(&"h1".into());
     assert_eq!((leader, is_unclean(&w, "h1")), (Some(10), false));
 }
@@ -181,7 +187,10 @@ fn unresponsive_node_that_was_once_up_is_fenced() {
         PeerLiveness::Alive { incarnation: 40 },
     ));
     new_leader(&mut later);
-    assert!(is_unclean(&later, "h4"), "also by who did not hear it");
+    assert!(
+        is_unclean(&later, "h4"),
+        "h4 is unclean even for a leader that never saw it"
+    );
     w.step(Event::Peer(NodeId(4), PeerLiveness::Silent { heard: true }));
     assert!(is_unclean(&w, "h4"));
 }
@@ -201,7 +210,7 @@ fn deleted_node_element_of_live_member_is_restored() {
     let mut w = World::new(&[]);
     w.lead();
     let node = |w: &World, id: &str| {
-        let nodes = w.cib.section("nodes").expect("there");
+        let nodes = w.cib.section("nodes").expect("the CIB has a nodes section");
         nodes.child_by_id("node", id).map(ToString::to_string)
     };
     let own = node(&w, "2");

@@ -43,7 +43,7 @@ fn connection_loss_fails_commands_on_remote_node() {
         .cib
         .status()
         .and_then(|s| s.child_by_id("node_state", "r"));
-    let state = state.expect("there is one").to_string();
+    let state = state.expect("r has a node_state").to_string();
     assert!(state.contains("remote_node=\"true\""), "{state}");
     assert!(state.contains("op-status=\"-1\""), "{state}");
 }
@@ -98,7 +98,7 @@ fn guest_goes_down_with_its_container() {
     let mut gone = synapse(1, ActionKind::Pseudo, "stonith", 2, &[]);
     gone.action.node = run_on_remote(1, "x").action.node;
     w.plan(vec![gone]);
-    assert_eq!(w.fenced, [], "nobody has to do that");
+    assert_eq!(w.fenced, [], "a guest node needs no fence agent");
     assert_eq!(w.state("r", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("r", "node_fenced"), None);
     let state = w
@@ -149,7 +149,7 @@ fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
     assert_eq!(
         w.asked.len(),
         questions,
-        "the policy would say the same again"
+        "replanning would return the same graph"
     );
     assert!(w.said.iter().any(|text| text.contains("remote node r")));
     // An operator confirms that the node is off.

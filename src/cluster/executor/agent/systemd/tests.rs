@@ -1,7 +1,7 @@
 //! Tests against a fake systemd manager on a private bus.
 #![expect(
     clippy::disallowed_types,
-    reason = "what the interface macro writes has a map of properties, whose order no answer depends on"
+    reason = "the zbus interface macro generates a HashMap of properties; no result depends on its order"
 )]
 
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ fn bus() -> Option<Bus> {
     let out = daemon.stdout.take().expect("piped");
     BufReader::new(out)
         .read_line(&mut address)
-        .expect("it prints its address");
+        .expect("dbus-daemon prints its address");
     Some(Bus {
         daemon,
         address: address.trim().to_owned(),
@@ -69,11 +69,15 @@ struct World {
 
 impl World {
     fn state(&self, unit: &str) -> Option<String> {
-        self.states.lock().expect("no panic").get(unit).cloned()
+        self.states
+            .lock()
+            .expect("the lock is not poisoned")
+            .get(unit)
+            .cloned()
     }
 
     fn set(&self, unit: &str, state: &str) {
-        let mut states = self.states.lock().expect("no panic");
+        let mut states = self.states.lock().expect("the lock is not poisoned");
         states.insert(unit.to_owned(), state.to_owned());
     }
 
@@ -83,7 +87,10 @@ impl World {
     }
 
     fn note(&self, what: String) {
-        self.asked.lock().expect("no panic").push(what);
+        self.asked
+            .lock()
+            .expect("the lock is not poisoned")
+            .push(what);
     }
 }
 
@@ -115,7 +122,7 @@ impl FakeManager {
             _ if self.0.state("systole.service").as_deref() == Some("deactivating")
                 && self.0.is_held(unit) =>
             {
-                *self.0.waits.lock().expect("no panic") = Some(unit.to_owned());
+                *self.0.waits.lock().expect("the lock is not poisoned") = Some(unit.to_owned());
                 return Ok(job.into());
             }
             "skipped.service" => "done",
@@ -172,7 +179,12 @@ impl FakeManager {
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<()> {
         self.0.note("reload".to_owned());
-        let waits = self.0.waits.lock().expect("no panic").take();
+        let waits = self
+            .0
+            .waits
+            .lock()
+            .expect("the lock is not poisoned")
+            .take();
         if let Some(unit) = waits.filter(|unit| !self.0.is_held(unit)) {
             self.end_job(emitter, &unit, "active").await?;
         }
@@ -247,7 +259,7 @@ impl Lab {
             .expect("well-formed names")
             .build()
             .await
-            .expect("the bus is there");
+            .expect("the bus is running");
         let place = AgentEnvironment {
             node: NodeName::from("h1"),
             ocf_root: PathBuf::new(),
@@ -303,7 +315,12 @@ async fn starts_monitors_and_stops_unit() {
     assert_eq!(lab.run("web.service", "monitor").await, done(0, ""));
     assert_eq!(lab.run("web", "stop").await, done(0, ""));
     assert_eq!(lab.drop_in("web.service"), None);
-    let asked = lab.world.asked.lock().expect("no panic").join(", ");
+    let asked = lab
+        .world
+        .asked
+        .lock()
+        .expect("the lock is not poisoned")
+        .join(", ");
     assert_eq!(
         asked,
         "reload, start web.service replace, reload, stop web.service replace"
@@ -357,13 +374,18 @@ async fn maps_job_results() {
         !lab.world
             .asked
             .lock()
-            .expect("no panic")
+            .expect("the lock is not poisoned")
             .join(", ")
             .contains("kill")
     );
     lab.world.set("web.service", "deactivating");
     assert_eq!(lab.run("web", KILL).await.1, 0);
-    let asked = lab.world.asked.lock().expect("no panic").join(", ");
+    let asked = lab
+        .world
+        .asked
+        .lock()
+        .expect("the lock is not poisoned")
+        .join(", ");
     assert!(
         asked.contains("kill web.service all 9, stop web.service"),
         "{asked}"

@@ -13,7 +13,7 @@ fn command_waits_for_its_pending_entry() {
     assert_eq!(
         play.at(7, stop),
         "pending b_stop_0 #2; run 2 b stop",
-        "a stop waits for nobody"
+        "a stop does not wait for its pending entry"
     );
     let start = play.announced(1, "c_start_0");
     assert_eq!(play.at(8, start.clone()), "pending c_start_0 #3");
@@ -24,7 +24,7 @@ fn command_waits_for_its_pending_entry() {
     assert_eq!(
         play.at(10, start),
         "pending c_start_0 #4",
-        "and may be ordered again"
+        "the rejected command may be resent"
     );
 }
 
@@ -81,10 +81,18 @@ fn start_planned_before_stop_was_recorded_is_rejected() {
     assert_eq!(play.at(1, stop), "pending web_stop_0 #2; run 2 web stop");
     play.end(1, 2, 0);
     let probe = play.order(2, "db_monitor_0", "");
-    assert_eq!(play.at(2, probe), "run 3 db monitor", "it changes nothing");
+    assert_eq!(
+        play.at(2, probe),
+        "run 3 db monitor",
+        "a probe changes no state, so it runs"
+    );
     play.end(2, 3, 7);
     let start = play.announced(2, "vip_start_0");
-    assert_eq!(play.at(2, start), "", "it may need web");
+    assert_eq!(
+        play.at(2, start),
+        "",
+        "the start may depend on web, so it waits"
+    );
     assert_eq!(
         play.at(3, Event::PendingWritten(2)),
         "refused vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded; withdrawn vip_start_0 4; not done 4: vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded"
@@ -99,7 +107,10 @@ fn start_planned_before_stop_was_recorded_is_rejected() {
     let start = play.announced(2, "other_start_0");
     play.at(5, start);
     let begun = play.at(5, Event::PendingWritten(7));
-    assert_eq!(begun, "run 6 other start", "who ordered a stop knows it");
+    assert_eq!(
+        begun, "run 6 other start",
+        "a stop from the same term does not block a start"
+    );
 }
 
 #[test]
@@ -134,22 +145,33 @@ fn reports_outcome_of_queried_command() {
     assert_eq!(
         play.at(1, account(1, "a_start_0", 1)),
         "",
-        "its end will tell"
+        "nothing is reported while the operation runs"
     );
     let ended = play.end(2, 1, 0);
-    assert_eq!(play.at(3, account(1, "a_start_0", 1)), ended, "told again");
+    assert_eq!(
+        play.at(3, account(1, "a_start_0", 1)),
+        ended,
+        "the result is reported again"
+    );
 
     play.go(4, "a_monitor_10000", "");
     play.end(4, 2, 7);
     let again = play.at(4, account(1, "a_monitor_10000", 2));
-    assert_eq!(again, "", "it failed, was counted, and goes on");
+    assert_eq!(
+        again, "",
+        "a failure of a recurring monitor is not reported twice"
+    );
 
     let late = play.order(1, "b_start_0", "");
     assert_eq!(
         play.at(4, account(1, "b_start_0", 3)),
         "withdrawn b_start_0 3; not done 3: b_start_0: the action is not pending on this node and will not be executed"
     );
-    assert_eq!(play.at(5, late), "", "it has said that it will not");
+    assert_eq!(
+        play.at(5, late),
+        "",
+        "a command reported as not executed is ignored when it arrives"
+    );
 }
 
 #[test]
