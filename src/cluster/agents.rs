@@ -129,9 +129,10 @@ mod tests {
         for (name, text) in OCF.into_iter().chain(FENCE) {
             let start = text.find("<?xml").expect("metadata");
             let end = text.find("\nXML\n").expect("the end of metadata");
-            let read = metadata::parse(&text[start..end]).unwrap_or_else(|e| panic!("{name}: {e}"));
+            let parsed =
+                metadata::parse(&text[start..end]).unwrap_or_else(|e| panic!("{name}: {e}"));
             assert!(
-                read.actions.iter().any(|action| action == "monitor"),
+                parsed.actions.iter().any(|action| action == "monitor"),
                 "{name}"
             );
             assert!(!text.contains("[["), "{name} must use only POSIX sh syntax");
@@ -139,17 +140,18 @@ mod tests {
         for (name, text) in ALERT {
             let start = text.find("<?xml").expect("metadata");
             let end = text.find("\nXML\n").expect("the end of metadata");
-            let read = metadata::parse(&text[start..end]).unwrap_or_else(|e| panic!("{name}: {e}"));
-            for parameter in read.parameters {
+            let parsed =
+                metadata::parse(&text[start..end]).unwrap_or_else(|e| panic!("{name}: {e}"));
+            for parameter in parsed.parameters {
                 let used = format!("${{{}", parameter.name);
                 let plain = format!("${}", parameter.name);
                 assert!(text.contains(&used) || text.contains(&plain), "{name}");
-                let ways = [
+                let spellings = [
                     format!("{},", parameter.name),
                     format!(" {} ", parameter.name),
                 ];
                 assert!(
-                    ways.iter().any(|way| text.contains(way)),
+                    spellings.iter().any(|spelling| text.contains(spelling)),
                     "the help text of {name} does not mention {}",
                     parameter.name
                 );

@@ -44,8 +44,8 @@ pub struct AlertFilter {
 
 impl AlertFilter {
     /// Whether the filter matches the event.
-    pub fn wants(&self, what: &AlertKind) -> bool {
-        match what {
+    pub fn wants(&self, kind: &AlertKind) -> bool {
+        match kind {
             AlertKind::Node { .. } => self.nodes,
             AlertKind::Fencing { .. } => self.fencing,
             AlertKind::Resource { .. } => self.resources,
@@ -70,11 +70,11 @@ impl AlertFilter {
             has("select_fencing"),
             has("select_resources"),
         );
-        let usual = !nodes && !fencing && !resources && attributes.is_none();
+        let selects_defaults = !nodes && !fencing && !resources && attributes.is_none();
         Self {
-            nodes: nodes || usual,
-            fencing: fencing || usual,
-            resources: resources || usual,
+            nodes: nodes || selects_defaults,
+            fencing: fencing || selects_defaults,
+            resources: resources || selects_defaults,
             attributes,
         }
     }
@@ -93,13 +93,13 @@ struct AlertMeta {
 impl AlertMeta {
     /// Overrides `self` with the meta attributes of `element`.
     fn overridden_by(&self, element: &Element, sets: &SetEvaluator) -> Self {
-        let said = sets.values(element, "meta_attributes");
-        let timeout = said.get("timeout").map(|text| {
-            let given = span::parse_ms(text).ok().filter(|ms| *ms > 0);
-            given.unwrap_or(DEFAULT_TIMEOUT_MS)
+        let values = sets.values(element, "meta_attributes");
+        let timeout = values.get("timeout").map(|text| {
+            let parsed = span::parse_ms(text).ok().filter(|ms| *ms > 0);
+            parsed.unwrap_or(DEFAULT_TIMEOUT_MS)
         });
-        let enabled = said.get("enabled").and_then(text::boolean);
-        let format = said.get("timestamp-format");
+        let enabled = values.get("enabled").and_then(text::boolean);
+        let format = values.get("timestamp-format");
         Self {
             enabled: enabled.unwrap_or(self.enabled),
             timeout_ms: timeout.unwrap_or(self.timeout_ms),
@@ -109,9 +109,9 @@ impl AlertMeta {
 }
 
 /// Merges the first instance attribute set into `env`, replacing existing values.
-fn merge_parameters(of: &Element, sets: &SetEvaluator, env: &mut Vec<(String, String)>) {
-    for (name, value) in sets.first(of, "instance_attributes") {
-        env.retain(|(known, _)| *known != name);
+fn merge_parameters(element: &Element, sets: &SetEvaluator, env: &mut Vec<(String, String)>) {
+    for (name, value) in sets.first(element, "instance_attributes") {
+        env.retain(|(existing, _)| *existing != name);
         env.push((name, value));
     }
 }
@@ -126,14 +126,14 @@ pub fn receivers(cib: &Cib, at: &Moment) -> Vec<AlertRecipient> {
         at.timestamp().as_second(),
         at.offset().seconds(),
     );
-    let usual = AlertMeta {
+    let defaults = AlertMeta {
         enabled: true,
         timeout_ms: DEFAULT_TIMEOUT_MS,
         timestamp_format: DEFAULT_TIMESTAMP_FORMAT.into(),
     };
     let mut found = Vec::new();
     for alert in alerts.children_named("alert") {
-        let meta = usual.overridden_by(alert, &sets);
+        let meta = defaults.overridden_by(alert, &sets);
         if let (Some(id), Some(path), true) = (alert.id(), alert.get("path"), meta.enabled) {
             collect_recipients(alert, (id, path), &meta, &sets, &mut found);
         }

@@ -51,7 +51,7 @@ enum AlertControl {
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    asks: mpsc::UnboundedSender<AlertControl>,
+    control: mpsc::UnboundedSender<AlertControl>,
 }
 
 impl std::fmt::Debug for AlertControl {
@@ -67,7 +67,7 @@ impl Handle {
     /// Updates the alert configuration.
     pub fn configured(&self, cib: Cib) {
         // A closed channel means that the daemon is shutting down.
-        let _ = self.asks.send(AlertControl::Configured(cib));
+        let _ = self.control.send(AlertControl::Configured(cib));
     }
 
     /// Queues an event for alerting.
@@ -82,7 +82,7 @@ impl Handle {
     /// Waits for running and queued calls. Kills agents that outlast the longest timeout.
     pub async fn finish(&self) {
         let (done, finished) = oneshot::channel();
-        let _ = self.asks.send(AlertControl::Finish(done));
+        let _ = self.control.send(AlertControl::Finish(done));
         let _ = finished.await;
     }
 }
@@ -101,22 +101,22 @@ pub fn start(config: Config) -> Handle {
         process::kill_leftovers(register);
     }
     let (events, inbox) = mpsc::channel(QUEUE_CAPACITY);
-    let (asks, asked) = mpsc::unbounded_channel();
-    let shell = AlertDriver {
+    let (control, control_inbox) = mpsc::unbounded_channel();
+    let driver = AlertDriver {
         machine: AlertDispatcher::default(),
         config: Arc::new(config),
-        ends: mpsc::unbounded_channel(),
+        results: mpsc::unbounded_channel(),
         stop: watch::Sender::new(false),
         finishing: None,
     };
-    tokio::spawn(shell.run(inbox, asked));
-    Handle { events, asks }
+    tokio::spawn(driver.run(inbox, control_inbox));
+    Handle { events, control }
 }
 
 struct AlertDriver {
     machine: AlertDispatcher,
     config: Arc<Config>,
-    ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
+    results: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     stop: watch::Sender<bool>,
     finishing: Option<oneshot::Sender<()>>,
 }
@@ -125,12 +125,12 @@ impl AlertDriver {
     async fn run(
         mut self,
         mut inbox: mpsc::Receiver<Event>,
-        mut asked: mpsc::UnboundedReceiver<AlertControl>,
+        mut control_inbox: mpsc::UnboundedReceiver<AlertControl>,
     ) {
         loop {
             let event = tokio::select! {
                 biased;
-                Some(ask) = asked.recv() => match ask {
+                Some(message) = control_inbox.recv() => match message {
                     AlertControl::Configured(cib) => Event::Configured(cib),
                     AlertControl::Finish(done) => {
                         while let Ok(event) = inbox.try_recv() {
@@ -140,7 +140,7 @@ impl AlertDriver {
                         continue;
                     }
                 },
-                Some(event) = self.ends.1.recv() => event,
+                Some(event) = self.results.1.recv() => event,
                 event = inbox.recv() => match event {
                     Some(event) => event,
                     None => return,
@@ -168,7 +168,7 @@ impl AlertDriver {
     }
 
     fn start_agent(&self, call: AlertCall) {
-        let (config, ends) = (Arc::clone(&self.config), self.ends.0.clone());
+        let (config, results) = (Arc::clone(&self.config), self.results.0.clone());
         let mut stop = self.stop.subscribe();
         tokio::spawn(async move {
             let receiver = call.receiver.clone();
@@ -179,7 +179,7 @@ impl AlertDriver {
                 }
             };
             call_agent(&config, call, stopped).await;
-            let _ = ends.send(Event::Ended(receiver));
+            let _ = results.send(Event::Ended(receiver));
         });
     }
 
@@ -205,23 +205,23 @@ impl AlertDriver {
 
 /// Runs one agent to completion. Failures are only logged. // rules/cluster §17.2
 async fn call_agent(config: &Config, call: AlertCall, stop: impl Future<Output = ()>) {
-    let ended = process::run(process_spec(config, &call), stop).await;
-    let why = match ended.how {
+    let output = process::run(process_spec(config, &call), stop).await;
+    let reason = match output.how {
         ProcessExit::Exited(0) => return,
         ProcessExit::Exited(code) => format!("exit status {code}"),
         ProcessExit::Signaled(signal) => process::signal_text(signal),
         ProcessExit::TimedOut => format!("timed out after {} ms and was killed", call.timeout_ms),
         ProcessExit::Stopped => "it was killed at shutdown".into(),
-        ProcessExit::CannotExec(_, why) => why,
+        ProcessExit::CannotExec(_, reason) => reason,
     };
     let (receiver, path) = (&call.receiver, call.path.display());
-    let said = ended.stderr.text();
+    let stderr = output.stderr.text();
     tracing::warn!(
         alert = %receiver,
         %path,
-        error = %why,
-        "alert {receiver}: agent {path} failed: {why}: {}",
-        said.trim()
+        error = %reason,
+        "alert {receiver}: agent {path} failed: {reason}: {}",
+        stderr.trim()
     );
 }
 
@@ -265,7 +265,7 @@ mod tests {
     async fn agents_run_in_order_with_their_environment() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
-        let (script, seen) = (dir.path().join("alert.sh"), dir.path().join("seen"));
+        let (script, log_file) = (dir.path().join("alert.sh"), dir.path().join("seen"));
         let text = "#!/bin/sh\n[ \"$CRM_alert_desc\" = hang ] && exec sleep 60\n\
             echo \"$CRM_alert_rsc $CRM_alert_task $CRM_alert_desc $word\" >> \"$CRM_alert_recipient\"\n";
         std::fs::write(&script, text).unwrap();
@@ -276,7 +276,7 @@ mod tests {
              <instance_attributes id=\"i\"><nvpair id=\"i1\" name=\"word\" value=\"a b\"/></instance_attributes>\
              <recipient id=\"r\" value=\"{}\"/></alert></alerts></configuration></cib>",
             script.display(),
-            seen.display()
+            log_file.display()
         );
         let alerts = start(Config {
             env: vec![("PATH".into(), "/usr/bin:/bin".into())],
@@ -303,7 +303,7 @@ mod tests {
         // Calls that are already queued still complete at shutdown.
         alerts.finish().await;
         let expected = "r start ok a b\nr start not running a b\n";
-        assert_eq!(std::fs::read_to_string(&seen).unwrap(), expected);
+        assert_eq!(std::fs::read_to_string(&log_file).unwrap(), expected);
     }
 
     // rules/cluster §17.2

@@ -11,7 +11,7 @@ pub(super) fn build_environment(
     sequence: u64,
 ) -> Vec<(String, String)> {
     let micros = event.at.timestamp().as_microsecond();
-    let mut told = vec![
+    let mut variables = vec![
         ("kind", event.what.kind().to_owned()),
         ("version", env!("CARGO_PKG_VERSION").to_owned()),
         ("node", event.node.to_string()),
@@ -27,17 +27,17 @@ pub(super) fn build_environment(
         ),
     ];
     if let Some(recipient) = &receiver.recipient {
-        told.push(("recipient", recipient.clone()));
+        variables.push(("recipient", recipient.clone()));
     }
     match &event.what {
         AlertKind::Node { id, state } => {
-            told.push(("nodeid", id.to_string()));
-            told.push(("desc", (*state).to_owned()));
+            variables.push(("nodeid", id.to_string()));
+            variables.push(("desc", (*state).to_owned()));
         }
         AlertKind::Fencing { task, desc, rc } => {
-            told.push(("task", task.clone()));
-            told.push(("desc", desc.clone()));
-            told.push(("rc", rc.to_string()));
+            variables.push(("task", task.clone()));
+            variables.push(("desc", desc.clone()));
+            variables.push(("rc", rc.to_string()));
         }
         AlertKind::Resource {
             rsc,
@@ -49,25 +49,25 @@ pub(super) fn build_environment(
             exec_ms,
             desc,
         } => {
-            told.push(("rsc", rsc.clone()));
-            told.push(("task", task.clone()));
-            told.push(("interval", interval_ms.to_string()));
-            told.push(("target_rc", target_rc.to_string()));
-            told.push(("rc", rc.to_string()));
-            told.push(("status", status.to_string()));
-            told.push(("exec_time", exec_ms.to_string()));
-            told.push(("desc", desc.clone()));
+            variables.push(("rsc", rsc.clone()));
+            variables.push(("task", task.clone()));
+            variables.push(("interval", interval_ms.to_string()));
+            variables.push(("target_rc", target_rc.to_string()));
+            variables.push(("rc", rc.to_string()));
+            variables.push(("status", status.to_string()));
+            variables.push(("exec_time", exec_ms.to_string()));
+            variables.push(("desc", desc.clone()));
         }
         AlertKind::Attribute { id, name, value } => {
-            told.push(("nodeid", id.to_string()));
-            told.push(("attribute_name", name.clone()));
-            told.push(("attribute_value", value.clone()));
+            variables.push(("nodeid", id.to_string()));
+            variables.push(("attribute_name", name.clone()));
+            variables.push(("attribute_value", value.clone()));
         }
     }
-    let told = told
+    let variables = variables
         .into_iter()
         .map(|(name, value)| (format!("CRM_alert_{name}"), value));
-    receiver.env.iter().cloned().chain(told).collect()
+    receiver.env.iter().cloned().chain(variables).collect()
 }
 
 /// Formats a timestamp like `date`. `%N` is the fractional second; its width gives the number of
@@ -92,6 +92,6 @@ pub(super) fn format_timestamp(at: &Moment, format: &str) -> String {
         }
     }
     plain.push_str(rest);
-    let readable = || at.strftime("%H:%M:%S").to_string();
-    jiff::fmt::strtime::format(&plain, at).unwrap_or_else(|_| readable())
+    let fallback = || at.strftime("%H:%M:%S").to_string();
+    jiff::fmt::strtime::format(&plain, at).unwrap_or_else(|_| fallback())
 }

@@ -27,11 +27,11 @@ fn machine() -> AlertDispatcher {
     machine
 }
 
-fn happened(what: AlertKind) -> Event {
+fn alert_event(kind: AlertKind) -> Event {
     Event::Happened(AlertEvent {
         at: "2024-05-06T07:08:09.012345678[UTC]".parse().unwrap(),
         node: "n1".into(),
-        what,
+        what: kind,
     })
 }
 
@@ -74,21 +74,21 @@ fn receivers_get_only_selected_events() {
         desc: "done".into(),
         rc: 0,
     };
-    for (what, expected) in [
+    for (kind, expected) in [
         (node(), vec!["all", "some/one"]),
         (fencing, vec!["all"]),
         (attribute("ping"), vec!["some/one"]),
         (attribute("pong"), vec![]),
     ] {
-        let effects = step(&mut machine(), happened(what.clone()));
-        assert_eq!(called(&effects), expected, "{what:?}");
+        let effects = step(&mut machine(), alert_event(kind.clone()));
+        assert_eq!(called(&effects), expected, "{kind:?}");
     }
 }
 
 // rules/cluster §17.3
 #[test]
 fn environment_describes_event() {
-    let effects = step(&mut machine(), happened(node()));
+    let effects = step(&mut machine(), alert_event(node()));
     let Some(Effect::Run(call)) = effects.get(1) else {
         panic!("{effects:?}");
     };
@@ -115,11 +115,11 @@ fn environment_describes_event() {
         panic!("{effects:?}");
     };
     assert_eq!(call.timeout_ms, 30_000);
-    let usual = (
+    let default_timestamp = (
         "CRM_alert_timestamp".to_owned(),
         "07:08:09.012345".to_owned(),
     );
-    assert!(call.env.contains(&usual), "{:?}", call.env);
+    assert!(call.env.contains(&default_timestamp), "{:?}", call.env);
     assert!(
         call.env
             .iter()
@@ -155,11 +155,11 @@ fn rules_are_evaluated_at_event_time() {
 #[test]
 fn calls_are_serialized_and_overflow_drops_oldest() {
     let mut machine = machine();
-    step(&mut machine, happened(attribute("ping")));
+    step(&mut machine, alert_event(attribute("ping")));
     for _ in 0..MAX_QUEUED_CALLS {
-        assert_eq!(step(&mut machine, happened(attribute("ping"))), []);
+        assert_eq!(step(&mut machine, alert_event(attribute("ping"))), []);
     }
-    let full = step(&mut machine, happened(attribute("ping")));
+    let full = step(&mut machine, alert_event(attribute("ping")));
     assert_eq!(full, [Effect::Dropped("some/one".into())]);
     let mut sequences = Vec::new();
     loop {
@@ -173,5 +173,5 @@ fn calls_are_serialized_and_overflow_drops_oldest() {
     let expected: Vec<String> = (3..=MAX_QUEUED_CALLS + 2).map(|n| n.to_string()).collect();
     assert_eq!(sequences, expected);
     // The receiver is idle, so the next call runs immediately.
-    assert_eq!(called(&step(&mut machine, happened(node()))).len(), 2);
+    assert_eq!(called(&step(&mut machine, alert_event(node()))).len(), 2);
 }

@@ -19,7 +19,7 @@ const QUEUE_CAPACITY: usize = 1024;
 
 enum Input {
     Event(Event),
-    Ask(Request, oneshot::Sender<AttributeResponse>),
+    Request(Request, oneshot::Sender<AttributeResponse>),
 }
 
 /// Handle to the attribute manager, which exits when all handles are dropped.
@@ -45,9 +45,12 @@ impl Handle {
 
     /// Submits a client request. Returns `None` if the daemon is shutting down.
     pub async fn ask(&self, request: Request) -> Option<AttributeResponse> {
-        let (answer, answered) = oneshot::channel();
-        self.inputs.send(Input::Ask(request, answer)).await.ok()?;
-        answered.await.ok()
+        let (sender, receiver) = oneshot::channel();
+        self.inputs
+            .send(Input::Request(request, sender))
+            .await
+            .ok()?;
+        receiver.await.ok()
     }
 }
 
@@ -75,8 +78,8 @@ async fn run(
     mut inbox: mpsc::Receiver<Input>,
     out: mpsc::UnboundedSender<Effect>,
 ) {
-    let mut tools: BTreeMap<Ticket, oneshot::Sender<AttributeResponse>> = BTreeMap::new();
-    let mut last: Ticket = 0;
+    let mut clients: BTreeMap<Ticket, oneshot::Sender<AttributeResponse>> = BTreeMap::new();
+    let mut last_ticket: Ticket = 0;
     loop {
         let wake = machine.next_wake().map(|at| at.wait_from(Mono::now()));
         let input = tokio::select! {
@@ -88,19 +91,19 @@ async fn run(
         };
         let event = match input {
             Input::Event(event) => event,
-            Input::Ask(request, answer) => {
-                last += 1;
-                tools.insert(last, answer);
-                Event::Asked(last, request)
+            Input::Request(request, response) => {
+                last_ticket += 1;
+                clients.insert(last_ticket, response);
+                Event::Asked(last_ticket, request)
             }
         };
         let mut effects = Vec::new();
         machine.step(now(), event, &mut effects);
         for effect in effects {
-            if let Effect::Answer(ticket, answer) = effect {
-                if let Some(tool) = tools.remove(&ticket) {
+            if let Effect::Answer(ticket, response) = effect {
+                if let Some(client) = clients.remove(&ticket) {
                     // The client may have disconnected.
-                    let _ = tool.send(answer);
+                    let _ = client.send(response);
                 }
             } else {
                 // A closed channel means that the daemon is shutting down.

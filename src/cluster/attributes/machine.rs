@@ -52,16 +52,16 @@ pub(super) type Key = (String, Option<NodeName>);
 #[derive(Debug, Default)]
 struct Outbox {
     keys: BTreeSet<Key>,
-    want: bool,
+    wants_values: bool,
     refresh: bool,
     /// The message in flight.
     sending: Option<Message>,
-    again: Option<Mono>,
+    retry_at: Option<Mono>,
 }
 
 impl Outbox {
     fn is_empty(&self) -> bool {
-        self.keys.is_empty() && !self.want && !self.refresh
+        self.keys.is_empty() && !self.wants_values && !self.refresh
     }
 }
 
@@ -79,7 +79,7 @@ struct PendingClientRequest {
 pub struct AttributeManager {
     pub(super) me: NodeId,
     name: NodeName,
-    born: u64,
+    incarnation: u64,
     clock: u64,
     pub(super) attributes: BTreeMap<String, Attribute>,
     members: BTreeMap<NodeId, NodeName>,
@@ -87,17 +87,17 @@ pub struct AttributeManager {
     witnesses: BTreeSet<NodeId>,
     online: BTreeSet<NodeId>,
     /// Incarnation last reported by each peer.
-    lives: BTreeMap<NodeId, u64>,
+    incarnations: BTreeMap<NodeId, u64>,
     outboxes: BTreeMap<NodeId, Outbox>,
     /// Incarnation and last fencing time of each remote node.
     remotes: BTreeMap<NodeName, (String, String)>,
     waiting: Vec<PendingClientRequest>,
     /// Attributes that this node sets on itself once it has joined.
-    own: Vec<(String, String)>,
+    initial_attributes: Vec<(String, String)>,
     /// Direct CIB writes in flight, with the waiting client and the attribute name.
-    direct: BTreeMap<WriteId, (Ticket, String)>,
+    direct_writes: BTreeMap<WriteId, (Ticket, String)>,
     pub(super) cib: Cib,
-    pub(super) seen: CibAttributeCache,
+    pub(super) cib_values: CibAttributeCache,
     pub(super) writer: Writer,
 }
 
@@ -116,20 +116,20 @@ impl AttributeManager {
         Self {
             me,
             name: name.clone(),
-            born: now.wall_ms,
+            incarnation: now.wall_ms,
             clock: now.wall_ms,
             attributes: BTreeMap::new(),
             members: BTreeMap::from([(me, name)]),
             witnesses: BTreeSet::new(),
             online: BTreeSet::from([me]),
-            lives: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             outboxes: BTreeMap::new(),
             remotes: BTreeMap::new(),
             waiting: Vec::new(),
-            own: Vec::new(),
-            direct: BTreeMap::new(),
+            initial_attributes: Vec::new(),
+            direct_writes: BTreeMap::new(),
             cib: Cib::empty(),
-            seen: CibAttributeCache::default(),
+            cib_values: CibAttributeCache::default(),
             writer: Writer::default(),
         }
     }
@@ -138,14 +138,15 @@ impl AttributeManager {
     /// node earlier.
     #[must_use]
     pub fn announcing(mut self, name: &str, value: &str) -> Self {
-        self.own.push((name.to_owned(), value.to_owned()));
+        self.initial_attributes
+            .push((name.to_owned(), value.to_owned()));
         self
     }
 
     /// Returns the next timer deadline.
     pub fn next_wake(&self) -> Option<Mono> {
         let dues = self.attributes.values().filter_map(|a| a.due);
-        let sends = self.outboxes.values().filter_map(|o| o.again);
+        let sends = self.outboxes.values().filter_map(|o| o.retry_at);
         let waits = self.waiting.iter().map(|w| w.until);
         dues.chain(sends)
             .chain(waits)
@@ -159,10 +160,10 @@ impl AttributeManager {
         match event {
             Event::Asked(ticket, request) => self.on_request(now, ticket, request, effects),
             Event::Told(from, message) => self.on_peer_message(now, from, message),
-            Event::Sent(to, arrived) => self.on_sent(now, to, arrived),
+            Event::Sent(to, delivered) => self.on_sent(now, to, delivered),
             Event::Cib(cib) => {
                 self.cib = cib;
-                self.seen.refresh(&self.cib);
+                self.cib_values.refresh(&self.cib);
                 self.reconcile_remote_nodes(now);
                 self.reconcile_online_nodes();
                 self.publish_own_attributes(now);
@@ -174,22 +175,23 @@ impl AttributeManager {
                 self.members.insert(self.me, self.name.clone());
                 self.reconcile_online_nodes();
             }
-            Event::Writer(writes) => {
-                if writes && !self.writer.writes {
+            Event::Writer(is_writer) => {
+                if is_writer && !self.writer.is_writer {
                     // Skip the remaining dampening of changes that waited for the previous writer.
                     self.clear_dampening_timers();
                 }
-                self.writer.writes = writes;
+                self.writer.is_writer = is_writer;
             }
-            Event::Written(id, result) => match self.direct.remove(&id) {
+            Event::Written(id, result) => match self.direct_writes.remove(&id) {
                 Some((ticket, name)) => {
-                    let answer = match result {
+                    let response = match result {
                         Ok(()) => AttributeResponse::Done,
-                        Err(why) => {
-                            AttributeResponse::Refused(AttributeRejection::Unwritten { name, why })
-                        }
+                        Err(reason) => AttributeResponse::Refused(AttributeRejection::Unwritten {
+                            name,
+                            why: reason,
+                        }),
                     };
-                    effects.push(Effect::Answer(ticket, answer));
+                    effects.push(Effect::Answer(ticket, response));
                 }
                 None => self.on_written(now.mono, id, result, effects),
             },
@@ -215,7 +217,7 @@ impl AttributeManager {
     }
 
     fn publish_own_attributes(&mut self, now: CurrentTime) {
-        if self.own.is_empty() {
+        if self.initial_attributes.is_empty() {
             return;
         }
         let me = self.me.to_string();
@@ -224,7 +226,7 @@ impl AttributeManager {
             return;
         }
         let host = self.name.clone();
-        for (name, value) in std::mem::take(&mut self.own) {
+        for (name, value) in std::mem::take(&mut self.initial_attributes) {
             self.ensure_attribute(&name, AttributeSettings::default());
             let stamp = self.next_stamp();
             self.change_value(now, &name, &host, Some(value), stamp);
@@ -237,10 +239,10 @@ impl AttributeManager {
         let mut before = CibAttributeCache::default();
         before.refresh(cib);
         let host = self.name.clone();
-        let is_counted =
+        let is_failure_attribute =
             |name: &str| name.starts_with("fail-count-") || name.starts_with("last-failure-");
         let is_own = |name: &&str| {
-            !is_counted(name)
+            !is_failure_attribute(name)
                 && !name.starts_with('#')
                 && !matches!(*name, "shutdown" | "terminate")
         };
@@ -262,7 +264,7 @@ impl AttributeManager {
         request: Request,
         effects: &mut Vec<Effect>,
     ) {
-        let answer = match request {
+        let response = match request {
             Request::Query { name, node, all } => self.query(&name, node, all),
             Request::Refresh => {
                 self.clear_dampening_timers();
@@ -280,10 +282,10 @@ impl AttributeManager {
                 AttributeResponse::Done
             }
             Request::Dampen {
-                which,
+                which: selector,
                 dampening_ms,
-            } => match self.matching_names(&which) {
-                Err(refusal) => AttributeResponse::Refused(refusal),
+            } => match self.matching_names(&selector) {
+                Err(rejection) => AttributeResponse::Refused(rejection),
                 Ok(names) => {
                     for name in names {
                         self.set_dampening(&name, dampening_ms);
@@ -295,23 +297,23 @@ impl AttributeManager {
                 return self.update(now, ticket, update, effects);
             }
         };
-        effects.push(Effect::Answer(ticket, answer));
+        effects.push(Effect::Answer(ticket, response));
     }
 
     fn query(&self, name: &str, node: Option<NodeName>, all: bool) -> AttributeResponse {
-        let known = self.attributes.get(name);
+        let existing = self.attributes.get(name);
         let host = self.resolve_host(node);
-        let hosts: BTreeSet<&NodeName> = known
+        let hosts: BTreeSet<&NodeName> = existing
             .into_iter()
             .flat_map(|a| a.values.keys())
-            .chain(self.seen.hosts_of(name))
+            .chain(self.cib_values.hosts_of(name))
             .filter(|h| all || **h == host)
             .collect();
         // The in-memory value is newer than the one in the CIB.
         let value = |host: &NodeName| {
-            let held = known.and_then(|a| a.values.get(host));
+            let held = existing.and_then(|a| a.values.get(host));
             held.map(|(value, _)| value.clone().unwrap_or_default())
-                .or_else(|| self.seen.get(name, host).map(str::to_owned))
+                .or_else(|| self.cib_values.get(name, host).map(str::to_owned))
         };
         let values: Vec<_> = hosts
             .into_iter()
@@ -331,7 +333,7 @@ impl AttributeManager {
         effects: &mut Vec<Effect>,
     ) {
         let Request::Update {
-            which,
+            which: selector,
             node,
             value,
             dampening_ms,
@@ -344,23 +346,26 @@ impl AttributeManager {
             return;
         };
         let host = self.resolve_host(node);
-        let Some(place) = self.cib_location(&host) else {
+        let Some(identity) = self.cib_location(&host) else {
             let refused = AttributeResponse::Refused(AttributeRejection::UnknownNode(host));
             return effects.push(Effect::Answer(ticket, refused));
         };
-        let names = match (&which, self.matching_names(&which)) {
+        let names = match (&selector, self.matching_names(&selector)) {
             (_, Ok(names)) => names,
             (AttributeSelector::Name(name), Err(_)) => vec![name.clone()],
-            (AttributeSelector::Pattern(_), Err(refusal)) => {
-                return effects.push(Effect::Answer(ticket, AttributeResponse::Refused(refusal)));
+            (AttributeSelector::Pattern(_), Err(rejection)) => {
+                return effects.push(Effect::Answer(
+                    ticket,
+                    AttributeResponse::Refused(rejection),
+                ));
             }
         };
         let mut keys = Vec::new();
         let mut commands = Vec::new();
         for name in &names {
-            if !private && !self.is_held_in_memory(name, &place) {
+            if !private && !self.is_held_in_memory(name, &identity) {
                 for mut command in
-                    self.set_commands(&place, set_id.as_deref(), name, value.as_deref())
+                    self.set_commands(&identity, set_id.as_deref(), name, value.as_deref())
                 {
                     // `value++` is evaluated when the write is applied.
                     command.flags.score = true;
@@ -381,8 +386,8 @@ impl AttributeManager {
             }
             let old = self.value_of(name, &host);
             let new = value.as_deref().map(|v| compute_value(v, old.as_deref()));
-            let known = self.attributes.get(name.as_str());
-            let held = known.is_some_and(|a| a.values.contains_key(&host));
+            let existing = self.attributes.get(name.as_str());
+            let held = existing.is_some_and(|a| a.values.contains_key(&host));
             if !held || !values_equal(old.as_deref(), new.as_deref()) {
                 let stamp = self.next_stamp();
                 self.change_value(now, name, &host, new, stamp);
@@ -392,7 +397,7 @@ impl AttributeManager {
         if !commands.is_empty() {
             let id = self.writer.next_id();
             let name = names.first().cloned().unwrap_or_default();
-            self.direct.insert(id, (ticket, name));
+            self.direct_writes.insert(id, (ticket, name));
             let command = crate::cib::Command::transaction(commands);
             return effects.push(Effect::Write(id, command));
         }
@@ -409,11 +414,11 @@ impl AttributeManager {
 
     /// Whether the value is held in memory. Fail counts are not (executors update them directly in
     /// the CIB), nor are values of offline nodes.
-    fn is_held_in_memory(&self, name: &str, place: &NodeIdentity) -> bool {
+    fn is_held_in_memory(&self, name: &str, identity: &NodeIdentity) -> bool {
         if name.starts_with("fail-count-") || name.starts_with("last-failure-") {
             return false;
         }
-        let member = self.member_id(&place.name);
+        let member = self.member_id(&identity.name);
         member.is_none_or(|id| self.online.contains(&id))
     }
 
@@ -422,8 +427,8 @@ impl AttributeManager {
         let Some(node) = node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost")) else {
             return self.name.clone();
         };
-        let known = self.members.values().find(|m| is_same_node(m, &node));
-        known.cloned().unwrap_or(node)
+        let member = self.members.values().find(|m| is_same_node(m, &node));
+        member.cloned().unwrap_or(node)
     }
 
     fn member_id(&self, host: &NodeName) -> Option<NodeId> {
@@ -440,7 +445,7 @@ impl AttributeManager {
             return Some(NodeIdentity::new(id, host.clone()));
         }
         let root = self.cib.root();
-        let known = |e: &crate::xml::Element| match e.tag() {
+        let names_node = |e: &crate::xml::Element| match e.tag() {
             "node" | "node_state" => e.get("uname") == Some(host.as_str()),
             "primitive" => e.get("type") == Some("remote") && e.id() == Some(host.as_str()),
             "nvpair" => {
@@ -448,16 +453,19 @@ impl AttributeManager {
             }
             _ => false,
         };
-        root.descendants().any(known).then(|| NodeIdentity {
+        root.descendants().any(names_node).then(|| NodeIdentity {
             id: host.to_string(),
             name: host.clone(),
             remote: true,
         })
     }
 
-    fn matching_names(&self, which: &AttributeSelector) -> Result<Vec<String>, AttributeRejection> {
+    fn matching_names(
+        &self,
+        selector: &AttributeSelector,
+    ) -> Result<Vec<String>, AttributeRejection> {
         let names = self.attributes.keys();
-        match which {
+        match selector {
             AttributeSelector::Name(name) => match self.attributes.contains_key(name) {
                 true => Ok(vec![name.clone()]),
                 false => Err(AttributeRejection::Unknown(name.clone())),
@@ -468,10 +476,12 @@ impl AttributeManager {
                         pattern: pattern.clone(),
                         why: e.to_string(),
                     })?;
-                let names: BTreeSet<&str> =
-                    names.map(String::as_str).chain(self.seen.names()).collect();
-                let fits = names.into_iter().filter(|name| regex.is_match(name));
-                Ok(fits.map(str::to_owned).collect())
+                let names: BTreeSet<&str> = names
+                    .map(String::as_str)
+                    .chain(self.cib_values.names())
+                    .collect();
+                let matching = names.into_iter().filter(|name| regex.is_match(name));
+                Ok(matching.map(str::to_owned).collect())
             }
         }
     }
@@ -488,7 +498,7 @@ impl AttributeManager {
         let held = self.attributes.get(name).and_then(|a| a.values.get(host));
         match held {
             Some((value, _)) => value.clone(),
-            None => self.seen.get(name, host).map(str::to_owned),
+            None => self.cib_values.get(name, host).map(str::to_owned),
         }
     }
 
@@ -562,11 +572,11 @@ impl AttributeManager {
     fn own_keys(&self) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
         for (name, attribute) in &self.attributes {
-            let told = attribute
+            let hosts = attribute
                 .values
                 .keys()
                 .filter(|host| **host == self.name || self.member_id(host).is_none());
-            keys.extend(told.map(|host| (name.clone(), Some(host.clone()))));
+            keys.extend(hosts.map(|host| (name.clone(), Some(host.clone()))));
         }
         keys
     }
@@ -582,7 +592,7 @@ impl AttributeManager {
             *id == self.me || self.witnesses.contains(id) || active.contains(&id.to_string())
         };
         let now: BTreeSet<NodeId> = self.members.keys().copied().filter(is_online).collect();
-        let came: Vec<NodeId> = now.difference(&self.online).copied().collect();
+        let joined: Vec<NodeId> = now.difference(&self.online).copied().collect();
         let left: Vec<NodeId> = self.online.difference(&now).copied().collect();
         self.online = now;
         for id in left {
@@ -591,14 +601,14 @@ impl AttributeManager {
                 self.drop_values(&name);
             }
         }
-        for id in came {
+        for id in joined {
             if id == self.me {
                 continue;
             }
             let keys = self.own_keys();
             let outbox = self.outboxes.entry(id).or_default();
             outbox.keys.extend(keys);
-            outbox.want = true;
+            outbox.wants_values = true;
         }
     }
 
@@ -607,7 +617,7 @@ impl AttributeManager {
     fn reconcile_remote_nodes(&mut self, now: CurrentTime) {
         let states = self.cib.status().into_iter();
         let states = states.flat_map(|status| status.children_named("node_state"));
-        let lives: BTreeMap<NodeName, (String, String)> = states
+        let incarnations: BTreeMap<NodeName, (String, String)> = states
             .filter(|state| state.get("remote_node") == Some("true"))
             .filter_map(|state| {
                 let text = |name| state.get(name).unwrap_or_default().to_owned();
@@ -615,20 +625,21 @@ impl AttributeManager {
                 Some((name, (text("incarnation"), text("node_fenced"))))
             })
             .collect();
-        let ended = |name: &NodeName, was: &(String, String)| {
-            let now = lives.get(name);
-            now.is_none_or(|(life, fenced)| {
-                *life != was.0 || (*fenced != was.1 && !matches!(fenced.as_str(), "" | "0"))
+        let ended = |name: &NodeName, previous: &(String, String)| {
+            let now = incarnations.get(name);
+            now.is_none_or(|(incarnation, fenced)| {
+                *incarnation != previous.0
+                    || (*fenced != previous.1 && !matches!(fenced.as_str(), "" | "0"))
             })
         };
         let before = std::mem::take(&mut self.remotes);
         let ended: Vec<NodeName> = before
             .iter()
-            .filter(|(name, was)| ended(name, was))
+            .filter(|(name, previous)| ended(name, previous))
             .map(|(name, _)| name.clone())
             .collect();
-        self.remotes = lives;
-        if !self.writer.writes {
+        self.remotes = incarnations;
+        if !self.writer.is_writer {
             return;
         }
         for host in ended {
@@ -647,8 +658,8 @@ impl AttributeManager {
 
     fn on_peer_message(&mut self, now: CurrentTime, from: NodeId, message: Message) {
         // First message from a new incarnation: drop the values of the previous one.
-        let before = self.lives.insert(from, message.born);
-        if before.is_some_and(|born| born != message.born)
+        let before = self.incarnations.insert(from, message.born);
+        if before.is_some_and(|previous| previous != message.born)
             && let Some(name) = self.members.get(&from).cloned()
         {
             self.drop_values(&name);
@@ -676,9 +687,9 @@ impl AttributeManager {
             attribute.kind = cell.kind;
         }
         let Some(host) = cell.host else { return };
-        let known = attribute.values.get(&host);
-        if known.is_none_or(|(_, stamp)| *stamp < cell.stamp) {
-            let changed = known.is_none_or(|(value, _)| *value != cell.value);
+        let existing = attribute.values.get(&host);
+        if existing.is_none_or(|(_, stamp)| *stamp < cell.stamp) {
+            let changed = existing.is_none_or(|(value, _)| *value != cell.value);
             if changed {
                 self.store_value(now, &cell.name, &host, cell.value, cell.stamp);
             } else {
@@ -705,8 +716,8 @@ impl AttributeManager {
     fn send(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let mut outboxes = std::mem::take(&mut self.outboxes);
         for (to, outbox) in &mut outboxes {
-            let rests = outbox.again.is_some_and(|at| at > now);
-            if outbox.sending.is_some() || outbox.is_empty() || rests {
+            let is_backing_off = outbox.retry_at.is_some_and(|at| at > now);
+            if outbox.sending.is_some() || outbox.is_empty() || is_backing_off {
                 continue;
             }
             let keys: Vec<Key> = outbox
@@ -719,49 +730,49 @@ impl AttributeManager {
                 outbox.keys.remove(key);
             }
             let message = Message {
-                born: self.born,
-                want: std::mem::take(&mut outbox.want),
+                born: self.incarnation,
+                want: std::mem::take(&mut outbox.wants_values),
                 refresh: std::mem::take(&mut outbox.refresh),
                 cells: keys.iter().filter_map(|key| self.cell(key)).collect(),
             };
-            outbox.again = None;
+            outbox.retry_at = None;
             outbox.sending = Some(message.clone());
             effects.push(Effect::Send(*to, message));
         }
         self.outboxes = outboxes;
     }
 
-    fn on_sent(&mut self, now: CurrentTime, to: NodeId, arrived: bool) {
+    fn on_sent(&mut self, now: CurrentTime, to: NodeId, delivered: bool) {
         let Some(outbox) = self.outboxes.get_mut(&to) else {
             return;
         };
         let Some(message) = outbox.sending.take() else {
             return;
         };
-        if arrived {
+        if delivered {
             return;
         }
-        outbox.want |= message.want;
+        outbox.wants_values |= message.want;
         outbox.refresh |= message.refresh;
         let keys = message.cells.into_iter().map(|c| (c.name, c.host));
         outbox.keys.extend(keys);
-        outbox.again = Some(now.mono.plus(RESEND_INTERVAL_MS));
+        outbox.retry_at = Some(now.mono.plus(RESEND_INTERVAL_MS));
     }
 
     // Waiting clients.
 
     fn respond_to_pending(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let waiting = std::mem::take(&mut self.waiting);
-        for one in waiting {
-            let done = one.keys.iter().all(|key| match one.wait {
+        for request in waiting {
+            let done = request.keys.iter().all(|key| match request.wait {
                 AckMode::Local => true,
                 AckMode::Written => self.is_settled(key, now),
                 AckMode::Cluster => self.is_replicated(key),
             });
-            if done || one.until <= now {
-                effects.push(Effect::Answer(one.ticket, AttributeResponse::Done));
+            if done || request.until <= now {
+                effects.push(Effect::Answer(request.ticket, AttributeResponse::Done));
             } else {
-                self.waiting.push(one);
+                self.waiting.push(request);
             }
         }
     }
@@ -777,14 +788,14 @@ impl AttributeManager {
         attribute.kind.private
             || attribute.kind.dampening_ms > 0
             || attribute.due.is_some_and(|due| due > now)
-            || values_equal(self.seen.get(name, host), value.as_deref())
+            || values_equal(self.cib_values.get(name, host), value.as_deref())
     }
 
     fn is_replicated(&self, key: &Key) -> bool {
         self.outboxes.values().all(|outbox| {
-            let under_way = outbox.sending.iter().flat_map(|m| &m.cells);
+            let in_flight = outbox.sending.iter().flat_map(|m| &m.cells);
             !outbox.keys.contains(key)
-                && !under_way
+                && !in_flight
                     .into_iter()
                     .any(|c| c.name == key.0 && c.host == key.1)
         })

@@ -117,8 +117,8 @@ fn message(effects: &[Effect]) -> Message {
 
 fn cib(online: &[u32]) -> Cib {
     online.iter().fold(Cib::empty(), |cib, id| {
-        let place = NodeIdentity::new(id, format!("n{id}"));
-        apply(&cib, &MembershipUpdate::joined(5).command(&place, 5)).cib
+        let identity = NodeIdentity::new(id, format!("n{id}"));
+        apply(&cib, &MembershipUpdate::joined(5).command(&identity, 5)).cib
     })
 }
 
@@ -132,7 +132,7 @@ fn update_is_acknowledged_after_write() {
     let cib = apply(&Cib::empty(), command).cib;
     assert_eq!(attribute::get(&cib, "1", "a"), Some("1"));
     assert!(cib.root().find_id("status-1-a").is_some());
-    let ended = node.step(Event::Written(*id, Ok(())));
+    let effects = node.step(Event::Written(*id, Ok(())));
     let changed = crate::attributes::AttributeChange {
         host: "n1".into(),
         id: "1".into(),
@@ -140,7 +140,7 @@ fn update_is_acknowledged_after_write() {
         value: Some("1".into()),
     };
     assert_eq!(
-        ended,
+        effects,
         [
             Effect::Changed(vec![changed]),
             Effect::Answer(1, AttributeResponse::Done)
@@ -215,9 +215,9 @@ fn private_value_is_replicated_but_not_written() {
         with(update("p", Some("x")), None, false, true),
     ));
     assert_eq!(writes(&effects), []);
-    let told = message(&effects);
+    let sent = message(&effects);
     two.step(Event::Cib(cib(&[1, 2])));
-    assert_eq!(writes(&two.step(Event::Told(NodeId(1), told))), []);
+    assert_eq!(writes(&two.step(Event::Told(NodeId(1), sent))), []);
     assert_eq!(two.query("p", "n1").as_deref(), Some("x"));
     assert_eq!(two.query("p", "n2"), None);
 }
@@ -252,9 +252,9 @@ fn undelivered_message_is_resent() {
     assert!(message(&node.step(Event::Cib(cib(&[1, 2])))).want);
     assert_eq!(node.set("a", Some("1")), []);
     assert_eq!(node.step(Event::Sent(NodeId(2), false)), []);
-    let again = message(&node.tick(RESEND_INTERVAL_MS));
-    assert!(again.want);
-    assert_eq!(again.cells[0].value.as_deref(), Some("1"));
+    let retried = message(&node.tick(RESEND_INTERVAL_MS));
+    assert!(retried.want);
+    assert_eq!(retried.cells[0].value.as_deref(), Some("1"));
 }
 
 #[test]
@@ -283,15 +283,15 @@ fn values_of_departed_node_are_dropped() {
             true,
         ));
     }
-    let told = message(&two.set("a", Some("1")));
-    assert_eq!(writes(&one.step(Event::Told(NodeId(2), told))).len(), 1);
+    let sent = message(&two.set("a", Some("1")));
+    assert_eq!(writes(&one.step(Event::Told(NodeId(2), sent))).len(), 1);
     one.step(Event::Cib(cib(&[1])));
     assert_eq!(one.query("a", "n2"), None);
     // The node rejoins and resends its own values.
-    let hello = one.step(Event::Cib(cib(&[1, 2])));
-    two.step(Event::Told(NodeId(1), message(&hello)));
-    let again = message(&two.step(Event::Sent(NodeId(1), true)));
-    one.step(Event::Told(NodeId(2), again));
+    let rejoin_effects = one.step(Event::Cib(cib(&[1, 2])));
+    two.step(Event::Told(NodeId(1), message(&rejoin_effects)));
+    let retried = message(&two.step(Event::Sent(NodeId(1), true)));
+    one.step(Event::Told(NodeId(2), retried));
     assert_eq!(one.query("a", "n2").as_deref(), Some("1"));
 }
 
@@ -304,11 +304,11 @@ fn new_incarnation_drops_previous_values() {
     two.step(Event::Sent(NodeId(1), true));
     node.step(Event::Told(NodeId(2), message(&two.set("a", Some("1")))));
     assert_eq!(node.query("a", "n2").as_deref(), Some("1"));
-    let reborn = Message {
+    let restarted = Message {
         born: 77,
         ..Message::default()
     };
-    node.step(Event::Told(NodeId(2), reborn));
+    node.step(Event::Told(NodeId(2), restarted));
     assert_eq!(node.query("a", "n2"), None);
 }
 
@@ -329,8 +329,8 @@ fn failed_write_is_retried_with_one_in_flight() {
     assert_eq!(writes(&node.set("a", Some("2"))), []);
     let failed = node.step(Event::Written(first[0].0, Err("no leader".into())));
     assert_eq!(writes(&failed), []);
-    let again = writes(&node.tick(2_000));
-    let cib = apply(&Cib::empty(), &again[0].1).cib;
+    let retried = writes(&node.tick(2_000));
+    let cib = apply(&Cib::empty(), &retried[0].1).cib;
     assert_eq!(attribute::get(&cib, "1", "a"), Some("2"));
 }
 
@@ -343,8 +343,11 @@ fn increments_use_old_value_and_patterns_match_existing_names() {
     node.set("other", Some("value++"));
     assert_eq!(node.query("other", "n1").as_deref(), Some("4"));
     let mut request = update("", Some("value+=2"));
-    if let Request::Update { which, .. } = &mut request {
-        *which = AttributeSelector::Pattern("^ping-".into());
+    if let Request::Update {
+        which: selector, ..
+    } = &mut request
+    {
+        *selector = AttributeSelector::Pattern("^ping-".into());
     }
     node.step(Event::Asked(1, request));
     for (name, value) in [("ping-a", "5"), ("ping-b", "5"), ("other", "4")] {

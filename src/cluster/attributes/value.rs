@@ -3,17 +3,17 @@
 use crate::terms::Score;
 
 /// Computes the new value. An invalid score counts as 0, and sums saturate at infinity.
-pub(super) fn compute_value(asked: &str, old: Option<&str>) -> String {
-    let Some(change) = asked.strip_prefix("value") else {
-        return asked.to_owned();
+pub(super) fn compute_value(requested: &str, old: Option<&str>) -> String {
+    let Some(change) = requested.strip_prefix("value") else {
+        return requested.to_owned();
     };
-    let by = match change.strip_prefix("+=") {
-        Some(by) => Score::parse(by).unwrap_or(Score::ZERO),
+    let increment = match change.strip_prefix("+=") {
+        Some(increment) => Score::parse(increment).unwrap_or(Score::ZERO),
         None if change == "++" => Score::from(1),
-        None => return asked.to_owned(),
+        None => return requested.to_owned(),
     };
     let old = old.and_then(Score::parse).unwrap_or(Score::ZERO);
-    (old + by).to_string()
+    (old + increment).to_string()
 }
 
 /// Whether two values are equal, ignoring case. // rules/cluster §15.3
@@ -41,8 +41,8 @@ mod tests {
             ("values", Some("5"), "values"),
             ("value+7", Some("5"), "value+7"),
         ];
-        for (asked, old, new) in rows {
-            assert_eq!(compute_value(asked, old), new, "{asked} of {old:?}");
+        for (requested, old, new) in rows {
+            assert_eq!(compute_value(requested, old), new, "{requested} of {old:?}");
         }
     }
 }

@@ -34,12 +34,12 @@ impl CibAttributeCache {
                 continue;
             };
             let name = NodeName::from(name);
-            let known = before.remove(&name).filter(|node| {
+            let cached = before.remove(&name).filter(|node| {
                 let element = node.element.as_ref();
                 element.is_some_and(|e| e.ptr_eq(state))
             });
             self.nodes
-                .insert(name, known.unwrap_or_else(|| CachedNode::read(state)));
+                .insert(name, cached.unwrap_or_else(|| CachedNode::read(state)));
         }
     }
 
@@ -97,9 +97,9 @@ struct InFlightWrite {
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     /// Whether this node is the writer.
-    pub(super) writes: bool,
+    pub(super) is_writer: bool,
     last: WriteId,
-    flights: Vec<InFlightWrite>,
+    in_flight: Vec<InFlightWrite>,
 }
 
 impl Writer {
@@ -109,7 +109,7 @@ impl Writer {
     }
 
     pub(super) fn next_wake(&self) -> impl Iterator<Item = Mono> {
-        self.flights.iter().map(|flight| flight.until)
+        self.in_flight.iter().map(|write| write.until)
     }
 }
 
@@ -125,20 +125,20 @@ impl AttributeManager {
     /// choose the same id, the overwritten value differs from the CIB and is written again.
     pub(super) fn set_commands(
         &self,
-        place: &NodeIdentity,
+        identity: &NodeIdentity,
         set_id: Option<&str>,
         name: &str,
         value: Option<&str>,
     ) -> Vec<Command> {
-        let delete = || attribute::set(place, set_id, name, None);
+        let delete = || attribute::set(identity, set_id, name, None);
         let Some(value) = value else {
             return vec![delete()];
         };
-        let set_id = set_id.map_or_else(|| format!("status-{}", place.id), str::to_owned);
+        let set_id = set_id.map_or_else(|| format!("status-{}", identity.id), str::to_owned);
         let set = self
             .cib
             .status()
-            .and_then(|status| status.child_by_id("node_state", &place.id))
+            .and_then(|status| status.child_by_id("node_state", &identity.id))
             .and_then(|state| state.child("transient_attributes"))
             .and_then(|owner| owner.child_by_id("instance_attributes", &set_id));
         let pairs = || set.into_iter().flat_map(Element::children);
@@ -161,8 +161,8 @@ impl AttributeManager {
             .with("name", name)
             .with("value", value);
         let set = Element::new("instance_attributes").with("id", &set_id);
-        let owner = Element::new("transient_attributes").with("id", &place.id);
-        let state = place
+        let owner = Element::new("transient_attributes").with("id", &identity.id);
+        let state = identity
             .element()
             .with_child(owner.with_child(set.with_child(pair)));
         // A writer of an older release ignores numbered ids and can leave two pairs with one name.
@@ -173,43 +173,43 @@ impl AttributeManager {
 
     /// Writes all values that differ from the CIB and are not being dampened.
     pub(super) fn write(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        self.writer.flights.retain(|flight| flight.until > now);
-        if !self.writer.writes {
+        self.writer.in_flight.retain(|write| write.until > now);
+        if !self.writer.is_writer {
             return;
         }
-        let mut flights = Vec::new();
+        let mut new_writes = Vec::new();
         for (name, attribute) in &self.attributes {
-            let waits = attribute.due.is_some_and(|due| due > now);
-            let flies = self.writer.flights.iter().any(|f| f.name == *name);
-            if attribute.kind.private || waits || flies {
+            let is_dampened = attribute.due.is_some_and(|due| due > now);
+            let is_in_flight = self.writer.in_flight.iter().any(|f| f.name == *name);
+            if attribute.kind.private || is_dampened || is_in_flight {
                 continue;
             }
             let mut commands: Vec<Command> = Vec::new();
             let mut values = Vec::new();
             for (host, (value, _)) in &attribute.values {
-                if values_equal(self.seen.get(name, host), value.as_deref()) {
+                if values_equal(self.cib_values.get(name, host), value.as_deref()) {
                     continue;
                 }
                 // The node's ID is not known yet; retry later.
-                let Some(place) = self.cib_location(host) else {
+                let Some(identity) = self.cib_location(host) else {
                     continue;
                 };
                 let set_id = attribute.kind.set_id.as_deref();
-                commands.extend(self.set_commands(&place, set_id, name, value.as_deref()));
+                commands.extend(self.set_commands(&identity, set_id, name, value.as_deref()));
                 values.push(AttributeChange {
                     host: host.clone(),
-                    id: place.id,
+                    id: identity.id,
                     name: name.clone(),
                     value: value.clone(),
                 });
             }
             if !commands.is_empty() {
-                flights.push((name.clone(), values, commands));
+                new_writes.push((name.clone(), values, commands));
             }
         }
-        for (name, values, commands) in flights {
+        for (name, values, commands) in new_writes {
             let id = self.writer.next_id();
-            self.writer.flights.push(InFlightWrite {
+            self.writer.in_flight.push(InFlightWrite {
                 id,
                 name,
                 values,
@@ -226,20 +226,20 @@ impl AttributeManager {
         result: Result<(), String>,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(at) = self.writer.flights.iter().position(|f| f.id == id) else {
+        let Some(at) = self.writer.in_flight.iter().position(|f| f.id == id) else {
             return;
         };
-        let flight = self.writer.flights.remove(at);
+        let write = self.writer.in_flight.remove(at);
         match result {
             Ok(()) => {
-                for one in &flight.values {
-                    self.seen
-                        .record_write(&one.name, &one.host, one.value.as_ref());
+                for change in &write.values {
+                    self.cib_values
+                        .record_write(&change.name, &change.host, change.value.as_ref());
                 }
-                effects.push(Effect::Changed(flight.values));
+                effects.push(Effect::Changed(write.values));
             }
             Err(_) => {
-                if let Some(attribute) = self.attributes.get_mut(&flight.name) {
+                if let Some(attribute) = self.attributes.get_mut(&write.name) {
                     let wait = attribute.kind.dampening_ms.max(RETRY_DELAY_MS);
                     attribute.due = Some(now.plus(wait));
                 }

@@ -85,13 +85,13 @@ impl OpHistoryEntry {
 
 fn compare_transient(
     id: &str,
-    was: Option<&Element>,
-    is: &Element,
+    old_element: Option<&Element>,
+    new_element: &Element,
     configuration: Option<&Element>,
-    seen: &mut Vec<CibChange>,
+    changes: &mut Vec<CibChange>,
 ) {
     let transient = |e: &Element| e.child("transient_attributes").cloned();
-    let (mut old, mut new) = (was.and_then(transient), transient(is));
+    let (mut old, mut new) = (old_element.and_then(transient), transient(new_element));
     let same = match (&old, &new) {
         (Some(old), Some(new)) => old.ptr_eq(new) || old == new,
         (old, new) => old.is_none() && new.is_none(),
@@ -101,8 +101,8 @@ fn compare_transient(
     }
     // A node writes its feature set right after joining. That would abort the transition triggered
     // by the join, and it has no effect unless a rule refers to it.
-    let asks = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
-    if !configuration.is_some_and(|c| c.descendants().any(asks)) {
+    let uses_feature_set = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
+    if !configuration.is_some_and(|c| c.descendants().any(uses_feature_set)) {
         (old, new) = (
             old.and_then(without_feature_set),
             new.and_then(without_feature_set),
@@ -110,9 +110,9 @@ fn compare_transient(
     }
     let node = id.to_owned();
     match (old, new) {
-        (Some(old), Some(new)) if old != new => seen.push(CibChange::Transient { node }),
-        (None, Some(_)) => seen.push(CibChange::Transient { node }),
-        (Some(_), None) => seen.push(CibChange::TransientGone { node }),
+        (Some(old), Some(new)) if old != new => changes.push(CibChange::Transient { node }),
+        (None, Some(_)) => changes.push(CibChange::Transient { node }),
+        (Some(_), None) => changes.push(CibChange::TransientGone { node }),
         _ => {}
     }
 }
@@ -132,51 +132,51 @@ fn without_feature_set(mut attributes: Element) -> Option<Element> {
 
 /// All differences, in document order of the newer document.
 pub(super) fn compare(before: &Cib, after: &Cib) -> Vec<CibChange> {
-    let mut seen = Vec::new();
+    let mut changes = Vec::new();
     if let (Some(b), Some(a)) = (before.configuration(), after.configuration())
         && !b.ptr_eq(a)
         && b != a
     {
-        seen.push(CibChange::Configuration);
+        changes.push(CibChange::Configuration);
     }
     let (Some(old), Some(new)) = (before.status(), after.status()) else {
-        return seen;
+        return changes;
     };
     if old.ptr_eq(new) {
-        return seen;
+        return changes;
     }
     if old.child("tickets") != new.child("tickets") {
-        seen.push(CibChange::Tickets);
+        changes.push(CibChange::Tickets);
     }
     let mut older = OldChildren::new(Some(old), "node_state");
     for state in new.children().filter(|e| e.tag() == "node_state") {
         let Some(id) = state.id() else { continue };
-        let was = older.find(state);
-        if was.is_some_and(|w| w.ptr_eq(state)) {
+        let old_element = older.find(state);
+        if old_element.is_some_and(|w| w.ptr_eq(state)) {
             continue;
         }
-        compare_node(id, was, state, after.configuration(), &mut seen);
+        compare_node(id, old_element, state, after.configuration(), &mut changes);
     }
     for id in older.removed().filter_map(Element::id) {
-        seen.push(CibChange::HistoryGone {
+        changes.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
     }
-    seen
+    changes
 }
 
 fn compare_node(
     id: &str,
-    was: Option<&Element>,
-    is: &Element,
+    old_element: Option<&Element>,
+    new_element: &Element,
     configuration: Option<&Element>,
-    seen: &mut Vec<CibChange>,
+    changes: &mut Vec<CibChange>,
 ) {
-    compare_transient(id, was, is, configuration, seen);
-    let old = was.and_then(resources_of);
-    let Some(new) = resources_of(is) else {
+    compare_transient(id, old_element, new_element, configuration, changes);
+    let old = old_element.and_then(resources_of);
+    let Some(new) = resources_of(new_element) else {
         if old.is_some() {
-            seen.push(CibChange::HistoryGone {
+            changes.push(CibChange::HistoryGone {
                 node: id.to_owned(),
             });
         }
@@ -185,13 +185,13 @@ fn compare_node(
     let mut older = OldChildren::new(old, "lrm_resource");
     for rsc in new.children().filter(|e| e.tag() == "lrm_resource") {
         let Some(name) = rsc.id() else { continue };
-        let was = older.find(rsc);
-        if !was.is_some_and(|w| w.ptr_eq(rsc)) {
-            compare_resource(id, name, was, rsc, seen);
+        let old_element = older.find(rsc);
+        if !old_element.is_some_and(|w| w.ptr_eq(rsc)) {
+            compare_resource(id, name, old_element, rsc, changes);
         }
     }
     for _ in older.removed().filter_map(Element::id) {
-        seen.push(CibChange::HistoryGone {
+        changes.push(CibChange::HistoryGone {
             node: id.to_owned(),
         });
     }
@@ -200,12 +200,12 @@ fn compare_node(
 fn compare_resource(
     node: &str,
     rsc: &str,
-    was: Option<&Element>,
-    is: &Element,
-    seen: &mut Vec<CibChange>,
+    old_element: Option<&Element>,
+    new_element: &Element,
+    changes: &mut Vec<CibChange>,
 ) {
-    let mut older = OldChildren::new(was, "lrm_rsc_op");
-    for op in is.children().filter(|e| e.tag() == "lrm_rsc_op") {
+    let mut older = OldChildren::new(old_element, "lrm_rsc_op");
+    for op in new_element.children().filter(|e| e.tag() == "lrm_rsc_op") {
         if op.id().is_none() || older.find(op).is_some_and(|w| w == op) {
             continue;
         }
@@ -213,19 +213,19 @@ fn compare_resource(
             let same = |s: &CibChange| matches!(s, CibChange::Op { entry: e, .. } if *e == entry);
             // A failure is recorded in two entries, RSC_last_0 and RSC_last_failure_0, but is one
             // event.
-            if !seen.iter().any(same) {
-                seen.push(CibChange::Op {
+            if !changes.iter().any(same) {
+                changes.push(CibChange::Op {
                     node: node.to_owned(),
                     entry,
                 });
             }
         }
     }
-    for gone in older.removed() {
-        if gone.id().is_some()
-            && let Some(entry) = OpHistoryEntry::read(rsc, gone)
+    for removed in older.removed() {
+        if removed.id().is_some()
+            && let Some(entry) = OpHistoryEntry::read(rsc, removed)
         {
-            seen.push(CibChange::OpGone {
+            changes.push(CibChange::OpGone {
                 node: node.to_owned(),
                 entry,
             });
@@ -264,10 +264,10 @@ impl<'a> OldChildren<'a> {
     /// Returns the older version of an element.
     fn find(&mut self, newer: &Element) -> Option<&'a Element> {
         let id = newer.id();
-        let is = |e: &Element| e.ptr_eq(newer) || e.id() == id;
+        let is_match = |e: &Element| e.ptr_eq(newer) || e.id() == id;
         let at = (self.next..self.children.len())
             .chain(0..self.next)
-            .find(|&at| is(self.children[at]))?;
+            .find(|&at| is_match(self.children[at]))?;
         self.found[at] = true;
         self.next = at + 1;
         Some(self.children[at])
@@ -289,21 +289,21 @@ mod tests {
 
     #[test]
     fn feature_set_change_is_ignored_unless_a_rule_uses_it() {
-        let place = NodeIdentity::new("1", "n1");
+        let identity = NodeIdentity::new("1", "n1");
         let joined = apply(
             &Cib::empty(),
-            &MembershipUpdate::joined(5).command(&place, 5),
+            &MembershipUpdate::joined(5).command(&identity, 5),
         )
         .cib;
         let set = |cib: &Cib, name: &str| {
-            apply(cib, &attribute::set(&place, None, name, Some("3.20.5"))).cib
+            apply(cib, &attribute::set(&identity, None, name, Some("3.20.5"))).cib
         };
-        let known = set(&joined, FEATURE_SET);
-        assert_ne!(joined, known);
-        assert_eq!(compare(&joined, &known), []);
-        let other = set(&known, "pingd");
-        let news = [CibChange::Transient { node: "1".into() }];
-        assert_eq!(compare(&known, &other), news);
+        let with_feature_set = set(&joined, FEATURE_SET);
+        assert_ne!(joined, with_feature_set);
+        assert_eq!(compare(&joined, &with_feature_set), []);
+        let other = set(&with_feature_set, "pingd");
+        let expected = [CibChange::Transient { node: "1".into() }];
+        assert_eq!(compare(&with_feature_set, &other), expected);
 
         let rule = r##"<rsc_location id="l" rsc="a"><rule id="r" score="1">
             <expression id="e" attribute="#feature-set" operation="defined"/></rule></rsc_location>"##;
@@ -314,12 +314,15 @@ mod tests {
             Some(rule),
         );
         command.flags.can_create = true;
-        let asks = |cib: &Cib| {
+        let with_rule = |cib: &Cib| {
             let mut root = cib.root().clone();
             root.set("validate-with", "none");
             apply(&Cib::new(root), &command).cib
         };
-        assert_eq!(compare(&asks(&joined), &asks(&known)), news);
+        assert_eq!(
+            compare(&with_rule(&joined), &with_rule(&with_feature_set)),
+            expected
+        );
     }
 
     #[test]
@@ -333,7 +336,7 @@ mod tests {
             all.into_iter().map(id).collect()
         };
         let old = list(&["a", "b", "c", "d"]);
-        for (new, known, gone) in [
+        for (new, matched, removed) in [
             (
                 &["a", "b", "c", "d"][..],
                 &["a", "b", "c", "d"][..],
@@ -347,8 +350,8 @@ mod tests {
             let mut older = OldChildren::new(Some(&old), "lrm_resource");
             let new = list(new);
             let found = new.children().filter_map(|e| older.find(e)).collect();
-            assert_eq!(ids(found), known);
-            assert_eq!(ids(older.removed().collect()), gone);
+            assert_eq!(ids(found), matched);
+            assert_eq!(ids(older.removed().collect()), removed);
         }
     }
 }

@@ -22,7 +22,7 @@ pub type Planner = Arc<dyn Fn(&Cib, i64) -> Graph + Send + Sync>;
 #[derive(Clone)]
 pub struct Handle {
     events: mpsc::UnboundedSender<Event>,
-    picture: Arc<Mutex<CoordinatorStatus>>,
+    status: Arc<Mutex<CoordinatorStatus>>,
     progress: Arc<Progress>,
 }
 
@@ -60,7 +60,7 @@ impl Handle {
 
     /// Returns the coordinator's status.
     pub fn picture(&self) -> CoordinatorStatus {
-        self.picture
+        self.status
             .lock()
             .expect("the status lock is not poisoned")
             .clone()
@@ -71,10 +71,10 @@ impl Handle {
 pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (events, mut events_in) = mpsc::unbounded_channel();
     let (effects_out, effects) = mpsc::unbounded_channel();
-    let picture = Arc::new(Mutex::new(CoordinatorStatus::default()));
+    let status = Arc::new(Mutex::new(CoordinatorStatus::default()));
     let handle = Handle {
         events: events.clone(),
-        picture: Arc::clone(&picture),
+        status: Arc::clone(&status),
         progress: Arc::default(),
     };
     let progress = Arc::clone(&handle.progress);
@@ -111,7 +111,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                     return;
                 }
             }
-            *picture.lock().expect("the status lock is not poisoned") = machine.picture();
+            *status.lock().expect("the status lock is not poisoned") = machine.picture();
             progress.steps.fetch_add(1, Ordering::Relaxed);
         }
     });
@@ -138,9 +138,9 @@ fn start_planner(
                 Err(panic) => {
                     let text = panic.downcast_ref::<String>().map(String::as_str);
                     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-                    let why = text.unwrap_or("no message").to_owned();
-                    tracing::error!(error = %why, "the policy engine panicked, so nothing is scheduled: {why}");
-                    Event::PlanFailed { plan, why }
+                    let reason = text.unwrap_or("no message").to_owned();
+                    tracing::error!(error = %reason, "the policy engine panicked, so nothing is scheduled: {reason}");
+                    Event::PlanFailed { plan, why: reason }
                 }
             };
             progress.planning.store(0, Ordering::Relaxed);

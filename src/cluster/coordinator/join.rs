@@ -32,9 +32,9 @@ use super::types::PeerLiveness;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DesiredMembership {
     /// Online, with this incarnation.
-    Here(u64),
+    Online(u64),
     /// Offline.
-    Gone,
+    Offline,
     /// The state is uncertain: leave the entry unchanged.
     Undecided,
 }
@@ -98,24 +98,29 @@ const SBD_DISKS_ATTRIBUTE: &str = "sbd-disks";
 /// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
 /// release does not update the attribute.
 pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
-    let life = state.get("incarnation")?;
-    let (of, disks) = state
+    let incarnation = state.get("incarnation")?;
+    let (recorded_incarnation, disks) = state
         .get(SBD_DISKS_ATTRIBUTE)
         .unwrap_or_default()
         .split_once(':')
         .unwrap_or_default();
-    let disks = match of == life {
+    let disks = match recorded_incarnation == incarnation {
         true => disks.parse().ok()?,
         false => Disks::NONE,
     };
-    Some((life.parse().ok()?, disks))
+    Some((incarnation.parse().ok()?, disks))
 }
 
 /// Returns how the loss of one node is proven. A lease proves nothing if the node did not promise
 /// to stop its resources.
-pub(super) fn node_loss_proof(proof: LossProof, pledge: Option<LeaseExpiryPolicy>) -> LossProof {
+pub(super) fn node_loss_proof(
+    proof: LossProof,
+    expiry_policy: Option<LeaseExpiryPolicy>,
+) -> LossProof {
     match proof {
-        LossProof::Lease if pledge.is_some_and(|pledge| !pledge.lets_go) => LossProof::Nothing,
+        LossProof::Lease if expiry_policy.is_some_and(|policy| !policy.lets_go) => {
+            LossProof::Nothing
+        }
         proof => proof,
     }
 }
@@ -125,32 +130,34 @@ pub(super) fn desired_membership(
     peer: PeerLiveness,
     state: Option<&Element>,
     proof: LossProof,
-    late: bool,
+    grace_elapsed: bool,
 ) -> DesiredMembership {
     let left_cleanly = state.is_none_or(|s| s.get("expected") == Some("down"));
     match peer {
         PeerLiveness::Alive { incarnation } => {
-            let dead = state.and_then(|s| s.get("fenced-incarnation"));
+            let fenced_incarnation = state.and_then(|s| s.get("fenced-incarnation"));
             // This incarnation has been fenced; these are delayed heartbeats.
-            if dead == Some(incarnation.to_string().as_str()) && !seeded(Bug::CondemnForgotten) {
+            if fenced_incarnation == Some(incarnation.to_string().as_str())
+                && !seeded(Bug::CondemnForgotten)
+            {
                 DesiredMembership::Undecided
             } else {
-                DesiredMembership::Here(incarnation)
+                DesiredMembership::Online(incarnation)
             }
         }
         PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. } | PeerLiveness::Expired
             if left_cleanly =>
         {
-            DesiredMembership::Gone
+            DesiredMembership::Offline
         }
         PeerLiveness::Suspect { .. } => DesiredMembership::Undecided,
-        PeerLiveness::Silent { heard } if heard || late => match proof {
-            LossProof::Fencing => DesiredMembership::Gone,
+        PeerLiveness::Silent { heard } if heard || grace_elapsed => match proof {
+            LossProof::Fencing => DesiredMembership::Offline,
             LossProof::Lease | LossProof::Nothing => DesiredMembership::Undecided,
         },
         PeerLiveness::Silent { .. } => DesiredMembership::Undecided,
         PeerLiveness::Expired => match proof {
-            LossProof::Fencing | LossProof::Lease => DesiredMembership::Gone,
+            LossProof::Fencing | LossProof::Lease => DesiredMembership::Offline,
             LossProof::Nothing => DesiredMembership::Undecided,
         },
     }
@@ -158,25 +165,25 @@ pub(super) fn desired_membership(
 
 /// Whether the `node_state` already matches the desired state.
 pub(super) fn matches_desired(
-    wanted: DesiredMembership,
+    desired: DesiredMembership,
     state: Option<&Element>,
-    pledge: Option<LeaseExpiryPolicy>,
+    expiry_policy: Option<LeaseExpiryPolicy>,
 ) -> bool {
-    let here = |s: &Element| {
+    let is_online = |s: &Element| {
         ["in_ccm", "crmd"]
             .iter()
             .all(|a| s.get(a).is_some_and(is_set))
             && s.get("join") == Some("member")
     };
-    match wanted {
+    match desired {
         DesiredMembership::Undecided => true,
-        DesiredMembership::Here(incarnation) => state.is_some_and(|s| {
-            here(s)
+        DesiredMembership::Online(incarnation) => state.is_some_and(|s| {
+            is_online(s)
                 && s.get("incarnation") == Some(incarnation.to_string().as_str())
                 && (s.get("expected") != Some("down") || has_requested_shutdown(s))
-                && (pledge.is_none() || pledge == recorded_expiry_policy(s))
+                && (expiry_policy.is_none() || expiry_policy == recorded_expiry_policy(s))
         }),
-        DesiredMembership::Gone => state.is_none_or(|s| {
+        DesiredMembership::Offline => state.is_none_or(|s| {
             !s.get("in_ccm").is_some_and(is_set) && !s.get("crmd").is_some_and(is_set)
         }),
     }
@@ -202,8 +209,8 @@ pub(super) fn membership_commands(
     cib: &Cib,
     id: NodeId,
     name: &NodeName,
-    wanted: DesiredMembership,
-    (pledge, proven): (Option<LeaseExpiryPolicy>, Option<&str>),
+    desired: DesiredMembership,
+    (expiry_policy, proof): (Option<LeaseExpiryPolicy>, Option<&str>),
     keeps_attributes: bool,
     now_s: i64,
 ) -> Option<Vec<Command>> {
@@ -212,17 +219,17 @@ pub(super) fn membership_commands(
         .with("uname", name.as_str())
         .with("crm-debug-origin", "coordinator");
     let mut commands = Vec::new();
-    match wanted {
+    match desired {
         DesiredMembership::Undecided => return None,
-        DesiredMembership::Gone => {
+        DesiredMembership::Offline => {
             minority::mark_offline(&mut state);
-            if let Some(proven) = proven {
-                state.set("proof", proven);
+            if let Some(proof) = proof {
+                state.set("proof", proof);
             }
         }
-        DesiredMembership::Here(incarnation) => {
+        DesiredMembership::Online(incarnation) => {
             let now = now_s.to_string();
-            if !matches_desired(wanted, state_of(cib, id), None) {
+            if !matches_desired(desired, state_of(cib, id), None) {
                 for (name, value) in [
                     ("in_ccm", now.as_str()),
                     ("crmd", now.as_str()),
@@ -233,20 +240,22 @@ pub(super) fn membership_commands(
                     state.set(name, value);
                 }
             }
-            if let Some(pledge) = pledge {
-                state.set("lets-go", &pledge.lets_go.to_string());
-                state.set("watchdog-ms", &pledge.watchdog_ms.to_string());
-                let is_known =
+            if let Some(expiry_policy) = expiry_policy {
+                state.set("lets-go", &expiry_policy.lets_go.to_string());
+                state.set("watchdog-ms", &expiry_policy.watchdog_ms.to_string());
+                let has_recorded_disks =
                     state_of(cib, id).is_some_and(|s| s.get(SBD_DISKS_ATTRIBUTE).is_some());
-                if is_known || !pledge.disks.is_empty() {
+                if has_recorded_disks || !expiry_policy.disks.is_empty() {
                     state.set(
                         SBD_DISKS_ATTRIBUTE,
-                        &format!("{incarnation}:{}", pledge.disks),
+                        &format!("{incarnation}:{}", expiry_policy.disks),
                     );
                 }
             }
-            let known = state_of(cib, id).and_then(|s| s.get("incarnation"));
-            if known != Some(incarnation.to_string().as_str()) && !seeded(Bug::KeepOldHistory) {
+            let recorded_incarnation = state_of(cib, id).and_then(|s| s.get("incarnation"));
+            if recorded_incarnation != Some(incarnation.to_string().as_str())
+                && !seeded(Bug::KeepOldHistory)
+            {
                 // New daemon incarnation: the node must be probed again, even if startup probes are
                 // disabled, and also after fencing, which may have been a manual confirmation.
                 let id = id.to_string();
@@ -254,7 +263,7 @@ pub(super) fn membership_commands(
                 if !keeps_attributes {
                     commands.push(erase_status_element(&id, "transient_attributes"));
                 }
-                if known.is_some() {
+                if recorded_incarnation.is_some() {
                     state.set(PROBE_ALL, "true");
                 }
             }
@@ -308,19 +317,19 @@ pub(super) fn is_known_dead(state: &Element) -> bool {
 pub(super) fn fenced_commands(
     id: &str,
     name: &NodeName,
-    life: Option<u64>,
-    by: &str,
+    incarnation: Option<u64>,
+    delegate: &str,
 ) -> Vec<Command> {
     let mut state = Element::new("node_state")
         .with("id", id)
         .with("uname", name.as_str())
         .with("crm-debug-origin", "fencing")
         .with("expected", "down")
-        .with("proof", by);
+        .with("proof", delegate);
     minority::mark_offline(&mut state);
-    if let Some(life) = life {
-        state.set("incarnation", &life.to_string());
-        state.set("fenced-incarnation", &life.to_string());
+    if let Some(incarnation) = incarnation {
+        state.set("incarnation", &incarnation.to_string());
+        state.set("fenced-incarnation", &incarnation.to_string());
     }
     let mut commands: Vec<Command> = erase_node_status(id).collect();
     if seeded(Bug::FencedKeepsHistory) {
@@ -336,32 +345,32 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
     let Some(node) = &action.node else {
         return Vec::new();
     };
-    let place = NodeIdentity {
+    let identity = NodeIdentity {
         remote,
         ..NodeIdentity::new(&node.uuid, node.name.clone())
     };
     let since = Some(now_s.to_string());
     let digests = |name| action.meta(name).map(str::to_owned);
-    let known = [
+    let attributes = [
         ("#node-unfenced", since),
         ("#digests-all", digests("digests_all")),
         ("#digests-secure", digests("digests_secure")),
     ];
-    let known = known
+    let attributes = attributes
         .iter()
         .filter_map(|(name, value)| Some((name, value.as_deref()?)));
-    known
-        .map(|(name, value)| attribute::set(&place, None, name, Some(value)))
+    attributes
+        .map(|(name, value)| attribute::set(&identity, None, name, Some(value)))
         .collect()
 }
 
 /// Like [`fenced_commands`], for a remote node. It has no membership to end, but the policy engine
 /// checks the `node_fenced` attribute. Writes still pending on its connection host predate the
 /// fencing and must not be applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
-pub(super) fn remote_fenced_commands(name: &NodeName, by: &str, now_s: i64) -> Vec<Command> {
+pub(super) fn remote_fenced_commands(name: &NodeName, delegate: &str, now_s: i64) -> Vec<Command> {
     let state = remote_down_state(name)
         .with("node_fenced", now_s.to_string())
-        .with("proof", by);
+        .with("proof", delegate);
     let mut commands = reset_state_commands(name, state);
     commands.push(super::ownership::release_all(name.as_str()));
     commands

@@ -62,21 +62,21 @@ pub struct CoordinatorMachine {
     started: Option<Mono>,
     authority: CommandAuthority,
     uuid: String,
-    reigns: u32,
+    authority_changes: u32,
     cib: Cib,
     members: BTreeMap<NodeId, NodeName>,
     peers: BTreeMap<NodeId, PeerLiveness>,
     /// The latest incarnation seen of each node, which may not be in the CIB yet.
-    lives: BTreeMap<NodeId, u64>,
+    incarnations: BTreeMap<NodeId, u64>,
     /// The fenced incarnation of each node, which may not be in the CIB yet.
-    ended: BTreeMap<NodeId, u64>,
+    fenced_incarnations: BTreeMap<NodeId, u64>,
     /// The lease-expiry policy that each node reported.
-    pledges: BTreeMap<NodeId, LeaseExpiryPolicy>,
+    expiry_policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
     state: State,
     /// The reason for a pending policy engine run, if any.
-    want_plan: Option<PlanReason>,
+    pending_plan: Option<PlanReason>,
     /// The reason for the last policy engine run.
-    asked_because: PlanReason,
+    last_plan_reason: PlanReason,
     repeats: RepeatTracker,
     next_plan: u64,
     next_transition: i64,
@@ -84,14 +84,14 @@ pub struct CoordinatorMachine {
     writes: BTreeMap<WriteId, WritePurpose>,
     recheck_at: Option<Mono>,
     /// End of the `transition-delay` period during which further changes are batched.
-    gathers_until: Option<Mono>,
+    transition_delay_until: Option<Mono>,
     /// Failed fencing attempts per node since the last success. // rules/cluster §12.1
     fencing_failures: BTreeMap<NodeName, u32>,
     /// Pending operations that another coordinator ordered, as (node, resource).
     foreign: BTreeSet<(String, String)>,
     /// This coordinator's commands, by node and resource, that were abandoned when the node became
     /// unresponsive.
-    given_up: BTreeMap<(String, String), (OpKey, TransitionKey)>,
+    abandoned: BTreeMap<(String, String), (OpKey, TransitionKey)>,
     /// Whether all members maintain the ownership record, so that starts are checked against it.
     checks_ownership: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
@@ -116,21 +116,21 @@ pub struct CoordinatorMachine {
 enum State {
     Idle,
     Planning(u64),
-    Walking(Box<Transition>),
+    Executing(Box<Transition>),
 }
 
 #[derive(Debug)]
 struct Transition {
     number: i64,
     began: Mono,
-    walk: GraphExecution,
+    execution: GraphExecution,
     abort: Option<Abort>,
     /// This node's own shutdown, deferred until all other actions are done.
-    leave_last: Option<TransitionKey>,
+    deferred_shutdown: Option<TransitionKey>,
     /// Nodes that are taken down by actions of this graph that have already started.
     downed: Vec<String>,
     /// The incarnation that each started fencing action targets.
-    shots: BTreeMap<ActionId, FencingTarget>,
+    fencing_targets: BTreeMap<ActionId, FencingTarget>,
 }
 
 /// The incarnation that a fencing action targets. Fencing ends every incarnation seen before it was
@@ -139,9 +139,9 @@ struct Transition {
 #[derive(Debug, Clone, Copy, Default)]
 struct FencingTarget {
     /// The latest incarnation seen.
-    life: Option<u64>,
+    latest_incarnation: Option<u64>,
     /// The incarnation recorded in the `node_state`.
-    entry: Option<u64>,
+    recorded_incarnation: Option<u64>,
 }
 
 /// The purpose of a CIB write.
@@ -169,26 +169,26 @@ impl CoordinatorMachine {
             started: None,
             authority: CommandAuthority::None,
             uuid: String::new(),
-            reigns: 0,
+            authority_changes: 0,
             cib: Cib::empty(),
             members: BTreeMap::new(),
             peers: BTreeMap::new(),
-            lives: BTreeMap::new(),
-            ended: BTreeMap::new(),
-            pledges: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
+            fenced_incarnations: BTreeMap::new(),
+            expiry_policies: BTreeMap::new(),
             state: State::Idle,
-            want_plan: None,
-            asked_because: PlanReason::News,
+            pending_plan: None,
+            last_plan_reason: PlanReason::StateChanged,
             repeats: RepeatTracker::default(),
             next_plan: 1,
             next_transition: 0,
             next_write: 1,
             writes: BTreeMap::new(),
             recheck_at: None,
-            gathers_until: None,
+            transition_delay_until: None,
             fencing_failures: BTreeMap::new(),
             foreign: BTreeSet::new(),
-            given_up: BTreeMap::new(),
+            abandoned: BTreeMap::new(),
             checks_ownership: false,
             is_blocked: false,
             probed_again: BTreeSet::new(),
@@ -211,30 +211,36 @@ impl CoordinatorMachine {
         match event {
             Event::Authority(authority, cib) => self.on_authority(authority, cib, effects),
             Event::Members(members) => {
-                let known = std::mem::replace(&mut self.members, members.into_iter().collect());
+                let previous = std::mem::replace(&mut self.members, members.into_iter().collect());
                 self.peers.retain(|id, _| self.members.contains_key(id));
-                self.lives.retain(|id, _| self.members.contains_key(id));
-                self.ended.retain(|id, _| self.members.contains_key(id));
+                self.incarnations
+                    .retain(|id, _| self.members.contains_key(id));
+                self.fenced_incarnations
+                    .retain(|id, _| self.members.contains_key(id));
                 self.ensure_nodes(effects);
-                self.record_new_members(&known, effects);
+                self.record_new_members(&previous, effects);
             }
             Event::Peer(id, peer) => {
                 self.announced.remove(&id);
                 self.on_peer(id, peer, effects);
             }
-            Event::Pledged(id, pledge) => drop(self.pledges.insert(id, pledge)),
+            Event::Pledged(id, expiry_policy) => {
+                drop(self.expiry_policies.insert(id, expiry_policy))
+            }
             Event::OwnershipKept => self.checks_ownership = true,
             Event::Started(id, startup) => {
                 if self
                     .startups
                     .insert(id, startup)
-                    .is_some_and(|known| known != startup)
+                    .is_some_and(|previous| previous != startup)
                 {
                     self.announced.insert(id);
                 }
             }
             Event::Lapsed(id, lapse) => self.on_lapse(id, lapse, effects),
-            Event::PlanFailed { plan, why } => self.on_plan_failed(now, plan, why, effects),
+            Event::PlanFailed { plan, why: reason } => {
+                self.on_plan_failed(now, plan, reason, effects)
+            }
             Event::CibChanged { before, after } => self.on_cib(&before, after, effects),
             Event::Planned { plan, graph } => self.on_planned(now, plan, *graph, effects),
             Event::Written { id, result } => self.on_written(id, result, effects),
@@ -245,7 +251,7 @@ impl CoordinatorMachine {
                     self.confirm(id);
                 }
             }
-            Event::NotDone { key, why } => self.on_not_executed(&key, &why, effects),
+            Event::NotDone { key, why: reason } => self.on_not_executed(&key, &reason, effects),
             Event::Missed => self.on_missed_changes(effects),
             Event::Tick => {}
         }
@@ -259,14 +265,14 @@ impl CoordinatorMachine {
             return None;
         }
         let deadline = match &self.state {
-            State::Walking(t) => t.walk.next_deadline(),
+            State::Executing(t) => t.execution.next_deadline(),
             _ => None,
         };
-        let late = self
+        let grace_deadline = self
             .startup_grace_deadline()
             .filter(|end| *end > now && self.has_unseen_member());
-        let gathers = self.gathers_until.filter(|end| *end > now);
-        [deadline, self.recheck_at, gathers, late]
+        let delay_deadline = self.transition_delay_until.filter(|end| *end > now);
+        [deadline, self.recheck_at, delay_deadline, grace_deadline]
             .into_iter()
             .flatten()
             .min()
@@ -275,11 +281,11 @@ impl CoordinatorMachine {
     /// Returns the coordinator's status.
     pub fn picture(&self) -> CoordinatorStatus {
         let in_flight = match &self.state {
-            State::Walking(t) => t.walk.in_flight().map(Action::told).collect(),
+            State::Executing(t) => t.execution.in_flight().map(Action::told).collect(),
             _ => Vec::new(),
         };
         CoordinatorStatus {
-            busy: !matches!(self.state, State::Idle) || self.want_plan.is_some(),
+            busy: !matches!(self.state, State::Idle) || self.pending_plan.is_some(),
             transition: self.next_transition,
             recheck_at: self.recheck_at,
             in_flight,
@@ -303,23 +309,23 @@ impl CoordinatorMachine {
         }
         // Nothing carries over from the previous authority: the new one starts from the CIB alone.
         self.authority = authority;
-        self.reigns += 1;
-        self.uuid = uuid_of(self.settings.seed, self.reigns);
+        self.authority_changes += 1;
+        self.uuid = uuid_of(self.settings.seed, self.authority_changes);
         self.state = State::Idle;
         self.writes.clear();
-        self.want_plan = None;
+        self.pending_plan = None;
         self.recheck_at = None;
-        self.gathers_until = None;
+        self.transition_delay_until = None;
         self.fencing_failures.clear();
         self.repeats.reset();
-        self.given_up.clear();
+        self.abandoned.clear();
         self.scan_foreign_operations();
         // The failure detector reports all peers again under the new authority. A lease that
         // expired long ago proves nothing about the current one.
         self.peers.clear();
-        self.lives.clear();
-        self.ended.clear();
-        self.pledges.clear();
+        self.incarnations.clear();
+        self.fenced_incarnations.clear();
+        self.expiry_policies.clear();
         self.startups.clear();
         self.announced.clear();
         self.evicted.clear();
@@ -331,20 +337,20 @@ impl CoordinatorMachine {
             CommandAuthority::Leader(term) => {
                 effects.push(Effect::Say(format!("this node became DC in term {term}")));
                 self.write_initial_state(effects);
-                self.request_plan(PlanReason::News);
+                self.request_plan(PlanReason::StateChanged);
             }
             CommandAuthority::Alone(_) => {
                 effects.push(Effect::Say(
                     "quorum lost: applying no-quorum-policy locally".into(),
                 ));
-                self.request_plan(PlanReason::News);
+                self.request_plan(PlanReason::StateChanged);
             }
         }
     }
 
     /// Requests a plan. Of several reasons, the most significant is kept.
-    fn request_plan(&mut self, why: PlanReason) {
-        self.want_plan = self.want_plan.max(Some(why));
+    fn request_plan(&mut self, reason: PlanReason) {
+        self.pending_plan = self.pending_plan.max(Some(reason));
     }
 
     /// Aborts the current transition, if any. The abort's completion decides whether the policy
@@ -352,8 +358,8 @@ impl CoordinatorMachine {
     fn abort(&mut self, abort: Abort, detail: &str, effects: &mut Vec<Effect>) {
         let restart = abort.completion == Completion::Restart;
         match &mut self.state {
-            State::Walking(_) if seeded(Bug::NoAbort) => {}
-            State::Walking(t) => {
+            State::Executing(_) if seeded(Bug::NoAbort) => {}
+            State::Executing(t) => {
                 if t.abort.is_none() {
                     effects.push(Effect::Say(format!(
                         "transition {} aborted: {}{}{detail}",
@@ -363,11 +369,13 @@ impl CoordinatorMachine {
                     )));
                 }
                 match &mut t.abort {
-                    Some(already) => already.join(abort),
+                    Some(existing) => existing.join(abort),
                     none => *none = Some(abort),
                 }
             }
-            State::Idle | State::Planning(_) if restart => self.request_plan(PlanReason::News),
+            State::Idle | State::Planning(_) if restart => {
+                self.request_plan(PlanReason::StateChanged)
+            }
             State::Idle | State::Planning(_) => {}
         }
     }
@@ -385,16 +393,16 @@ impl CoordinatorMachine {
         self.advance_transition(now, effects);
         if matches!(self.state, State::Idle) && self.recheck_at.is_some_and(|at| at <= now) {
             self.recheck_at = None;
-            self.request_plan(PlanReason::TimePassed);
+            self.request_plan(PlanReason::TimerExpired);
         }
         if matches!(self.state, State::Idle)
             && self.may_plan(now)
             && self.has_transition_delay_elapsed(now)
-            && let Some(why) = self.want_plan.take()
+            && let Some(reason) = self.pending_plan.take()
         {
             let plan = self.next_plan;
             self.next_plan += 1;
-            self.asked_because = why;
+            self.last_plan_reason = reason;
             self.state = State::Planning(plan);
             let (cib, transition) = (self.planning_input(), self.next_transition);
             effects.push(Effect::Plan {
@@ -420,22 +428,22 @@ impl CoordinatorMachine {
     /// Whether `transition-delay` has elapsed since the first change. A node without quorum does
     /// not wait.
     fn has_transition_delay_elapsed(&mut self, now: Mono) -> bool {
-        let delays = matches!(self.authority, CommandAuthority::Leader(_));
-        let news = delays && self.want_plan == Some(PlanReason::News);
-        let delay_ms = options::duration_ms(&self.cib, "transition-delay").filter(|_| news);
-        let over = delay_ms.is_none_or(|ms| {
-            let until = *self.gathers_until.get_or_insert(now.plus(ms));
+        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
+        let is_delayed = is_leader && self.pending_plan == Some(PlanReason::StateChanged);
+        let delay_ms = options::duration_ms(&self.cib, "transition-delay").filter(|_| is_delayed);
+        let elapsed = delay_ms.is_none_or(|ms| {
+            let until = *self.transition_delay_until.get_or_insert(now.plus(ms));
             until <= now
         });
-        if over {
-            self.gathers_until = None;
+        if elapsed {
+            self.transition_delay_until = None;
         }
-        over
+        elapsed
     }
 
     /// Handles a policy engine panic. The same input may panic on every node, but it may also have
     /// changed by the next attempt.
-    fn on_plan_failed(&mut self, now: Mono, plan: u64, why: String, effects: &mut Vec<Effect>) {
+    fn on_plan_failed(&mut self, now: Mono, plan: u64, reason: String, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
             return;
         }
@@ -443,8 +451,8 @@ impl CoordinatorMachine {
         self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
         // The first failure may be caused by this node's policy cache, which the planner has since
         // discarded, so retry immediately.
-        match self.plan_failure.replace(why) {
-            None => self.request_plan(PlanReason::News),
+        match self.plan_failure.replace(reason) {
+            None => self.request_plan(PlanReason::StateChanged),
             Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),
         }
         if self.hand_over_after.take_if(|at| *at <= now).is_some() {
@@ -459,7 +467,7 @@ impl CoordinatorMachine {
         self.state = State::Idle;
         (self.plan_failure, self.hand_over_after) = (None, None);
         self.is_blocked = false;
-        if self.want_plan.is_some() {
+        if self.pending_plan.is_some() {
             return; // The input changed during planning: `drive` replans.
         }
         self.set_recheck(now, &graph);
@@ -471,7 +479,7 @@ impl CoordinatorMachine {
             });
             return;
         }
-        if let Some(wait_ms) = self.repeats.record_plan(&graph, self.asked_because) {
+        if let Some(wait_ms) = self.repeats.record_plan(&graph, self.last_plan_reason) {
             let at = now.plus(wait_ms);
             self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
             effects.push(Effect::Say(format!(
@@ -487,70 +495,73 @@ impl CoordinatorMachine {
             "transition {number}: {}",
             describe_graph(&graph)
         )));
-        self.state = State::Walking(Box::new(Transition {
+        self.state = State::Executing(Box::new(Transition {
             number,
             began: now,
-            walk: GraphExecution::new(graph),
+            execution: GraphExecution::new(graph),
             abort: None,
-            leave_last: None,
+            deferred_shutdown: None,
             downed: Vec::new(),
-            shots: BTreeMap::new(),
+            fencing_targets: BTreeMap::new(),
         }));
     }
 
     /// Starts all ready actions and ends the transition when none is in flight.
     fn advance_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let (held, gated) = (self.held_resources(), self.ownership_cib());
-        let State::Walking(t) = &mut self.state else {
+        let (held, ownership_cib) = (self.held_resources(), self.ownership_cib());
+        let State::Executing(t) = &mut self.state else {
             return;
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
         let limits = ConcurrencyLimits {
             // Stop budgets assume that independent resources stop in parallel.
             exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
-            batch: usize::try_from(t.walk.graph.batch_limit).unwrap_or(0),
+            batch: usize::try_from(t.execution.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {
                 Ok(0) | Err(_) => self.settings.actions_per_node.max(1),
                 Ok(limit) => limit,
             },
-            migrations: usize::try_from(t.walk.graph.migration_limit)
+            migrations: usize::try_from(t.execution.graph.migration_limit)
                 .ok()
                 .filter(|n| *n > 0),
         };
-        let cluster_delay = t.walk.graph.cluster_delay.ms;
-        let fencing = t.walk.graph.fencing_timeout.ms;
+        let cluster_delay = t.execution.graph.cluster_delay.ms;
+        let fencing = t.execution.graph.fencing_timeout.ms;
         let deadline =
             |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
         loop {
-            let State::Walking(t) = &mut self.state else {
+            let State::Executing(t) = &mut self.state else {
                 return;
             };
-            let floor = t.abort.as_ref().map(|a| a.priority);
-            let gate = OwnershipCheck {
-                cib: gated.as_ref(),
+            let min_priority = t.abort.as_ref().map(|a| a.priority);
+            let check = OwnershipCheck {
+                cib: ownership_cib.as_ref(),
                 peers: &self.peers,
             };
-            let blocked = |action: &Action| !gate.blockers(action).is_empty();
-            let Some(action) = t.walk.begin_next(&limits, floor, &held, blocked, deadline) else {
+            let blocked = |action: &Action| !check.blockers(action).is_empty();
+            let Some(action) =
+                t.execution
+                    .begin_next(&limits, min_priority, &held, blocked, deadline)
+            else {
                 break;
             };
             self.start_action(now, action, effects);
         }
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             return;
         };
-        if t.walk.in_flight().next().is_some() {
+        if t.execution.in_flight().next().is_some() {
             return;
         }
         if t.abort.is_none() {
-            let gate = OwnershipCheck {
-                cib: gated.as_ref(),
+            let check = OwnershipCheck {
+                cib: ownership_cib.as_ref(),
                 peers: &self.peers,
             };
-            if t.walk.waits_for(&held)
-                || t.walk
+            if t.execution.waits_for(&held)
+                || t.execution
                     .ready_actions()
-                    .any(|it| gate.is_blocked_until_expiry(it))
+                    .any(|it| check.is_blocked_until_expiry(it))
             {
                 return;
             }
@@ -560,11 +571,11 @@ impl CoordinatorMachine {
     }
 
     fn finish_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let State::Walking(t) = std::mem::replace(&mut self.state, State::Idle) else {
+        let State::Executing(t) = std::mem::replace(&mut self.state, State::Idle) else {
             return;
         };
         effects.push(Effect::Walked {
-            result: match (&t.abort, t.walk.is_complete()) {
+            result: match (&t.abort, t.execution.is_complete()) {
                 (Some(_), _) => "aborted",
                 (None, true) => "complete",
                 (None, false) => "failed",
@@ -573,21 +584,21 @@ impl CoordinatorMachine {
         });
         let completion = t.abort.as_ref().map_or(Completion::Done, |a| a.completion);
         match completion {
-            Completion::Restart => self.request_plan(PlanReason::News),
+            Completion::Restart => self.request_plan(PlanReason::StateChanged),
             Completion::Done | Completion::Stop => {
-                let how = if t.walk.is_complete() {
+                let outcome = if t.execution.is_complete() {
                     "complete"
                 } else {
                     "stopped"
                 };
-                effects.push(Effect::Say(format!("transition {} {how}", t.number)));
-                if let Some(key) = t.leave_last {
+                effects.push(Effect::Say(format!("transition {} {outcome}", t.number)));
+                if let Some(key) = t.deferred_shutdown {
                     effects.push(Effect::Tell(
                         self.settings.me,
                         key,
                         NodeLevelAction::Shutdown,
                     ));
-                } else if completion == Completion::Done && t.walk.completed_real_action() {
+                } else if completion == Completion::Done && t.execution.completed_real_action() {
                     // Replan until the graph is empty, which confirms that the desired state was
                     // reached.
                     self.request_plan(PlanReason::Complete);
@@ -598,18 +609,18 @@ impl CoordinatorMachine {
 
     /// Returns the action id if the key belongs to the current transition.
     fn current_action_id(&self, key: &TransitionKey) -> Option<ActionId> {
-        let State::Walking(t) = &self.state else {
+        let State::Executing(t) = &self.state else {
             return None;
         };
         (key.uuid == self.uuid && key.transition == t.number)
             .then(|| u32::try_from(key.action).ok().map(ActionId))
             .flatten()
-            .filter(|id| t.walk.action(*id).is_some())
+            .filter(|id| t.execution.action(*id).is_some())
     }
 
     fn confirm(&mut self, id: ActionId) {
-        if let State::Walking(t) = &mut self.state {
-            t.walk.confirm(id);
+        if let State::Executing(t) = &mut self.state {
+            t.execution.confirm(id);
         }
     }
 
@@ -626,19 +637,19 @@ impl CoordinatorMachine {
         };
         match (purpose, result) {
             (WritePurpose::Confirms(action, transition), Ok(())) => {
-                if matches!(&self.state, State::Walking(t) if t.number == transition) {
+                if matches!(&self.state, State::Executing(t) if t.number == transition) {
                     self.confirm(action);
                 }
             }
             (_, Ok(())) => {}
-            (_, Err(why)) => self.abort(Abort::restart("CIB update failed"), &why, effects),
+            (_, Err(reason)) => self.abort(Abort::restart("CIB update failed"), &reason, effects),
         }
     }
 }
 
 /// Returns a UUID that is unique to this coordinator and this period of authority.
-fn uuid_of(seed: u128, reign: u32) -> String {
-    let bits = (seed & !0xffff_ffff) | u128::from(reign);
+fn uuid_of(seed: u128, authority_changes: u32) -> String {
+    let bits = (seed & !0xffff_ffff) | u128::from(authority_changes);
     uuid::Builder::from_random_bytes(bits.to_be_bytes())
         .into_uuid()
         .to_string()

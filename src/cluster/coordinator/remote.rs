@@ -53,22 +53,22 @@ pub(crate) fn remote_node_names(cib: &Cib) -> impl Iterator<Item = &str> {
 /// Whether the latest result, or an operation pending since, leaves the resource active.
 /// // rules/cluster §13.6
 fn is_active(entries: &[Entry]) -> bool {
-    let begins = |entry: &Entry| {
-        let begins = matches!(
+    let activates = |entry: &Entry| {
+        let activates = matches!(
             entry.op.task,
             Verb::Start | Verb::Promote | Verb::MigrateFrom
         );
-        entry.is_pending() && begins
+        entry.is_pending() && activates
     };
-    if entries.iter().any(begins) {
+    if entries.iter().any(activates) {
         return true;
     }
     let done = entries.iter().filter(|entry| !entry.is_pending());
     let Some(last) = done.max_by_key(|entry| entry.call_id) else {
         return false;
     };
-    let gone = matches!(last.op.task, Verb::Stop | Verb::MigrateTo) && last.rc == 0;
-    !(gone || matches!(last.rc, 5..=7))
+    let stopped = matches!(last.op.task, Verb::Stop | Verb::MigrateTo) && last.rc == 0;
+    !(stopped || matches!(last.rc, 5..=7))
 }
 
 #[cfg(test)]

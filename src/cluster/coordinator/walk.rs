@@ -30,7 +30,7 @@ pub(super) struct GraphExecution {
     /// Inputs not yet done, per synapse.
     open_inputs: Vec<usize>,
     /// Synapses that wait for an action.
-    then: BTreeMap<ActionId, Vec<usize>>,
+    dependents: BTreeMap<ActionId, Vec<usize>>,
     by_action: BTreeMap<ActionId, usize>,
     /// Ready synapses in dispatch order, which is independent of the order of results.
     ready: BTreeSet<DispatchOrder>,
@@ -40,7 +40,7 @@ pub(super) struct GraphExecution {
 /// without quorum must stop everything in time even if it has a thousand probes to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DispatchOrder {
-    later: bool,
+    is_deferred: bool,
     /// The synapse's index in the graph.
     synapse: usize,
 }
@@ -49,7 +49,7 @@ impl DispatchOrder {
     fn new(graph: &Graph, synapse: usize) -> Self {
         let task = &graph.synapses[synapse].action.task;
         Self {
-            later: !matches!(task, Task::Resource(Verb::Stop | Verb::Demote)),
+            is_deferred: !matches!(task, Task::Resource(Verb::Stop | Verb::Demote)),
             synapse,
         }
     }
@@ -71,7 +71,7 @@ pub(super) struct ConcurrencyLimits {
 impl GraphExecution {
     pub(super) fn new(graph: Graph) -> Self {
         let mut by_action = BTreeMap::new();
-        let mut then: BTreeMap<ActionId, Vec<usize>> = BTreeMap::new();
+        let mut dependents: BTreeMap<ActionId, Vec<usize>> = BTreeMap::new();
         let mut open_inputs = Vec::with_capacity(graph.synapses.len());
         for (i, synapse) in graph.synapses.iter().enumerate() {
             by_action.insert(synapse.action.id, i);
@@ -79,10 +79,10 @@ impl GraphExecution {
         let mut ready = BTreeSet::new();
         for (i, synapse) in graph.synapses.iter().enumerate() {
             // An input that is not in the graph never completes, so its dependents never run.
-            let forgotten = usize::from(seeded(Bug::DropGraphEdge) && !synapse.inputs.is_empty());
-            let open = synapse.inputs.len() - forgotten;
-            for input in synapse.inputs.iter().skip(forgotten) {
-                then.entry(*input).or_default().push(i);
+            let dropped = usize::from(seeded(Bug::DropGraphEdge) && !synapse.inputs.is_empty());
+            let open = synapse.inputs.len() - dropped;
+            for input in synapse.inputs.iter().skip(dropped) {
+                dependents.entry(*input).or_default().push(i);
             }
             open_inputs.push(open);
             if open == 0 {
@@ -95,7 +95,7 @@ impl GraphExecution {
             states,
             in_flight: BTreeMap::new(),
             open_inputs,
-            then,
+            dependents,
             by_action,
             ready,
         }
@@ -107,15 +107,15 @@ impl GraphExecution {
     pub(super) fn begin_next(
         &mut self,
         limits: &ConcurrencyLimits,
-        floor: Option<i64>,
+        min_priority: Option<i64>,
         held: &BTreeSet<String>,
         blocked: impl Fn(&Action) -> bool,
         deadline: impl Fn(&Action) -> Mono,
     ) -> Option<Action> {
         let below_batch = limits.batch == 0 || self.in_flight.len() < limits.batch;
-        let turn = self.ready.iter().copied().find(|turn| {
-            let synapse = &self.graph.synapses[turn.synapse];
-            if floor.is_some_and(|floor| i64::from(synapse.priority) < floor) {
+        let candidate = self.ready.iter().copied().find(|candidate| {
+            let synapse = &self.graph.synapses[candidate.synapse];
+            if min_priority.is_some_and(|min_priority| i64::from(synapse.priority) < min_priority) {
                 return false;
             }
             if synapse.action.task == Verb::Promote && self.has_pending_probe(&synapse.action)
@@ -123,18 +123,18 @@ impl GraphExecution {
             {
                 return false;
             }
-            let going_down = [Verb::Stop, Verb::Demote, Verb::Notify];
+            let exempt_verbs = [Verb::Stop, Verb::Demote, Verb::Notify];
             let is_exempt = limits.exempts_stops
-                && going_down
+                && exempt_verbs
                     .into_iter()
                     .any(|verb| synapse.action.task == verb);
             let has_room = || below_batch && self.node_has_capacity(&synapse.action, limits);
             synapse.action.kind == ActionKind::Pseudo
                 || ((is_exempt || has_room()) && !blocked(&synapse.action))
         })?;
-        self.ready.remove(&turn);
-        let action = self.graph.synapses[turn.synapse].action.clone();
-        self.in_flight.insert(turn.synapse, deadline(&action));
+        self.ready.remove(&candidate);
+        let action = self.graph.synapses[candidate.synapse].action.clone();
+        self.in_flight.insert(candidate.synapse, deadline(&action));
         Some(action)
     }
 
@@ -148,7 +148,7 @@ impl GraphExecution {
     pub(super) fn ready_actions(&self) -> impl Iterator<Item = &Action> {
         self.ready
             .iter()
-            .map(|turn| &self.graph.synapses[turn.synapse].action)
+            .map(|candidate| &self.graph.synapses[candidate.synapse].action)
     }
 
     /// Whether a probe of any instance of this resource is in flight or ready. It may find a
@@ -156,17 +156,17 @@ impl GraphExecution {
     /// before the start of the same instance.
     fn has_pending_probe(&self, action: &Action) -> bool {
         let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
-        let of = base(action);
+        let resource = base(action);
         self.ready_actions()
             .chain(self.in_flight())
-            .any(|a| a.task == Verb::Monitor && a.interval_ms() == 0 && base(a) == of)
+            .any(|a| a.task == Verb::Monitor && a.interval_ms() == 0 && base(a) == resource)
     }
 
     fn node_has_capacity(&self, action: &Action, limits: &ConcurrencyLimits) -> bool {
         if action.kind != ActionKind::Resource {
             return true;
         }
-        let ends = involved_nodes(action);
+        let nodes = involved_nodes(action);
         let busy = |node: &str, migrations: bool| {
             self.in_flight()
                 .filter(|a| a.kind == ActionKind::Resource && is_migration(a) == migrations)
@@ -176,9 +176,9 @@ impl GraphExecution {
         if is_migration(action) {
             return limits
                 .migrations
-                .is_none_or(|limit| ends.iter().all(|node| busy(node, true) < limit));
+                .is_none_or(|limit| nodes.iter().all(|node| busy(node, true) < limit));
         }
-        ends.iter().all(|node| busy(node, false) < limits.per_node)
+        nodes.iter().all(|node| busy(node, false) < limits.per_node)
     }
 
     /// Returns the in-flight actions.
@@ -225,7 +225,7 @@ impl GraphExecution {
             return;
         }
         self.close_synapse(i, SynapseState::Done);
-        for &t in self.then.get(&id).into_iter().flatten() {
+        for &t in self.dependents.get(&id).into_iter().flatten() {
             self.open_inputs[t] -= 1;
             if self.open_inputs[t] == 0 && self.states[t] == SynapseState::Open {
                 self.ready.insert(DispatchOrder::new(&self.graph, t));
@@ -278,11 +278,11 @@ impl GraphExecution {
 }
 
 fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
-    let brings_up = matches!(
+    let activates = matches!(
         action.task,
         Task::Resource(Verb::Start | Verb::Promote | Verb::MigrateTo)
     );
-    let rsc = action.rsc.as_ref().filter(|_| brings_up);
+    let rsc = action.rsc.as_ref().filter(|_| activates);
     rsc.is_some_and(|rsc| held.contains(rsc.id.base()))
 }
 
@@ -296,12 +296,12 @@ fn is_migration(action: &Action) -> bool {
 /// Returns the nodes whose limits an action counts against.
 fn involved_nodes(action: &Action) -> Vec<&str> {
     if is_migration(action) {
-        let ends: Vec<&str> = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"]
+        let nodes: Vec<&str> = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"]
             .iter()
             .filter_map(|name| action.attribute(name))
             .collect();
-        if !ends.is_empty() {
-            return ends;
+        if !nodes.is_empty() {
+            return nodes;
         }
     }
     action
@@ -336,7 +336,7 @@ mod tests {
         GraphExecution::new(graph::read(&root).expect("a graph"))
     }
 
-    fn begun(walk: &mut GraphExecution, limits: ConcurrencyLimits) -> Vec<String> {
+    fn start_ready_actions(walk: &mut GraphExecution, limits: ConcurrencyLimits) -> Vec<String> {
         let next = || {
             walk.begin_next(
                 &limits,
@@ -359,24 +359,30 @@ mod tests {
             migrations: None,
         };
         let all = ["a_start n1", "b_start n1", "c_stop n1", "d_start n2"];
-        assert_eq!(begun(&mut walk(&all), none).len(), 4);
+        assert_eq!(start_ready_actions(&mut walk(&all), none).len(), 4);
         let batch = ConcurrencyLimits { batch: 2, ..none };
-        assert_eq!(begun(&mut walk(&all), batch), ["c_stop_0", "a_start_0"]);
+        assert_eq!(
+            start_ready_actions(&mut walk(&all), batch),
+            ["c_stop_0", "a_start_0"]
+        );
         let per_node = ConcurrencyLimits {
             per_node: 1,
             ..none
         };
         let mut one_each = walk(&all);
-        assert_eq!(begun(&mut one_each, per_node), ["c_stop_0", "d_start_0"]);
+        assert_eq!(
+            start_ready_actions(&mut one_each, per_node),
+            ["c_stop_0", "d_start_0"]
+        );
         one_each.confirm(ActionId(3));
-        assert_eq!(begun(&mut one_each, per_node), ["a_start_0"]);
+        assert_eq!(start_ready_actions(&mut one_each, per_node), ["a_start_0"]);
         let migrations = ConcurrencyLimits {
             migrations: Some(1),
             ..none
         };
         let moves = ["a_migrate_to n1", "b_migrate_to n1", "c_start n1"];
         assert_eq!(
-            begun(&mut walk(&moves), migrations),
+            start_ready_actions(&mut walk(&moves), migrations),
             ["a_migrate_to_0", "c_start_0"]
         );
     }

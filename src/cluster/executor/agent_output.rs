@@ -46,22 +46,22 @@ pub struct FailureOutput {
 #[derive(Debug, Default)]
 pub struct RunOutput {
     /// The last lines of output, if the run failed.
-    pub(super) last: Vec<String>,
+    pub(super) last_lines: Vec<String>,
     out: CapturedOutput,
     errors: CapturedOutput,
     secrets: Vec<String>,
 }
 
 impl RunOutput {
-    pub(super) fn new(ended: ProcessOutput, secrets: Vec<String>) -> Self {
-        let last = match ended.how {
+    pub(super) fn new(output: ProcessOutput, secrets: Vec<String>) -> Self {
+        let last_lines = match output.how {
             ProcessExit::Exited(0) => Vec::new(),
-            _ => last_output_lines(&ended, &secrets),
+            _ => last_output_lines(&output, &secrets),
         };
         RunOutput {
-            last,
-            out: ended.stdout,
-            errors: ended.stderr,
+            last_lines,
+            out: output.stdout,
+            errors: output.stderr,
             secrets,
         }
     }
@@ -89,7 +89,7 @@ pub struct AgentOutputStore(Mutex<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     /// Output of runs whose result has not been evaluated yet, at most one per resource.
-    fresh: BTreeMap<RscId, Vec<String>>,
+    unevaluated: BTreeMap<RscId, Vec<String>>,
     failures: VecDeque<FailureOutput>,
 }
 
@@ -100,7 +100,7 @@ impl AgentOutputStore {
             .0
             .lock()
             .expect("the output store lock is not poisoned");
-        inner.fresh.insert(rsc, lines);
+        inner.unevaluated.insert(rsc, lines);
     }
 
     /// Evaluates a run's result and returns a failure report if it failed.
@@ -109,40 +109,40 @@ impl AgentOutputStore {
             .0
             .lock()
             .expect("the output store lock is not poisoned");
-        let lines = inner.fresh.remove(&result.op.rsc).unwrap_or_default();
+        let lines = inner.unevaluated.remove(&result.op.rsc).unwrap_or_default();
         // A probe that finds the resource running or not installed has not failed.
-        let found = matches!(
+        let is_probe_finding = matches!(
             result.rc,
             OcfExit::OK | OcfExit::PROMOTED | OcfExit::NOT_INSTALLED
         );
-        if !result.failed() || result.op.is_probe() && found {
+        if !result.failed() || result.op.is_probe() && is_probe_finding {
             return None;
         }
-        let how = match result.status {
+        let description = match result.status {
             ExecStatus::Done => result.rc.text(),
             status => status.text(),
         };
-        let how = match result.exit_reason.as_str() {
-            "" => how.to_owned(),
-            reason => format!("{how} ({})", sanitize_line(reason)),
+        let description = match result.exit_reason.as_str() {
+            "" => description.to_owned(),
+            reason => format!("{description} ({})", sanitize_line(reason)),
         };
-        let words = FailureOutput {
+        let failure = FailureOutput {
             node: result.node.to_string(),
             rsc: result.op.rsc.to_string(),
             op: result.op.to_string(),
-            how,
+            how: description,
             at_s: now_s,
             lines,
         };
-        if !words.lines.is_empty() {
+        if !failure.lines.is_empty() {
             // A monitor that keeps failing repeats the same output.
-            inner.failures.retain(|older| older.op != words.op);
-            inner.failures.push_back(words.clone());
+            inner.failures.retain(|older| older.op != failure.op);
+            inner.failures.push_back(failure.clone());
             if inner.failures.len() > MAX_FAILURES {
                 inner.failures.pop_front();
             }
         }
-        Some(words)
+        Some(failure)
     }
 
     /// Returns the failures of these resources, oldest first.
@@ -151,19 +151,19 @@ impl AgentOutputStore {
             .0
             .lock()
             .expect("the output store lock is not poisoned");
-        let own = inner
+        let matching = inner
             .failures
             .iter()
-            .filter(|words| rscs.contains(&words.rsc));
-        own.cloned().collect()
+            .filter(|failure| rscs.contains(&failure.rsc));
+        matching.cloned().collect()
     }
 }
 
 /// Returns the last lines of a process's output, standard error last, with terminal control
 /// sequences removed and these secrets masked.
-pub(super) fn last_output_lines(ended: &ProcessOutput, secrets: &[String]) -> Vec<String> {
+pub(super) fn last_output_lines(output: &ProcessOutput, secrets: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for stream in [&ended.stdout, &ended.stderr] {
+    for stream in [&output.stdout, &output.stderr] {
         let text = mask_secrets(stream, secrets);
         lines.extend(
             text.lines()
@@ -177,7 +177,7 @@ pub(super) fn last_output_lines(ended: &ProcessOutput, secrets: &[String]) -> Ve
 /// Returns the last log lines of a successful run, with secrets masked. `ocf_log` writes them to
 /// standard error. Monitors recur, so only their warnings and errors are returned.
 pub(super) fn log_lines(
-    ended: &ProcessOutput,
+    output: &ProcessOutput,
     secrets: &[String],
     is_monitor: bool,
 ) -> Vec<String> {
@@ -186,7 +186,7 @@ pub(super) fn log_lines(
             .iter()
             .any(|it| line.contains(it))
     };
-    let text = mask_secrets(&ended.stderr, secrets);
+    let text = mask_secrets(&output.stderr, secrets);
     let lines = text.lines().filter(|line| !is_monitor || is_severe(line));
     let mut lines: Vec<String> = lines
         .map(sanitize_line)
@@ -198,19 +198,21 @@ pub(super) fn log_lines(
 /// Returns the values to mask: those loaded from root-only secret files, and those whose parameter
 /// name suggests a secret.
 pub(super) fn secret_values(
-    given: &[(String, String)],
+    configured: &[(String, String)],
     resolved: &[(String, String)],
 ) -> Vec<String> {
     const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
     let is_secret = |name: &str, value: &str| {
         let name = name.to_ascii_lowercase();
-        let reference = given.iter().any(|(its, was)| *its == name && was != value);
-        reference || NAMES.iter().any(|part| name.contains(part))
+        let is_from_secret_file = configured
+            .iter()
+            .any(|(given_name, given_value)| *given_name == name && given_value != value);
+        is_from_secret_file || NAMES.iter().any(|part| name.contains(part))
     };
-    let found = resolved
+    let secrets = resolved
         .iter()
         .filter(|(name, value)| value.len() >= 3 && is_secret(name, value));
-    found.map(|(_, value)| value.clone()).collect()
+    secrets.map(|(_, value)| value.clone()).collect()
 }
 
 /// Sanitizes a line for terminals and logs by removing ANSI escape sequences, other control
@@ -226,8 +228,8 @@ fn sanitize_line(line: &str) -> String {
             chars.next_if(|c| matches!(c, '@'..='~'));
             continue;
         }
-        let turns = matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if c != '\t' && (c.is_control() || turns) {
+        let is_bidi_control = matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if c != '\t' && (c.is_control() || is_bidi_control) {
             continue;
         }
         if count == MAX_LINE_CHARS {
@@ -244,7 +246,7 @@ fn sanitize_line(line: &str) -> String {
 mod tests {
     use super::*;
 
-    fn ended(out: &str, err: &str) -> ProcessOutput {
+    fn process_output(out: &str, err: &str) -> ProcessOutput {
         let captured = |text: &str| {
             let mut captured = CapturedOutput::new(64 * 1024);
             captured.push(text.as_bytes());
@@ -260,26 +262,26 @@ mod tests {
 
     #[test]
     fn strips_control_sequences_and_truncates_long_output() {
-        let said = last_output_lines(
-            &ended(
+        let lines = last_output_lines(
+            &process_output(
                 "starting\r\n",
                 "\u{1b}[31;1mconnection to \u{7}10.0.0.5\u{1b}[0m refused\n\n\u{1b}]0;title\u{7}\u{202e}x\ty\n",
             ),
             &[],
         );
         assert_eq!(
-            said,
+            lines,
             ["starting", "connection to 10.0.0.5 refused", "]0;titlex y"]
         );
         let many: String = (0..100).map(|n| format!("line {n}\n")).collect();
-        let said = last_output_lines(&ended(&many, &"z".repeat(1000)), &[]);
-        assert_eq!((said.len(), said[0].as_str()), (MAX_LINES, "line 81"));
-        assert_eq!(said[MAX_LINES - 1].len(), MAX_LINE_CHARS + 3);
+        let lines = last_output_lines(&process_output(&many, &"z".repeat(1000)), &[]);
+        assert_eq!((lines.len(), lines[0].as_str()), (MAX_LINES, "line 81"));
+        assert_eq!(lines[MAX_LINES - 1].len(), MAX_LINE_CHARS + 3);
     }
 
     #[test]
     fn a_monitor_logs_only_warnings_and_errors() {
-        let run = ended("output", "INFO: up\nWARNING: s3cret lags\n");
+        let run = process_output("output", "INFO: up\nWARNING: s3cret lags\n");
         let lines = |is_monitor| log_lines(&run, &["s3cret".into()], is_monitor);
         assert_eq!(lines(false), ["INFO: up", "WARNING: ****** lags"]);
         assert_eq!(lines(true), ["WARNING: ****** lags"]);
@@ -288,7 +290,7 @@ mod tests {
     #[test]
     fn secrets_are_masked() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        let given = [
+        let configured = [
             pair("key", "lrm://"),
             pair("user", "root"),
             pair("db_password", "swordfish"),
@@ -298,8 +300,11 @@ mod tests {
             pair("user", "root"),
             pair("db_password", "swordfish"),
         ];
-        let secrets = secret_values(&given, &resolved);
-        let said = last_output_lines(&ended("", "login root s3cret swordfish failed\n"), &secrets);
-        assert_eq!(said, ["login root ****** ****** failed"]);
+        let secrets = secret_values(&configured, &resolved);
+        let lines = last_output_lines(
+            &process_output("", "login root s3cret swordfish failed\n"),
+            &secrets,
+        );
+        assert_eq!(lines, ["login root ****** ****** failed"]);
     }
 }

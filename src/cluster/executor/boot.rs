@@ -13,12 +13,12 @@ const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 /// Empties the directories if the machine has rebooted since the last call, whose boot id is stored
 /// in `boot_id_file`. Without that file the directories are kept, because running resources may
 /// need their contents.
-pub(super) fn clear_after_reboot(dirs: &[&Path], mark: &Path) -> io::Result<()> {
-    clear_if_boot_id_differs(dirs, mark, fs::read_to_string(BOOT_ID_PATH)?.trim())
+pub(super) fn clear_after_reboot(dirs: &[&Path], boot_id_file: &Path) -> io::Result<()> {
+    clear_if_boot_id_differs(dirs, boot_id_file, fs::read_to_string(BOOT_ID_PATH)?.trim())
 }
 
-fn clear_if_boot_id_differs(dirs: &[&Path], mark: &Path, boot: &str) -> io::Result<()> {
-    match fs::read_to_string(mark) {
+fn clear_if_boot_id_differs(dirs: &[&Path], boot_id_file: &Path, boot: &str) -> io::Result<()> {
+    match fs::read_to_string(boot_id_file) {
         Ok(last) if last == boot => return Ok(()),
         Ok(_) => {
             for dir in dirs {
@@ -29,7 +29,7 @@ fn clear_if_boot_id_differs(dirs: &[&Path], mark: &Path, boot: &str) -> io::Resu
         Err(e) if e.kind() == io::ErrorKind::NotFound => {}
         Err(e) => return Err(e),
     }
-    fs::write(mark, boot)
+    fs::write(boot_id_file, boot)
 }
 
 #[cfg(test)]
@@ -39,18 +39,18 @@ mod tests {
     #[test]
     fn state_files_are_removed_only_after_reboot() {
         let dir = tempfile::tempdir().unwrap();
-        let (rsctmp, mark) = (dir.path().join("rsctmp"), dir.path().join("boot-id"));
+        let (rsctmp, boot_id_file) = (dir.path().join("rsctmp"), dir.path().join("boot-id"));
         let state = rsctmp.join("deep/dummy.state");
         fs::create_dir_all(rsctmp.join("deep")).unwrap();
         fs::write(&state, "").unwrap();
-        clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &boot_id_file, "one").unwrap();
         assert!(
             state.exists(),
             "without a stored boot id, state files are kept"
         );
-        clear_if_boot_id_differs(&[&rsctmp], &mark, "one").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &boot_id_file, "one").unwrap();
         assert!(state.exists(), "a daemon restart keeps state files");
-        clear_if_boot_id_differs(&[&rsctmp], &mark, "two").unwrap();
+        clear_if_boot_id_differs(&[&rsctmp], &boot_id_file, "two").unwrap();
         assert!(!state.exists() && rsctmp.is_dir());
     }
 }

@@ -128,14 +128,14 @@ impl ProcessTable {
         since: Ticks,
         owner: impl Fn(&str) -> Option<CgroupOwnerState>,
     ) -> Option<Vec<Process>> {
-        let known = std::mem::take(&mut self.started);
+        let previous = std::mem::take(&mut self.started);
         let mut outsiders = Vec::new();
         for entry in fs::read_dir(&self.root).ok()?.flatten() {
             let Some(pid) = entry.file_name().to_str().and_then(|it| it.parse().ok()) else {
                 continue;
             };
             let key = (pid, entry.ino());
-            let cached = known.get(&key).copied();
+            let cached = previous.get(&key).copied();
             let Some(started) = cached.or_else(|| Some(self.process(pid)?.started)) else {
                 continue;
             };

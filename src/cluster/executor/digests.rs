@@ -10,9 +10,9 @@ use super::types::{Digests, Metadata, OperationCommand};
 const DEFAULT_PRIVATE_PARAMS: [&str; 3] = ["password", "passwd", "user"];
 
 /// Computes a command's digests. The restart and secure digests depend on the metadata.
-pub(super) fn digests(order: &OperationCommand, metadata: Option<&Metadata>) -> Digests {
-    let all = digest(order, |_| true);
-    let Some(metadata) = metadata.filter(|_| needs_extra_digests(order)) else {
+pub(super) fn digests(command: &OperationCommand, metadata: Option<&Metadata>) -> Digests {
+    let all = digest(command, |_| true);
+    let Some(metadata) = metadata.filter(|_| needs_extra_digests(command)) else {
         return Digests {
             all,
             restart: None,
@@ -21,14 +21,14 @@ pub(super) fn digests(order: &OperationCommand, metadata: Option<&Metadata>) -> 
     };
     Digests {
         all,
-        restart: restart_digest(order, metadata),
-        secure: secure_digest(order, metadata),
+        restart: restart_digest(command, metadata),
+        secure: secure_digest(command, metadata),
     }
 }
 
 /// Whether the operation is recorded with more digests than `op-digest`.
-pub(super) fn needs_extra_digests(order: &OperationCommand) -> bool {
-    let asks_agent = match order.op.task {
+pub(super) fn needs_extra_digests(command: &OperationCommand) -> bool {
+    let uses_metadata = match command.op.task {
         Verb::Start
         | Verb::Monitor
         | Verb::Promote
@@ -40,15 +40,15 @@ pub(super) fn needs_extra_digests(order: &OperationCommand) -> bool {
         | Verb::Notify => true,
         Verb::Stop | Verb::MetaData | Verb::Cancel | Verb::Delete | Verb::Other(_) => false,
     };
-    asks_agent && !order.recurring() && has_params(&order.agent.class)
+    uses_metadata && !command.recurring() && has_params(&command.agent.class)
 }
 
 fn has_params(class: &str) -> bool {
     matches!(class, "ocf" | "stonith")
 }
 
-fn restart_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
-    let supports = |action: &str| metadata.actions.iter().any(|have| have == action);
+fn restart_digest(command: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
+    let supports = |action: &str| metadata.actions.iter().any(|name| name == action);
     let needs_restart: Vec<&str> = if supports("reload-agent") {
         metadata
             .parameters
@@ -66,11 +66,11 @@ fn restart_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(Stri
     } else {
         return None;
     };
-    let digest = digest(order, |name| needs_restart.contains(&name));
+    let digest = digest(command, |name| needs_restart.contains(&name));
     Some((format_name_list(&needs_restart), digest))
 }
 
-fn secure_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
+fn secure_digest(command: &OperationCommand, metadata: &Metadata) -> Option<(String, String)> {
     let marked = metadata.parameters.iter().any(|p| p.private);
     let secret = |name: &str, private: bool| {
         if marked {
@@ -88,7 +88,7 @@ fn secure_digest(order: &OperationCommand, metadata: &Metadata) -> Option<(Strin
     if names.is_empty() {
         return None;
     }
-    let digest = digest(order, |name| !names.contains(&name));
+    let digest = digest(command, |name| !names.contains(&name));
     Some((format_name_list(&names), digest))
 }
 
@@ -102,17 +102,18 @@ fn format_name_list(names: &[&str]) -> String {
 }
 
 /// Computes the digest of the digestible parameters that `keep` selects. // rules/cluster §4
-fn digest(order: &OperationCommand, keep: impl Fn(&str) -> bool) -> String {
-    let counts = |name: &str| match name {
-        "CRM_meta_timeout" => order.recurring(),
+fn digest(command: &OperationCommand, keep: impl Fn(&str) -> bool) -> String {
+    let is_digestible = |name: &str| match name {
+        "CRM_meta_timeout" => command.recurring(),
         "id" | "crm_feature_set" | "op-digest" | "on_node" | "on_node_uuid"
         | "pcmk_external_ip" => false,
         other => !other.starts_with("CRM_meta_"),
     };
-    let wanted = |name: &str| counts(name) && (name == "CRM_meta_timeout" || keep(name));
-    let params = order
+    let is_included =
+        |name: &str| is_digestible(name) && (name == "CRM_meta_timeout" || keep(name));
+    let params = command
         .params
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
-    xml::digest::operation(params.filter(|(name, _)| wanted(name)))
+    xml::digest::operation(params.filter(|(name, _)| is_included(name)))
 }

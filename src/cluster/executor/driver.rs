@@ -103,9 +103,9 @@ pub struct ExecutorStatus {
 #[derive(Debug, Clone)]
 pub struct Handle {
     events: mpsc::Sender<Event>,
-    picture: watch::Receiver<ExecutorStatus>,
-    place: Arc<AgentEnvironment>,
-    said: Arc<AgentOutputStore>,
+    status: watch::Receiver<ExecutorStatus>,
+    agent_env: Arc<AgentEnvironment>,
+    agent_output: Arc<AgentOutputStore>,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
 }
@@ -139,27 +139,27 @@ impl Handle {
 
     /// Returns the current status.
     pub fn picture(&self) -> ExecutorStatus {
-        self.picture.borrow().clone()
+        self.status.borrow().clone()
     }
 
     /// Returns a receiver for status changes.
     pub fn watch(&self) -> watch::Receiver<ExecutorStatus> {
-        self.picture.clone()
+        self.status.clone()
     }
 
     /// Returns an agent's raw metadata, for `crm ra` and parameter validation.
     pub async fn metadata_text(&self, agent: &AgentName) -> Result<String, String> {
-        metadata_text(&self.place, agent).await
+        metadata_text(&self.agent_env, agent).await
     }
 
     /// Returns the output of agents that failed on this node.
     pub fn said(&self) -> &AgentOutputStore {
-        &self.said
+        &self.agent_output
     }
 
     /// Returns the paths and environment for agents.
     pub fn place(&self) -> &AgentEnvironment {
-        &self.place
+        &self.agent_env
     }
 }
 
@@ -180,10 +180,10 @@ const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// deposed coordinator does not depend on an event arriving before the election ends.
 pub fn start_with_term(
     config: Config,
-    newest: Arc<AtomicU64>,
+    newest_term: Arc<AtomicU64>,
 ) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
-    let register = config.run_dir.join("agents");
-    start_with_agent_registry(config, newest, register)
+    let registry_dir = config.run_dir.join("agents");
+    start_with_agent_registry(config, newest_term, registry_dir)
 }
 
 /// Like `start_with_term`, with the directory in which running agents are registered. Each run
@@ -191,17 +191,17 @@ pub fn start_with_term(
 #[doc(hidden)]
 pub fn start_with_agent_registry(
     config: Config,
-    newest: Arc<AtomicU64>,
-    register: PathBuf,
+    newest_term: Arc<AtomicU64>,
+    registry_dir: PathBuf,
 ) -> (Handle, mpsc::UnboundedReceiver<ExecutorOutput>) {
     let (events, inbox) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
-    let (show, picture) = watch::channel(ExecutorStatus::default());
-    let place = Arc::new(config.place.clone());
+    let (status_sender, status) = watch::channel(ExecutorStatus::default());
+    let agent_env = Arc::new(config.place.clone());
     create_directories(&config);
     // An older release registers agents in the data directory.
     let killed = process::kill_leftovers(&config.run_dir.join("agents"))
-        + process::kill_leftovers(&register);
+        + process::kill_leftovers(&registry_dir);
     let (local, steps) = (
         Arc::<LocalResourceTracker>::default(),
         Arc::<AtomicU64>::default(),
@@ -212,36 +212,37 @@ pub fn start_with_agent_registry(
             "killed {killed} agents left running by the previous daemon"
         );
     }
-    let said = Arc::<AgentOutputStore>::default();
-    let (calls, first) = CallIdAllocator::open(config.state_dir.join("call-id"), config.last_call);
-    let shell = ExecutorDriver {
-        machine: Machine::new(config.limit, first),
-        newest,
-        described: BTreeMap::new(),
-        stamps: BTreeMap::new(),
+    let agent_output = Arc::<AgentOutputStore>::default();
+    let (calls, first_call) =
+        CallIdAllocator::open(config.state_dir.join("call-id"), config.last_call);
+    let driver = ExecutorDriver {
+        machine: Machine::new(config.limit, first_call),
+        newest_term,
+        metadata_cache: BTreeMap::new(),
+        pending_versions: BTreeMap::new(),
 
         calls,
         // Agent results must not queue behind commands.
-        ends: mpsc::unbounded_channel(),
+        results: mpsc::unbounded_channel(),
         kills: BTreeMap::new(),
         groups: ControlGroup::base(config.place.node.as_str()),
         out,
-        show,
-        place: Arc::clone(&place),
-        said: Arc::clone(&said),
-        register,
+        status_sender,
+        agent_env: Arc::clone(&agent_env),
+        agent_output: Arc::clone(&agent_output),
+        registry_dir,
         local: Arc::clone(&local),
         steps: Arc::clone(&steps),
         guard: config.guard,
         ready: config.ready,
     };
-    tokio::spawn(shell.run(inbox));
+    tokio::spawn(driver.run(inbox));
     (
         Handle {
             events,
-            picture,
-            place,
-            said,
+            status,
+            agent_env,
+            agent_output,
             local,
             steps,
         },
@@ -262,8 +263,8 @@ fn create_directories(config: &Config) {
         &agents,
         &config.place.rsctmp,
     ] {
-        let made = std::fs::create_dir_all(dir);
-        if let Err(error) = made {
+        let result = std::fs::create_dir_all(dir);
+        if let Err(error) = result {
             let path = dir.display();
             tracing::error!(%path, %error, "failed to create the agent directory {path}: {error}");
         }
@@ -286,20 +287,20 @@ fn create_directories(config: &Config) {
 
 struct ExecutorDriver {
     machine: Machine,
-    newest: Arc<AtomicU64>,
+    newest_term: Arc<AtomicU64>,
     /// Cached metadata, with the version of the agent file that it was read from.
-    described: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
+    metadata_cache: BTreeMap<AgentName, (FileVersion, Arc<Metadata>)>,
     /// Versions of the agent files whose metadata is being read.
-    stamps: BTreeMap<AgentName, FileVersion>,
+    pending_versions: BTreeMap<AgentName, FileVersion>,
     calls: CallIdAllocator,
-    ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
+    results: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     kills: BTreeMap<RunId, oneshot::Sender<()>>,
     groups: Option<ControlGroup>,
     out: mpsc::UnboundedSender<ExecutorOutput>,
-    show: watch::Sender<ExecutorStatus>,
-    place: Arc<AgentEnvironment>,
-    said: Arc<AgentOutputStore>,
-    register: PathBuf,
+    status_sender: watch::Sender<ExecutorStatus>,
+    agent_env: Arc<AgentEnvironment>,
+    agent_output: Arc<AgentOutputStore>,
+    registry_dir: PathBuf,
     local: Arc<LocalResourceTracker>,
     steps: Arc<AtomicU64>,
     guard: Option<GuardNotifier>,
@@ -311,7 +312,7 @@ impl ExecutorDriver {
         loop {
             let wake = self.machine.next_wake().map(|at| at.wait_from(Mono::now()));
             let event = tokio::select! {
-                event = self.ends.1.recv() => event,
+                event = self.results.1.recv() => event,
                 event = inbox.recv() => match event {
                     Some(event) => Some(event),
                     None => return,
@@ -329,9 +330,9 @@ impl ExecutorDriver {
         match &event {
             Event::Ended(run, _) => drop(self.kills.remove(run)),
             Event::Metadata(agent, Some(metadata)) => {
-                if let Some(stamp) = self.stamps.remove(agent) {
-                    self.described
-                        .insert(agent.clone(), (stamp, Arc::clone(metadata)));
+                if let Some(version) = self.pending_versions.remove(agent) {
+                    self.metadata_cache
+                        .insert(agent.clone(), (version, Arc::clone(metadata)));
                 }
             }
             _ => {}
@@ -342,37 +343,39 @@ impl ExecutorDriver {
             mono: Mono::now(),
             wall_s: clock::wall_s(),
         };
-        let newest = Term(self.newest.load(Ordering::SeqCst));
+        let newest_term = Term(self.newest_term.load(Ordering::SeqCst));
         self.machine
-            .step(now, Event::TermSeen(newest), &mut effects);
+            .step(now, Event::TermSeen(newest_term), &mut effects);
         self.machine.step(now, event, &mut effects);
 
         // Persist the counter before any effect of this step exposes a new call id.
         self.calls.record_used(self.machine.last_call());
         let mut reports = Vec::new();
-        let (mut not_told, mut left) = (BTreeMap::new(), Vec::new());
+        let (mut undelivered, mut to_kill) = (BTreeMap::new(), Vec::new());
         for effect in effects {
             match effect {
                 Effect::Report(report) => {
                     if let Report::Result(result) = &*report {
-                        let words = self.said.record_result(result, now.wall_s);
-                        record_result_metrics(result, words.is_some());
-                        if let Some(words) = words {
-                            log_failure(&words);
+                        let failure = self.agent_output.record_result(result, now.wall_s);
+                        record_result_metrics(result, failure.is_some());
+                        if let Some(failure) = failure {
+                            log_failure(&failure);
                         }
                     }
                     reports.push(*report);
                 }
                 Effect::Run(run, call) => {
-                    let first = not_told.remove(&call.rsc);
-                    let place = match left.contains(&call.rsc) {
-                        true => Arc::new(self.place.spared()),
-                        false => Arc::clone(&self.place),
+                    let guard_notice = undelivered.remove(&call.rsc);
+                    let agent_env = match to_kill.contains(&call.rsc) {
+                        true => Arc::new(self.agent_env.spared()),
+                        false => Arc::clone(&self.agent_env),
                     };
-                    self.start_agent(place, run, call, first);
+                    self.start_agent(agent_env, run, call, guard_notice);
                 }
                 Effect::Device(run, task) => drop(self.out.send(ExecutorOutput::Device(run, task))),
-                Effect::Link(run, order) => drop(self.out.send(ExecutorOutput::Link(run, order))),
+                Effect::Link(run, command) => {
+                    drop(self.out.send(ExecutorOutput::Link(run, command)))
+                }
                 Effect::Kill(run) => {
                     if let Some(kill) = self.kills.remove(&run) {
                         let _ = kill.send(());
@@ -380,21 +383,21 @@ impl ExecutorDriver {
                 }
                 Effect::ReadMetadata(agent) => self.supply_metadata(agent),
 
-                Effect::Refused(op, why) => {
+                Effect::Refused(op, reason) => {
                     tracing::warn!(
                         resource = %op.rsc,
                         operation = %op,
-                        error = %why,
-                        "executor rejected a command for {op}: {why}"
+                        error = %reason,
+                        "executor rejected a command for {op}: {reason}"
                     )
                 }
-                Effect::KillGroup(rsc) => left.push(rsc),
+                Effect::KillGroup(rsc) => to_kill.push(rsc),
                 Effect::MayRun(stop) => {
                     self.local.set_may_run(&stop.rsc, true);
                     if let Some(guard) = self.guard.clone()
                         && !guard.0(&stop.rsc, Some(&stop))
                     {
-                        not_told.insert(stop.rsc.clone(), (guard, stop));
+                        undelivered.insert(stop.rsc.clone(), (guard, stop));
                     }
                 }
                 Effect::Gone(rsc) => {
@@ -405,40 +408,41 @@ impl ExecutorDriver {
                 }
             }
         }
-        if !left.is_empty() {
-            self.kill_remaining_processes(left);
+        if !to_kill.is_empty() {
+            self.kill_remaining_processes(to_kill);
         }
         if !reports.is_empty() {
             // A closed channel means that the daemon is going down.
             let _ = self.out.send(ExecutorOutput::Reports(reports));
         }
-        self.show.send_if_modified(|picture| {
+        self.status_sender.send_if_modified(|status| {
             let new = ExecutorStatus {
                 running: self.machine.running(),
                 active: self.machine.active(),
                 busy: self.machine.busy(),
             };
-            std::mem::replace(picture, new.clone()) != new
+            std::mem::replace(status, new.clone()) != new
         });
     }
 
     /// Runs an agent, first telling the guard how to stop the resource if necessary.
     fn start_agent(
         &mut self,
-        place: Arc<AgentEnvironment>,
+        agent_env: Arc<AgentEnvironment>,
         run: RunId,
         mut call: Invocation,
-        first: Option<(GuardNotifier, Invocation)>,
+        guard_notice: Option<(GuardNotifier, Invocation)>,
     ) {
         let (kill, stop) = oneshot::channel();
         self.kills.insert(run, kill);
-        let ends = self.ends.0.clone();
+        let results = self.results.0.clone();
         let group = self
             .groups
             .as_ref()
             .and_then(|base| base.child(call.rsc.as_str()));
 
-        let (register, said) = (self.register.clone(), Arc::clone(&self.said));
+        let (registry_dir, agent_output) =
+            (self.registry_dir.clone(), Arc::clone(&self.agent_output));
         self.local.add_lease_parameters(&mut call);
         let local = Arc::clone(&self.local);
         let observed = local.begin_observation(&call, group.as_ref());
@@ -446,63 +450,66 @@ impl ExecutorDriver {
         tokio::spawn(async move {
             // These actions leave no processes that need a control group, and joining one takes
             // time.
-            let brief = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
-            let (last, own) = (call.task == Verb::Stop, group.clone().filter(|_| !brief));
-            let mut may_run = wait_for_guard(first, call.timeout_ms).await;
+            let is_short_lived = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
+            let (is_stop, run_group) = (
+                call.task == Verb::Stop,
+                group.clone().filter(|_| !is_short_lived),
+            );
+            let mut may_run = wait_for_guard(guard_notice, call.timeout_ms).await;
             if let (Some(ready), Ok(())) = (ready, &may_run) {
                 may_run = run_pre_start_hook(ready, call.clone()).await;
             }
             let outcome = match may_run {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
-                    let what = (call.agent.to_string(), call.task.to_string());
+                    let labels = (call.agent.to_string(), call.task.to_string());
                     let run = run_and_hear(
-                        &place,
+                        &agent_env,
                         call,
-                        own,
-                        Some(register),
+                        run_group,
+                        Some(registry_dir),
                         wait_for_stop_request(stop),
                     );
-                    let (outcome, heard) = run.await;
+                    let (outcome, output) = run.await;
                     let took = Duration::from_millis(outcome.run_ms);
-                    counts::ACTIONS.took([&what.0, &what.1], took);
-                    said.record_output(rsc, heard.last);
+                    counts::ACTIONS.took([&labels.0, &labels.1], took);
+                    agent_output.record_output(rsc, output.last_lines);
                     outcome
                 }
-                Err(why) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why),
+                Err(reason) => Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason),
             };
             local.observe(&observed, &outcome);
-            if let Some(group) = group.filter(|_| last) {
+            if let Some(group) = group.filter(|_| is_stop) {
                 group.remove();
             }
 
-            let _ = ends.send(Event::Ended(run, outcome));
+            let _ = results.send(Event::Ended(run, outcome));
         });
     }
 
     /// Supplies metadata, which is requested before every start. The agent is run only if its file
     /// has changed.
     fn supply_metadata(&mut self, agent: AgentName) {
-        let stamp = FileVersion::for_agent(&self.place, &agent);
-        match self.described.get(&agent) {
-            Some((known, metadata)) if Some(*known) == stamp => {
+        let version = FileVersion::for_agent(&self.agent_env, &agent);
+        match self.metadata_cache.get(&agent) {
+            Some((cached_version, metadata)) if Some(*cached_version) == version => {
                 let event = Event::Metadata(agent, Some(Arc::clone(metadata)));
-                let _ = self.ends.0.send(event);
+                let _ = self.results.0.send(event);
             }
-            _ => self.read_metadata(agent, stamp),
+            _ => self.read_metadata(agent, version),
         }
     }
 
-    fn read_metadata(&mut self, agent: AgentName, stamp: Option<FileVersion>) {
-        let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
+    fn read_metadata(&mut self, agent: AgentName, version: Option<FileVersion>) {
+        let (agent_env, results) = (Arc::clone(&self.agent_env), self.results.0.clone());
         // Record the version before running the agent, so that a change to the file during the run
         // invalidates the cache entry.
-        if let Some(stamp) = stamp {
-            self.stamps.insert(agent.clone(), stamp);
+        if let Some(version) = version {
+            self.pending_versions.insert(agent.clone(), version);
         }
 
         tokio::spawn(async move {
-            let metadata = match read_metadata(&place, &agent).await {
+            let metadata = match read_metadata(&agent_env, &agent).await {
                 Ok(metadata) => Some(Arc::new(metadata)),
                 Err(error) => {
                     tracing::info!(
@@ -514,22 +521,26 @@ impl ExecutorDriver {
                     None
                 }
             };
-            let _ = ends.send(Event::Metadata(agent, metadata));
+            let _ = results.send(Event::Metadata(agent, metadata));
         });
     }
 
-    fn kill_remaining_processes(&self, of: Vec<RscId>) {
-        let (base, node) = (self.groups.clone(), self.place.node.clone());
+    fn kill_remaining_processes(&self, resources: Vec<RscId>) {
+        let (base, node) = (self.groups.clone(), self.agent_env.node.clone());
         tokio::task::spawn_blocking(move || {
-            kill_what_is_left(base.as_ref(), &node, of.iter().map(RscId::as_str).collect());
+            kill_what_is_left(
+                base.as_ref(),
+                &node,
+                resources.iter().map(RscId::as_str).collect(),
+            );
         });
     }
 }
 
 /// Kills all processes that these resources have left on this node. Blocking. `base` is the parent
 /// of their control groups.
-pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&str>) {
-    for rsc in &of {
+pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, resource_ids: Vec<&str>) {
+    for rsc in &resource_ids {
         let group = base.and_then(|base| base.child(rsc));
         if let Some(Err(error)) = group.map(|group| group.kill()) {
             tracing::error!(
@@ -543,10 +554,10 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, of: Vec<&
     // resources, because each search reads the environment of every process. Anything that another
     // daemon or the kernel runs for a resource is not found; `crm doctor` warns about that when
     // there is no fencing.
-    let resources = of.len();
+    let resources = resource_ids.len();
     let killed = process::kill_marked(&process::EnvMarker {
         all: (ocf::NODE_MARK, node.as_str()),
-        each: ("OCF_RESOURCE_INSTANCE", of),
+        each: ("OCF_RESOURCE_INSTANCE", resource_ids),
     });
     tracing::warn!(%node, resources, killed, "killed leftover resource processes");
 }
@@ -560,11 +571,11 @@ struct FileVersion {
 }
 
 impl FileVersion {
-    fn for_agent(place: &AgentEnvironment, agent: &AgentName) -> Option<Self> {
+    fn for_agent(agent_env: &AgentEnvironment, agent: &AgentName) -> Option<Self> {
         let file = if agent.is_fencing() {
-            find::find_fence(place, &agent.kind)
+            find::find_fence(agent_env, &agent.kind)
         } else {
-            find::find(place, agent)
+            find::find(agent_env, agent)
         };
         let meta = std::fs::metadata(file.ok()?).ok()?;
         let changed = (meta.ctime(), meta.ctime_nsec());
@@ -601,10 +612,10 @@ fn record_result_metrics(result: &Execution, failed: bool) {
 
 /// Waits until the guard has been told how to stop the resource.
 async fn wait_for_guard(
-    first: Option<(GuardNotifier, Invocation)>,
+    guard_notice: Option<(GuardNotifier, Invocation)>,
     limit_ms: u64,
 ) -> Result<(), String> {
-    let Some((guard, stop)) = first else {
+    let Some((guard, stop)) = guard_notice else {
         return Ok(());
     };
     let until = Mono::now().plus(limit_ms);
@@ -623,8 +634,8 @@ async fn wait_for_guard(
 
 /// Runs the pre-start hook on the blocking pool, since it may wait for a disk.
 async fn run_pre_start_hook(ready: PreStartHook, call: Invocation) -> Result<(), String> {
-    let made = tokio::task::spawn_blocking(move || ready.0(&call)).await;
-    made.unwrap_or_else(|e| Err(e.to_string()))
+    let result = tokio::task::spawn_blocking(move || ready.0(&call)).await;
+    result.unwrap_or_else(|e| Err(e.to_string()))
 }
 
 async fn sleep(wait: Option<Duration>) {
@@ -643,46 +654,48 @@ async fn wait_for_stop_request(stop: oneshot::Receiver<()>) {
 
 /// Locates and runs an agent, and returns its outcome.
 pub async fn run_agent(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     call: Invocation,
     group: Option<ControlGroup>,
-    register: Option<PathBuf>,
+    registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,
 ) -> Outcome {
-    run_and_hear(place, call, group, register, stop).await.0
+    run_and_hear(agent_env, call, group, registry_dir, stop)
+        .await
+        .0
 }
 
 /// Like `run_agent`, but also returns the agent's output.
 pub async fn run_and_hear(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     mut call: Invocation,
     group: Option<ControlGroup>,
-    register: Option<PathBuf>,
+    registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,
 ) -> (Outcome, RunOutput) {
-    let silent = |outcome| (outcome, RunOutput::default());
+    let without_output = |outcome| (outcome, RunOutput::default());
     if systemd::is_unit(&call.agent) {
-        return silent(systemd::run(place, &call, stop).await);
+        return without_output(systemd::run(agent_env, &call, stop).await);
     }
     if call.agent.is_connection() {
-        return silent(connection_outcome(&call.task));
+        return without_output(connection_outcome(&call.task));
     }
-    let program = match find::find(place, &call.agent) {
+    let program = match find::find(agent_env, &call.agent) {
         Ok(program) => program,
-        Err(error) => return silent(agent_not_found_outcome(&call, &error)),
+        Err(error) => return without_output(agent_not_found_outcome(&call, &error)),
     };
-    let given = call.params.clone();
-    let mut loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
-    let mut looks = 0;
-    while loaded.is_err() && call.task != Verb::Stop && looks < SECRET_LOAD_ATTEMPTS {
+    let configured = call.params.clone();
+    let mut loaded = secrets::resolve(&agent_env.secrets, call.rsc.base(), &mut call.params);
+    let mut attempts = 0;
+    while loaded.is_err() && call.task != Verb::Stop && attempts < SECRET_LOAD_ATTEMPTS {
         tokio::time::sleep(SECRET_RETRY_DELAY).await;
-        loaded = secrets::resolve(&place.secrets, call.rsc.base(), &mut call.params);
-        looks += 1;
+        loaded = secrets::resolve(&agent_env.secrets, call.rsc.base(), &mut call.params);
+        attempts += 1;
     }
     if let Err(error) = loaded {
         if call.task != Verb::Stop {
             let rc = OcfExit::NOT_CONFIGURED;
-            return silent(Outcome::failed(
+            return without_output(Outcome::failed(
                 ExecStatus::NoSecrets,
                 rc,
                 error.to_string(),
@@ -692,35 +705,35 @@ pub async fn run_and_hear(
     }
     let ocf = call.agent.standard() == Standard::Ocf;
     if ocf && matches!(call.task, Verb::Reload | Verb::ReloadAgent) {
-        let metadata = read_metadata(place, &call.agent).await;
+        let metadata = read_metadata(agent_env, &call.agent).await;
         call.task = reload_task(metadata.ok().as_ref());
     }
     let mut spec = if ocf {
-        ocf::spec(place, program.clone(), &call)
+        ocf::spec(agent_env, program.clone(), &call)
     } else {
-        lsb::spec(place, program.clone(), &call)
+        lsb::spec(agent_env, program.clone(), &call)
     };
     spec.group = group;
-    spec.register = register;
-    let ended = process::run(spec, stop).await;
-    log_output(&call, &ended);
+    spec.register = registry_dir;
+    let output = process::run(spec, stop).await;
+    log_output(&call, &output);
     let outcome = if ocf {
-        ocf::outcome(&ended, &program, call.timeout_ms)
+        ocf::outcome(&output, &program, call.timeout_ms)
     } else {
         lsb::outcome(
-            &ended,
+            &output,
             &program,
             call.timeout_ms,
             call.task == Verb::Monitor,
         )
     };
-    let secrets = agent_output::secret_values(&given, &call.params);
+    let secrets = agent_output::secret_values(&configured, &call.params);
     if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
-        for line in agent_output::log_lines(&ended, &secrets, call.task == Verb::Monitor) {
+        for line in agent_output::log_lines(&output, &secrets, call.task == Verb::Monitor) {
             tracing::info!(resource = %call.rsc, operation = %call.task, "agent: {line}");
         }
     }
-    (outcome, RunOutput::new(ended, secrets))
+    (outcome, RunOutput::new(output, secrets))
 }
 
 /// Returns the outcome of an operation on a remote node connection that is run by the guard or a
@@ -730,11 +743,11 @@ fn connection_outcome(task: &Verb) -> Outcome {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
         Verb::Stop => Outcome::done(OcfExit::OK.0),
         _ => {
-            let why = "a connection to a remote node can only be made by the cluster";
+            let reason = "a connection to a remote node can only be made by the cluster";
             Outcome::failed(
                 ExecStatus::NotSupported,
                 OcfExit::UNIMPLEMENTED,
-                why.to_owned(),
+                reason.to_owned(),
             )
         }
     }
@@ -772,7 +785,7 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
 }
 
 /// Logs a failure with the agent's output at a level that is enabled by default.
-fn log_failure(words: &FailureOutput) {
+fn log_failure(failure: &FailureOutput) {
     let FailureOutput {
         op,
         rsc,
@@ -780,7 +793,7 @@ fn log_failure(words: &FailureOutput) {
         how,
         lines,
         ..
-    } = words;
+    } = failure;
     if lines.is_empty() {
         tracing::warn!(%node, resource = %rsc, operation = %op, "{op} on {node} failed: {how}");
     } else {
@@ -794,13 +807,13 @@ fn log_failure(words: &FailureOutput) {
     }
 }
 
-fn log_output(call: &Invocation, ended: &process::ProcessOutput) {
-    let (resource, operation, ms) = (&call.rsc, &call.task, ended.run_ms);
-    match &ended.how {
+fn log_output(call: &Invocation, output: &process::ProcessOutput) {
+    let (resource, operation, ms) = (&call.rsc, &call.task, output.run_ms);
+    match &output.how {
         ProcessExit::Exited(0) => tracing::debug!(%resource, %operation, ms, "agent succeeded"),
         how => tracing::debug!(%resource, %operation, ms, ?how, "agent finished"),
     }
-    for (stream, captured) in [("stdout", &ended.stdout), ("stderr", &ended.stderr)] {
+    for (stream, captured) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
         if !captured.is_empty() {
             let text = captured.text();
             tracing::debug!(%resource, %operation, stream, text = text.trim_end(), "agent output");
@@ -817,8 +830,11 @@ fn log_output(call: &Invocation, ended: &process::ProcessOutput) {
 }
 
 /// Reads and parses an agent's metadata.
-async fn read_metadata(place: &AgentEnvironment, agent: &AgentName) -> Result<Metadata, String> {
-    let text = metadata_text(place, agent).await?;
+async fn read_metadata(
+    agent_env: &AgentEnvironment,
+    agent: &AgentName,
+) -> Result<Metadata, String> {
+    let text = metadata_text(agent_env, agent).await?;
     metadata::parse(&text)
         .map_err(|error| format!("failed to parse the agent's meta-data: {error}"))
 }
@@ -830,7 +846,10 @@ const CONNECTION_METADATA: &str = include_str!("agent/remote.xml");
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns an agent's raw metadata.
-pub async fn metadata_text(place: &AgentEnvironment, agent: &AgentName) -> Result<String, String> {
+pub async fn metadata_text(
+    agent_env: &AgentEnvironment,
+    agent: &AgentName,
+) -> Result<String, String> {
     if systemd::is_unit(agent) {
         return Ok(systemd::metadata_text(agent));
     }
@@ -838,7 +857,7 @@ pub async fn metadata_text(place: &AgentEnvironment, agent: &AgentName) -> Resul
         return Ok(CONNECTION_METADATA.to_owned());
     }
     if matches!(agent.standard(), Standard::Lsb | Standard::Service) {
-        let program = find::find(place, agent).map_err(|error| error.to_string())?;
+        let program = find::find(agent_env, agent).map_err(|error| error.to_string())?;
         let script = tokio::fs::read(&program).await;
         let script = script.map_err(|error| format!("{}: {error}", program.display()))?;
         return Ok(lsb::metadata_text(
@@ -847,14 +866,15 @@ pub async fn metadata_text(place: &AgentEnvironment, agent: &AgentName) -> Resul
         ));
     }
     let spec = if agent.is_fencing() {
-        let program = find::find_fence(place, &agent.kind).map_err(|error| error.to_string())?;
+        let program =
+            find::find_fence(agent_env, &agent.kind).map_err(|error| error.to_string())?;
         let mut spec = process::ProcessSpec::new(program)
-            .env("PATH", place.path())
+            .env("PATH", agent_env.path())
             .env("LANG", "C");
         spec.stdin = Some(b"action=metadata\n".to_vec());
         spec
     } else {
-        let program = find::find(place, agent).map_err(|error| error.to_string())?;
+        let program = find::find(agent_env, agent).map_err(|error| error.to_string())?;
         let call = Invocation {
             agent: agent.clone(),
             rsc: RscId::from(agent.kind.as_str()),
@@ -863,14 +883,14 @@ pub async fn metadata_text(place: &AgentEnvironment, agent: &AgentName) -> Resul
             timeout_ms: 0,
             kill_process_only: false,
         };
-        ocf::spec(place, program, &call)
+        ocf::spec(agent_env, program, &call)
     };
     let mut spec = spec.timeout(METADATA_TIMEOUT);
     spec.output_limit = 4 << 20;
     let program = spec.program.clone();
-    let ended = process::run(spec, std::future::pending()).await;
-    match ended.how {
-        ProcessExit::Exited(0) => Ok(ended.stdout.text()),
+    let output = process::run(spec, std::future::pending()).await;
+    match output.how {
+        ProcessExit::Exited(0) => Ok(output.stdout.text()),
         how => Err(describe_metadata_failure(&program, &how)),
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct CachedResourceHistory {
     done: Option<Execution>,
     /// The last probe that unexpectedly found the resource running. An earlier daemon may have
     /// started it.
-    found: Option<Execution>,
+    found_by_probe: Option<Execution>,
     /// Recurring operations since then, newest first.
     recurring: Vec<Execution>,
     /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
@@ -43,7 +43,7 @@ pub(super) struct CachedResourceHistory {
     /// Whether the resource may be promoted.
     promoted: bool,
     /// The state last sent to the guard.
-    told: MayRun,
+    sent_to_guard: MayRun,
 }
 
 /// Whether a resource may be running here, and how to stop it.
@@ -60,61 +60,62 @@ enum MayRun {
 
 impl CachedResourceHistory {
     /// Records a finished agent run. A later stop gets the same parameters.
-    pub(super) fn record_run(&mut self, order: &OperationCommand, outcome: &Outcome) {
-        let starts = matches!(
-            order.op.task,
+    pub(super) fn record_run(&mut self, command: &OperationCommand, outcome: &Outcome) {
+        let updates_params = matches!(
+            command.op.task,
             Verb::Start | Verb::Reload | Verb::ReloadAgent | Verb::Monitor
         );
-        let found = outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
-        if starts && found {
-            self.params = Some(without_meta_attributes(&order.params));
+        let is_running =
+            outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
+        if updates_params && is_running {
+            self.params = Some(without_meta_attributes(&command.params));
         }
-        if found && matches!(order.op.task, Verb::Monitor | Verb::Demote | Verb::Stop) {
+        if is_running && matches!(command.op.task, Verb::Monitor | Verb::Demote | Verb::Stop) {
             self.promoted = outcome.rc.effective().0 == 8;
         }
-        match (&order.op.task, found) {
+        match (&command.op.task, is_running) {
             (Verb::Stop, true) => self.may_run = MayRun::No,
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
             // A notification may follow the stop.
             (Verb::Monitor, false) | (Verb::Notify, _) => {}
-            _ => self.may_run = self.teardown_call(order),
+            _ => self.may_run = self.teardown_call(command),
         }
     }
 
     /// Records that an agent is about to run. From now on the resource may be active, whatever the
     /// result.
-    pub(super) fn record_run_start(&mut self, order: &OperationCommand) {
-        let brings = matches!(order.op.task, Verb::Start | Verb::MigrateFrom);
-        if brings {
+    pub(super) fn record_run_start(&mut self, command: &OperationCommand) {
+        let activates = matches!(command.op.task, Verb::Start | Verb::MigrateFrom);
+        if activates {
             // Whatever the result, the stop must use this start's parameters, not those of an
             // earlier run.
-            self.params = Some(without_meta_attributes(&order.params));
+            self.params = Some(without_meta_attributes(&command.params));
         }
-        let promotes = order.op.task == Verb::Promote;
-        if brings || promotes {
+        let promotes = command.op.task == Verb::Promote;
+        if activates || promotes {
             self.promoted = promotes;
-            self.may_run = self.teardown_call(order);
+            self.may_run = self.teardown_call(command);
         }
     }
 
     /// Returns the first invocation needed to take the resource down: a demote if it may be
     /// promoted, otherwise a stop.
-    fn teardown_call(&self, order: &OperationCommand) -> MayRun {
+    fn teardown_call(&self, command: &OperationCommand) -> MayRun {
         let mut params = self
             .params
             .clone()
-            .unwrap_or_else(|| without_meta_attributes(&order.params));
+            .unwrap_or_else(|| without_meta_attributes(&command.params));
         // Clone agents use these to decide how to stop.
-        let of_clone = |(name, _): &&(String, String)| {
+        let is_clone_meta = |(name, _): &&(String, String)| {
             let meta = name.strip_prefix("CRM_meta_").unwrap_or_default();
             CLONE_META.contains(&meta)
         };
-        if order.meta("clone").is_some() {
-            params.extend(order.params.iter().filter(of_clone).cloned());
+        if command.meta("clone").is_some() {
+            params.extend(command.params.iter().filter(is_clone_meta).cloned());
         }
         MayRun::Yes(Invocation {
-            agent: order.agent.clone(),
-            rsc: order.op.rsc.clone(),
+            agent: command.agent.clone(),
+            rsc: command.op.rsc.clone(),
             task: if self.promoted {
                 Verb::Demote
             } else {
@@ -129,10 +130,10 @@ impl CachedResourceHistory {
     /// Notifies the guard if the state has changed. Fence devices have nothing to stop, and a
     /// connection ends with its daemon.
     pub(super) fn notify_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
-        if self.may_run == self.told {
+        if self.may_run == self.sent_to_guard {
             return;
         }
-        self.told = self.may_run.clone();
+        self.sent_to_guard = self.may_run.clone();
         match &self.may_run {
             MayRun::Yes(stop) if !stop.agent.is_fencing() && !stop.agent.is_connection() => {
                 effects.push(Effect::MayRun(stop.clone()));
@@ -143,8 +144,8 @@ impl CachedResourceHistory {
     }
 
     /// Records a reported result.
-    pub(super) fn record_result(&mut self, order: &OperationCommand, execution: &Execution) {
-        if order.op.task == Verb::Notify
+    pub(super) fn record_result(&mut self, command: &OperationCommand, execution: &Execution) {
+        if command.op.task == Verb::Notify
             || matches!(
                 execution.status,
                 ExecStatus::Pending | ExecStatus::Cancelled
@@ -153,18 +154,18 @@ impl CachedResourceHistory {
             return;
         }
         let failed = execution.failed();
-        if order.changes_state() {
+        if command.changes_state() {
             self.recurring.clear();
         }
         if failed {
-            let is_probe = order.op.task == Verb::Monitor && !order.recurring();
-            let runs =
+            let is_probe = command.op.task == Verb::Monitor && !command.recurring();
+            let is_running =
                 execution.status == ExecStatus::Done && matches!(execution.rc.effective().0, 0 | 8);
-            if is_probe && runs {
-                self.found = Some(execution.clone());
+            if is_probe && is_running {
+                self.found_by_probe = Some(execution.clone());
             }
             self.failed = Some(execution.clone());
-        } else if order.recurring() {
+        } else if command.recurring() {
             self.recurring.retain(|other| other.op != execution.op);
             self.recurring.insert(0, execution.clone());
         } else {
@@ -175,9 +176,10 @@ impl CachedResourceHistory {
     /// Whether the CIB history entry with the operation's own id holds a result of this command. A
     /// failure is recorded in the resource's `last_failure` entry instead, so the operation's own
     /// entry may still belong to an earlier command.
-    pub(super) fn has_recorded(&self, order: &OperationCommand, call_id: i64) -> bool {
-        let of_it = |known: &Execution| known.call_id == call_id && known.key == order.key;
-        self.recurring.iter().any(of_it)
+    pub(super) fn has_recorded(&self, command: &OperationCommand, call_id: i64) -> bool {
+        let is_same_call =
+            |recorded: &Execution| recorded.call_id == call_id && recorded.key == command.key;
+        self.recurring.iter().any(is_same_call)
     }
 
     /// Removes a cancelled recurring operation.
@@ -198,7 +200,7 @@ impl CachedResourceHistory {
 
     /// Returns the newest result that determines whether the resource is active.
     fn latest_state_result(&self) -> Option<&Execution> {
-        let both = self.done.iter().chain(&self.found);
+        let both = self.done.iter().chain(&self.found_by_probe);
         both.max_by_key(|execution| execution.call_id)
     }
 
@@ -207,8 +209,8 @@ impl CachedResourceHistory {
         let Some(last) = self.latest_state_result() else {
             return false;
         };
-        let gone = matches!(last.op.task, Verb::Stop | Verb::MigrateTo) && last.rc.0 == 0;
-        !(gone || last.rc.0 == 7 || last.rc.0 == 6)
+        let stopped = matches!(last.op.task, Verb::Stop | Verb::MigrateTo) && last.rc.0 == 0;
+        !(stopped || last.rc.0 == 7 || last.rc.0 == 6)
     }
 
     /// Returns the emergency stop for an active resource that cannot be stopped by killing agent
@@ -237,11 +239,11 @@ impl CachedResourceHistory {
 
     /// Returns the parameters for a stop: those of the start, with the meta attributes of the
     /// request.
-    pub(super) fn stop_parameters(&self, order: &OperationCommand) -> Vec<(String, String)> {
+    pub(super) fn stop_parameters(&self, command: &OperationCommand) -> Vec<(String, String)> {
         let Some(params) = &self.params else {
-            return order.params.clone();
+            return command.params.clone();
         };
-        let meta = order
+        let meta = command
             .params
             .iter()
             .filter(|(name, _)| is_meta(name))

@@ -29,7 +29,7 @@ struct State {
     may_run: BTreeSet<RscId>,
     contained: BTreeSet<RscId>,
     evidence: BTreeMap<RscId, ContainmentEvidence>,
-    doubts: BTreeMap<RscId, StrayProcesses>,
+    strays: BTreeMap<RscId, StrayProcesses>,
     /// When the last start in each resource's cgroup ended, by the cgroup's last path component.
     start_ends: BTreeMap<String, Ticks>,
     processes: ProcessTable,
@@ -66,11 +66,11 @@ impl LocalResourceTracker {
         let mut state = self.state();
         state.review_all_strays(Ticks::now());
         let has_changed = std::mem::take(&mut state.has_changed);
-        let each = state
+        let entries = state
             .may_run
             .iter()
             .map(|id| (id.clone(), state.contained.contains(id)));
-        has_changed.then(|| each.collect())
+        has_changed.then(|| entries.collect())
     }
 
     /// Sets the addresses that must expire on their own if both the daemon and the guard are
@@ -85,7 +85,7 @@ impl LocalResourceTracker {
         if !may_run {
             state.contained.remove(rsc);
             state.evidence.remove(rsc);
-            state.doubts.remove(rsc);
+            state.strays.remove(rsc);
         }
     }
 
@@ -138,7 +138,7 @@ impl LocalResourceTracker {
                 .start_ends
                 .insert(cgroup_file_name(cgroup), Ticks(u64::MAX));
             state.evidence.remove(rsc);
-            state.doubts.remove(rsc);
+            state.strays.remove(rsc);
             state.has_changed |= state.contained.remove(rsc);
         }
         CallObservation {
@@ -189,43 +189,43 @@ impl State {
         self.evidence
             .insert(call.rsc.clone(), ContainmentEvidence::Escaped);
         if let Some(outsiders) = outsiders {
-            let doubt = StrayProcesses {
+            let stray = StrayProcesses {
                 cgroup: cgroup.to_owned(),
                 outsiders,
                 until: Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S),
             };
-            self.review_strays(call.rsc.clone(), doubt, call.began);
+            self.review_strays(call.rsc.clone(), stray, call.began);
         }
     }
 
     fn review_all_strays(&mut self, now: Ticks) {
-        for (rsc, doubt) in std::mem::take(&mut self.doubts) {
-            self.review_strays(rsc, doubt, now);
+        for (rsc, stray) in std::mem::take(&mut self.strays) {
+            self.review_strays(rsc, stray, now);
         }
     }
 
-    fn review_strays(&mut self, rsc: RscId, mut doubt: StrayProcesses, now: Ticks) {
+    fn review_strays(&mut self, rsc: RscId, mut stray: StrayProcesses, now: Ticks) {
         // One surviving process rules out containment, so the others need not be read.
-        while doubt
+        while stray
             .outsiders
             .pop_if(|it| !self.processes.is_alive(it))
             .is_some()
         {}
-        match doubt.outsiders.last() {
+        match stray.outsiders.last() {
             None => {
-                containment::set_verified(&doubt.cgroup, true);
+                containment::set_verified(&stray.cgroup, true);
                 self.evidence
                     .insert(rsc.clone(), ContainmentEvidence::Verified);
-                self.update_containment(&rsc, &doubt.cgroup);
+                self.update_containment(&rsc, &stray.cgroup);
             }
-            Some(outsider) if now >= doubt.until => tracing::info!(
+            Some(outsider) if now >= stray.until => tracing::info!(
                 resource = %rsc,
                 pid = outsider.pid,
                 process = outsider.name,
                 "a process created during the start runs outside the resource's cgroup; \
                  without fencing, failover waits for the stop timeout"
             ),
-            Some(_) => drop(self.doubts.insert(rsc, doubt)),
+            Some(_) => drop(self.strays.insert(rsc, stray)),
         }
     }
 
@@ -256,10 +256,10 @@ fn cgroup_file_name(cgroup: &Path) -> String {
 }
 
 /// Adds `rsc` to the set or removes it, and returns whether the set changed.
-fn set_membership(all: &mut BTreeSet<RscId>, rsc: &RscId, is_in: bool) -> bool {
-    match is_in {
-        true => all.insert(rsc.clone()),
-        false => all.remove(rsc),
+fn set_membership(set: &mut BTreeSet<RscId>, rsc: &RscId, is_member: bool) -> bool {
+    match is_member {
+        true => set.insert(rsc.clone()),
+        false => set.remove(rsc),
     }
 }
 

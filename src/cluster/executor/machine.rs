@@ -59,22 +59,22 @@ pub struct Machine {
     leaving: bool,
     next_call: i64,
     next_run: u64,
-    next_turn: u64,
+    next_sequence: u64,
     resources: BTreeMap<RscId, Resource>,
     metadata: BTreeMap<AgentName, Option<Arc<Metadata>>>,
-    reading: BTreeSet<AgentName>,
+    reading_metadata: BTreeSet<AgentName>,
     /// Results waiting for the metadata that their digests need.
-    waiting: Vec<(OperationCommand, Execution)>,
+    deferred_results: Vec<(OperationCommand, Execution)>,
     /// Stops whose pending entries are not yet on disk on a majority, by call id.
-    unrecorded: BTreeMap<i64, (Term, OpKey)>,
+    unrecorded_stops: BTreeMap<i64, (Term, OpKey)>,
     /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
     /// until acknowledged.
-    taken: VecDeque<TransitionKey>,
+    accepted_keys: VecDeque<TransitionKey>,
     /// Lease expiry, after which no resource may be started; `None` if only this node decides.
     lease: Option<Mono>,
     /// Whether this node acts without quorum. Its commands are then its own, and the terms of other
     /// nodes are ignored.
-    alone: bool,
+    is_isolated: bool,
 }
 
 /// Placeholder for the coordinator's UUID in the key of an operation that no coordinator requested.
@@ -93,15 +93,15 @@ impl Machine {
             leaving: false,
             next_call: first_call,
             next_run: 1,
-            next_turn: 0,
+            next_sequence: 0,
             resources: BTreeMap::new(),
             metadata: BTreeMap::new(),
-            reading: BTreeSet::new(),
-            waiting: Vec::new(),
-            unrecorded: BTreeMap::new(),
-            taken: VecDeque::new(),
+            reading_metadata: BTreeSet::new(),
+            deferred_results: Vec::new(),
+            unrecorded_stops: BTreeMap::new(),
+            accepted_keys: VecDeque::new(),
             lease: None,
-            alone: false,
+            is_isolated: false,
         }
     }
 
@@ -122,14 +122,14 @@ impl Machine {
             Event::Metadata(agent, metadata) => self.on_metadata_read(agent, metadata, effects),
             Event::Lease(until) => {
                 self.lease = Some(until);
-                if std::mem::take(&mut self.alone) {
+                if std::mem::take(&mut self.is_isolated) {
                     self.drop_older_terms(effects);
                 }
             }
             Event::Alone => {
-                self.alone = true;
+                self.is_isolated = true;
                 // Earlier plans no longer apply, and all known results are reported again below.
-                self.unrecorded.clear();
+                self.unrecorded_stops.clear();
                 self.drop_queued_commands(effects);
                 self.report_known_results(effects);
             }
@@ -142,7 +142,7 @@ impl Machine {
                     self.stop_now(now, &rsc, effects);
                 }
             }
-            Event::Interrupt(bound) => self.interrupt(&bound, effects),
+            Event::Interrupt(resources) => self.interrupt(&resources, effects),
             Event::Tick => {}
         }
         self.queue_due_operations(now);
@@ -160,7 +160,7 @@ impl Machine {
             .filter_map(|rsc| {
                 rsc.queue
                     .front()
-                    .filter(|op| !op.waited)
+                    .filter(|op| !op.delay_elapsed)
                     .and_then(|op| op.not_before)
             });
         due.chain(delayed).min()
@@ -176,7 +176,7 @@ impl Machine {
         let active = self
             .resources
             .iter()
-            .filter(|(_, rsc)| rsc.memory.is_active());
+            .filter(|(_, rsc)| rsc.history.is_active());
         active.map(|(id, _)| id.clone()).collect()
     }
 
@@ -186,34 +186,36 @@ impl Machine {
             .resources
             .values()
             .filter_map(|rsc| rsc.running.as_ref());
-        running.map(|running| running.op.order.op.clone()).collect()
+        running
+            .map(|running| running.op.command.op.clone())
+            .collect()
     }
 
     /// Whether any operation is running or queued. Recurring operations between runs do not count.
     pub fn busy(&self) -> bool {
         let busy = |rsc: &Resource| rsc.running.is_some() || !rsc.queue.is_empty();
-        !self.waiting.is_empty() || self.resources.values().any(busy)
+        !self.deferred_results.is_empty() || self.resources.values().any(busy)
     }
 
     fn on_command(&mut self, now: Now, command: Command, effects: &mut Vec<Effect>) {
         let (term, op) = match &command {
-            Command::Execute(order) => (order.term, order.op.clone()),
+            Command::Execute(operation) => (operation.term, operation.op.clone()),
             Command::Cancel { term, op, .. } | Command::Account { term, op, .. } => {
                 (*term, op.clone())
             }
             Command::Forget { term, rsc, .. } => (*term, OpKey::new(rsc.clone(), Verb::Delete, 0)),
         };
-        if term < self.newest && !self.alone && !seeded(Bug::IgnoreTerm) {
-            let refusal = CommandRejection::OldTerm {
+        if term < self.newest && !self.is_isolated && !seeded(Bug::IgnoreTerm) {
+            let rejection = CommandRejection::OldTerm {
                 got: term,
                 newest: self.newest,
             };
-            effects.push(Effect::Refused(op, refusal));
+            effects.push(Effect::Refused(op, rejection));
             return;
         }
         self.on_term_seen(term, effects);
         match command {
-            Command::Execute(order) => self.accept(now, order, effects),
+            Command::Execute(operation) => self.accept(now, operation, effects),
             Command::Cancel { op, key, .. } => self.cancel(op, key, effects),
             Command::Forget { rsc, key, .. } => self.clear_resource(rsc, key, effects),
             Command::Account { op, key, .. } => self.report_operation_outcome(op, key, effects),
@@ -227,7 +229,7 @@ impl Machine {
             return;
         }
         self.newest = term;
-        if !self.alone {
+        if !self.is_isolated {
             self.drop_older_terms(effects);
         }
     }
@@ -238,16 +240,16 @@ impl Machine {
             let (keep, drop): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) = rsc
                 .queue
                 .drain(..)
-                .partition(|op| op.again || op.order.term >= term);
+                .partition(|op| op.is_repeat || op.command.term >= term);
             rsc.queue = keep;
             for op in drop {
-                rsc.recurring.remove(&op.order.op);
-                let refusal = CommandRejection::OldTerm {
-                    got: op.order.term,
+                rsc.recurring.remove(&op.command.op);
+                let rejection = CommandRejection::OldTerm {
+                    got: op.command.term,
                     newest: term,
                 };
-                effects.push(Effect::Refused(op.order.op.clone(), refusal));
-                effects.push(withdrawal_report(op.order.op, op.order.key));
+                effects.push(Effect::Refused(op.command.op.clone(), rejection));
+                effects.push(withdrawal_report(op.command.op, op.command.key));
             }
         }
     }
@@ -260,101 +262,115 @@ impl Machine {
         key: TransitionKey,
         effects: &mut Vec<Effect>,
     ) {
-        let known = self.resources.get(&op.rsc);
-        let waits = known.is_some_and(|rsc| rsc.has_operation(&key))
-            || self.waiting.iter().any(|(order, _)| order.key == key);
-        if waits {
+        let resource = self.resources.get(&op.rsc);
+        let in_progress = resource.is_some_and(|rsc| rsc.has_operation(&key))
+            || self
+                .deferred_results
+                .iter()
+                .any(|(command, _)| command.key == key);
+        if in_progress {
             return;
         }
         // A failure was already reported and would be counted twice. An operation that has since
         // become pending uses the same CIB id, and its newer entry must not be overwritten.
-        let replaced = |told: &Execution| {
-            let newer = |rsc: &Resource| rsc.has_pending_after(told.call_id);
-            told.op.interval_ms == 0 && known.is_some_and(newer)
+        let replaced = |result: &Execution| {
+            let newer = |rsc: &Resource| rsc.has_pending_after(result.call_id);
+            result.op.interval_ms == 0 && resource.is_some_and(newer)
         };
-        let mut words = known
+        let mut results = resource
             .into_iter()
-            .flat_map(|rsc| rsc.memory.current_results());
-        let told = words
-            .find(|told| told.key == key && !told.failed() && !replaced(told))
+            .flat_map(|rsc| rsc.history.current_results());
+        let result = results
+            .find(|result| result.key == key && !result.failed() && !replaced(result))
             .cloned();
-        drop(words);
-        if let Some(told) = told {
-            effects.push(Effect::Report(Box::new(Report::Result(told))));
+        drop(results);
+        if let Some(result) = result {
+            effects.push(Effect::Report(Box::new(Report::Result(result))));
             return;
         }
         self.remember_key(key.clone());
-        let why = format!("{op}: {}", CommandRejection::Unknown);
+        let reason = format!("{op}: {}", CommandRejection::Unknown);
         effects.push(withdrawal_report(op, key.clone()));
-        effects.push(Effect::Report(Box::new(Report::NotDone { key, why })));
+        effects.push(Effect::Report(Box::new(Report::NotDone {
+            key,
+            why: reason,
+        })));
     }
 
     fn remember_key(&mut self, key: TransitionKey) {
-        self.taken.push_back(key);
-        if self.taken.len() > MAX_ACCEPTED_KEYS {
-            self.taken.pop_front();
+        self.accepted_keys.push_back(key);
+        if self.accepted_keys.len() > MAX_ACCEPTED_KEYS {
+            self.accepted_keys.pop_front();
         }
     }
 
-    fn accept(&mut self, now: Now, order: OperationCommand, effects: &mut Vec<Effect>) {
-        if self.taken.contains(&order.key) && !seeded(Bug::OrderTwice) {
+    fn accept(&mut self, now: Now, command: OperationCommand, effects: &mut Vec<Effect>) {
+        if self.accepted_keys.contains(&command.key) && !seeded(Bug::OrderTwice) {
             return;
         }
-        self.remember_key(order.key.clone());
+        self.remember_key(command.key.clone());
         let call_id = self.next_call;
         self.next_call += i64::from(!seeded(Bug::ReuseCallId));
-        if self.leaving && order.op.task == Verb::Start {
-            effects.push(Effect::Refused(order.op.clone(), CommandRejection::Leaving));
-            effects.push(rejection_report(&order, CommandRejection::Leaving));
+        if self.leaving && command.op.task == Verb::Start {
+            effects.push(Effect::Refused(
+                command.op.clone(),
+                CommandRejection::Leaving,
+            ));
+            effects.push(rejection_report(&command, CommandRejection::Leaving));
             return;
         }
-        self.request_metadata(&order, effects);
-        let turn = self.allocate_turn();
-        let rsc = self.resources.entry(order.op.rsc.clone()).or_default();
+        self.request_metadata(&command, effects);
+        let sequence = self.allocate_sequence();
+        let rsc = self.resources.entry(command.op.rsc.clone()).or_default();
         // A connection is still monitored while it migrates. // rules/cluster §14.1
-        let moves_on = order.agent.is_connection() && order.op.task == Verb::MigrateTo;
-        if order.changes_state() && order.op.task != Verb::Delete && !moves_on {
+        let is_connection_migration =
+            command.agent.is_connection() && command.op.task == Verb::MigrateTo;
+        if command.changes_state() && command.op.task != Verb::Delete && !is_connection_migration {
             rsc.cancel_recurring(effects);
         }
-        if order.recurring() {
-            if rsc.add_recurring(now, order, call_id, turn, effects) {
+        if command.recurring() {
+            if rsc.add_recurring(now, command, call_id, sequence, effects) {
                 self.queue_due_operations(now);
             }
             return;
         }
-        let of_before = |(term, _): &&(Term, OpKey)| *term < order.term && needs_lease(&order);
-        let unaware_of = self.unrecorded.values().find(of_before);
-        let unaware_of = unaware_of.map(|(_, op)| op.clone());
-        let entry = PendingEntryState::for_command(&order);
-        let mut op = QueuedOp::new(order, call_id, turn, now.mono, entry);
-        op.unaware_of = unaware_of;
+        let is_from_older_term =
+            |(term, _): &&(Term, OpKey)| *term < command.term && needs_lease(&command);
+        let unseen_stop = self.unrecorded_stops.values().find(is_from_older_term);
+        let unseen_stop = unseen_stop.map(|(_, op)| op.clone());
+        let entry = PendingEntryState::for_command(&command);
+        let mut op = QueuedOp::new(command, call_id, sequence, now.mono, entry);
+        op.unseen_stop = unseen_stop;
         rsc.queue.push_back(op);
     }
 
     /// Handles a stop's pending entry being committed or lost. Commands planned without knowledge
     /// of the stop are rejected only now, because an earlier replan would have had the same result.
     fn on_pending_stop_settled(&mut self, call: i64, effects: &mut Vec<Effect>) {
-        if self.unrecorded.remove(&call).is_none() || !self.unrecorded.is_empty() {
+        if self.unrecorded_stops.remove(&call).is_none() || !self.unrecorded_stops.is_empty() {
             return;
         }
         for rsc in self.resources.values_mut() {
-            let unaware = |op: &QueuedOp| op.unaware_of.is_some();
+            let has_unseen_stop = |op: &QueuedOp| op.unseen_stop.is_some();
             let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
-                rsc.queue.drain(..).partition(unaware);
+                rsc.queue.drain(..).partition(has_unseen_stop);
             rsc.queue = keep;
             for op in drop {
-                let Some(stop) = op.unaware_of else { continue };
-                let why = CommandRejection::Unaware(stop);
-                effects.push(Effect::Refused(op.order.op.clone(), why.clone()));
-                effects.push(withdrawal_report(op.order.op.clone(), op.order.key.clone()));
-                effects.push(rejection_report(&op.order, why));
+                let Some(stop) = op.unseen_stop else { continue };
+                let reason = CommandRejection::Unaware(stop);
+                effects.push(Effect::Refused(op.command.op.clone(), reason.clone()));
+                effects.push(withdrawal_report(
+                    op.command.op.clone(),
+                    op.command.key.clone(),
+                ));
+                effects.push(rejection_report(&op.command, reason));
             }
         }
     }
 
-    fn allocate_turn(&mut self) -> u64 {
-        self.next_turn += 1;
-        self.next_turn
+    fn allocate_sequence(&mut self) -> u64 {
+        self.next_sequence += 1;
+        self.next_sequence
     }
 
     fn on_pending_committed(&mut self, call: i64) {
@@ -377,9 +393,12 @@ impl Machine {
             };
             if let Some(op) = rsc.queue.remove(at) {
                 // The command may be resent with the same key.
-                self.taken.retain(|key| *key != op.order.key);
-                let not_done = rejection_report(&op.order, CommandRejection::NotRecorded);
-                effects.push(Effect::Refused(op.order.op, CommandRejection::NotRecorded));
+                self.accepted_keys.retain(|key| *key != op.command.key);
+                let not_done = rejection_report(&op.command, CommandRejection::NotRecorded);
+                effects.push(Effect::Refused(
+                    op.command.op,
+                    CommandRejection::NotRecorded,
+                ));
                 effects.push(not_done);
             }
         }
@@ -399,15 +418,15 @@ impl Machine {
     /// still awaited are kept and recorded, whether ordered before or after the history was
     /// deleted. Every command thus gets a result, and nothing that ran goes unrecorded.
     fn clear_resource(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
-        if let Some(known) = self.resources.get_mut(&rsc) {
-            known.memory = CachedResourceHistory::default();
-            let answered = known.recurring.values().filter(|r| r.has_reported());
-            let ending: Vec<OpKey> = answered.map(|r| r.order.op.clone()).collect();
+        if let Some(resource) = self.resources.get_mut(&rsc) {
+            resource.history = CachedResourceHistory::default();
+            let reported = resource.recurring.values().filter(|r| r.has_reported());
+            let ending: Vec<OpKey> = reported.map(|r| r.command.op.clone()).collect();
             for op in ending {
-                known.recurring.remove(&op);
-                known.drop_recurring(&op, effects);
+                resource.recurring.remove(&op);
+                resource.drop_recurring(&op, effects);
             }
-            if known.is_idle() {
+            if resource.is_idle() {
                 self.resources.remove(&rsc);
             }
         }
@@ -420,15 +439,15 @@ impl Machine {
         self.lease = None;
         for rsc in self.resources.values_mut() {
             let (drop, keep): (VecDeque<QueuedOp>, VecDeque<QueuedOp>) =
-                rsc.queue.drain(..).partition(|op| needs_lease(&op.order));
+                rsc.queue.drain(..).partition(|op| needs_lease(&op.command));
             rsc.queue = keep;
             for op in drop {
-                effects.push(rejection_report(&op.order, CommandRejection::CutOff));
+                effects.push(rejection_report(&op.command, CommandRejection::CutOff));
                 effects.push(Effect::Refused(
-                    op.order.op.clone(),
+                    op.command.op.clone(),
                     CommandRejection::CutOff,
                 ));
-                effects.push(withdrawal_report(op.order.op, op.order.key));
+                effects.push(withdrawal_report(op.command.op, op.command.key));
             }
         }
     }
@@ -436,14 +455,14 @@ impl Machine {
     /// Reports all known results. An operation that finished just as the node was partitioned is
     /// missing from its local CIB, and a resource that is missing there would not be stopped.
     fn report_known_results(&mut self, effects: &mut Vec<Effect>) {
-        let known: Vec<_> = self
+        let results: Vec<_> = self
             .resources
             .values()
-            .flat_map(|rsc| rsc.memory.current_results())
+            .flat_map(|rsc| rsc.history.current_results())
             .cloned()
             .collect();
-        if !known.is_empty() {
-            effects.push(Effect::Report(Box::new(Report::Known(known))));
+        if !results.is_empty() {
+            effects.push(Effect::Report(Box::new(Report::Known(results))));
         }
     }
 
@@ -459,7 +478,7 @@ impl Machine {
             effects.push(Effect::KillGroup(id.clone()));
             // An address has no process, and a unit's processes belong to systemd, so they are
             // stopped by name. The result of this run is not awaited.
-            if let Some(call) = rsc.memory.emergency_stop() {
+            if let Some(call) = rsc.history.emergency_stop() {
                 effects.push(Effect::Run(RunId(self.next_run), call));
                 self.next_run += 1;
             }
@@ -476,10 +495,10 @@ impl Machine {
         let mut waiting = running
             .into_iter()
             .chain(&rsc.queue)
-            .filter(|op| !op.order.recurring());
-        let newest = waiting.next_back().map(|op| &op.order);
-        let Some(like) = newest
-            .or(rsc.last_order.as_deref())
+            .filter(|op| !op.command.recurring());
+        let newest = waiting.next_back().map(|op| &op.command);
+        let Some(template) = newest
+            .or(rsc.last_command.as_deref())
             .filter(|it| it.op.task != Verb::Stop)
         else {
             return;
@@ -494,8 +513,8 @@ impl Machine {
                     | "CRM_meta_name"
             )
         };
-        let params = like.params.iter().filter(|(name, _)| !is_timing(name));
-        let order = OperationCommand {
+        let params = template.params.iter().filter(|(name, _)| !is_timing(name));
+        let command = OperationCommand {
             // The maximum term, so that no election cancels this stop.
             term: Term(u64::MAX),
             key: TransitionKey {
@@ -508,20 +527,20 @@ impl Machine {
             params: params.cloned().collect(),
             pending: PendingWriteMode::None,
             shutdown_lock: None,
-            ..like.clone()
+            ..template.clone()
         };
-        self.accept(now, order, effects);
+        self.accept(now, command, effects);
     }
 
-    fn interrupt(&self, bound: &[RscId], effects: &mut Vec<Effect>) {
+    fn interrupt(&self, resources: &[RscId], effects: &mut Vec<Effect>) {
         let running = self
             .resources
             .values()
             .filter_map(|rsc| rsc.running.as_ref());
-        for running in running.filter(|it| needs_lease(&it.op.order)) {
-            if bound
+        for running in running.filter(|it| needs_lease(&it.op.command)) {
+            if resources
                 .iter()
-                .any(|id| id.as_str() == running.op.order.op.rsc.base())
+                .any(|id| id.as_str() == running.op.command.op.rsc.base())
             {
                 effects.push(Effect::Kill(running.run));
             }
@@ -530,8 +549,8 @@ impl Machine {
 
     /// Makes a resource's recurring operations due immediately.
     fn make_monitors_due(&mut self, now: Now, rsc: &RscId) {
-        let known = self.resources.get_mut(rsc).into_iter();
-        for recurring in known.flat_map(|rsc| rsc.recurring.values_mut()) {
+        let resource = self.resources.get_mut(rsc).into_iter();
+        for recurring in resource.flat_map(|rsc| rsc.recurring.values_mut()) {
             recurring.due = recurring.due.map(|due| due.min(now.mono));
         }
     }
@@ -544,16 +563,16 @@ impl Machine {
                     continue;
                 }
                 recurring.due = None;
-                self.next_turn += 1;
-                let (order, call) = (recurring.order.clone(), recurring.call_id);
+                self.next_sequence += 1;
+                let (command, call) = (recurring.command.clone(), recurring.call_id);
                 let mut op = QueuedOp::new(
-                    order,
+                    command,
                     call,
-                    self.next_turn,
+                    self.next_sequence,
                     now.mono,
                     PendingEntryState::Settled,
                 );
-                op.again = true;
+                op.is_repeat = true;
                 rsc.queue.push_back(op);
             }
         }
@@ -567,24 +586,30 @@ impl Machine {
             .count();
         // A daemon that was frozen resumes with its old queue. If its lease has expired, the
         // resources it would start may already be running elsewhere.
-        let leased = self.lease.is_none_or(|until| now.mono < until);
+        let has_lease = self.lease.is_none_or(|until| now.mono < until);
         let mut ready: Vec<(bool, u64, RscId)> = Vec::new();
         for (id, rsc) in &mut self.resources {
             if rsc.running.is_none()
                 && let Some(op) = rsc.queue.front_mut()
-                && (leased || !needs_lease(&op.order))
+                && (has_lease || !needs_lease(&op.command))
             {
-                let results_wait = || self.waiting.iter().any(|(order, _)| order.op.rsc == *id);
-                if op.entry == PendingEntryState::Due && op.unaware_of.is_none() && !results_wait()
+                let has_deferred_results = || {
+                    self.deferred_results
+                        .iter()
+                        .any(|(command, _)| command.op.rsc == *id)
+                };
+                if op.entry == PendingEntryState::Due
+                    && op.unseen_stop.is_none()
+                    && !has_deferred_results()
                 {
                     op.report_pending_entry(now.wall_s, effects);
-                    if op.order.op.task == Verb::Stop {
-                        let stop = (op.order.term, op.order.op.clone());
-                        self.unrecorded.insert(op.call_id, stop);
+                    if op.command.op.task == Verb::Stop {
+                        let stop = (op.command.term, op.command.op.clone());
+                        self.unrecorded_stops.insert(op.call_id, stop);
                     }
                 }
                 if op.check_ready(now.mono) {
-                    ready.push((op.again, op.turn, id.clone()));
+                    ready.push((op.is_repeat, op.sequence, id.clone()));
                 }
             }
         }
@@ -596,7 +621,7 @@ impl Machine {
             let stops = rsc
                 .queue
                 .front()
-                .is_some_and(|op| op.order.op.task == Verb::Stop);
+                .is_some_and(|op| op.command.op.task == Verb::Stop);
             if running >= self.limit && !stops {
                 continue;
             }
@@ -612,30 +637,32 @@ impl Machine {
 
     fn on_agent_exit(&mut self, now: Now, run: RunId, outcome: Outcome, effects: &mut Vec<Effect>) {
         let found = self.resources.iter_mut().find_map(|(id, rsc)| {
-            let mine = rsc
+            let is_this_run = rsc
                 .running
                 .as_ref()
                 .is_some_and(|running| running.run == run);
-            mine.then(|| rsc.running.take().map(|running| (id.clone(), running)))?
+            is_this_run.then(|| rsc.running.take().map(|running| (id.clone(), running)))?
         });
         let Some((id, running)) = found else { return };
         let rsc = self
             .resources
             .get_mut(&id)
             .expect("the entry was just looked up");
-        let QueuedOp { order, call_id, .. } = running.op;
+        let QueuedOp {
+            command, call_id, ..
+        } = running.op;
         if running.dropped {
-            if rsc.is_idle() && rsc.memory == CachedResourceHistory::default() {
+            if rsc.is_idle() && rsc.history == CachedResourceHistory::default() {
                 self.resources.remove(&id);
             }
             return;
         }
-        rsc.memory.record_run(&order, &outcome);
-        rsc.memory.notify_guard(&id, effects);
+        rsc.history.record_run(&command, &outcome);
+        rsc.history.notify_guard(&id, effects);
         let mut changed_s = Some(now.wall_s - (outcome.run_ms / 1000) as i64);
-        let mut told = (order.clone(), call_id);
-        if order.recurring() {
-            let Some(recurring) = rsc.recurring.get_mut(&order.op) else {
+        let mut reported = (command.clone(), call_id);
+        if command.recurring() {
+            let Some(recurring) = rsc.recurring.get_mut(&command.op) else {
                 return;
             };
             if !recurring.record_run(&outcome, now.mono, now.wall_s) {
@@ -644,50 +671,53 @@ impl Machine {
             changed_s = recurring.changed_s;
             // This result also answers a command that was merged during the run, although the run
             // used the old parameters.
-            told.0.key = recurring.order.key.clone();
-            told.1 = recurring.call_id;
+            reported.0.key = recurring.command.key.clone();
+            reported.1 = recurring.call_id;
         }
         let times = Some((outcome.run_ms, running.queue_ms));
-        let execution = build_execution(&told.0, told.1, &outcome, changed_s, times);
-        self.report(told.0, execution, effects);
+        let execution = build_execution(&reported.0, reported.1, &outcome, changed_s, times);
+        self.report(reported.0, execution, effects);
     }
 
     /// Reports a result with its digests. The result is deferred while the agent's metadata is read
     /// for the first time.
     fn report(
         &mut self,
-        order: OperationCommand,
+        command: OperationCommand,
         mut execution: Execution,
         effects: &mut Vec<Effect>,
     ) {
-        let known = self.metadata.get(&order.agent);
-        let unknown = known.is_none()
-            && digests::needs_extra_digests(&order)
-            && self.reading.contains(&order.agent);
+        let cached = self.metadata.get(&command.agent);
+        let awaits_metadata = cached.is_none()
+            && digests::needs_extra_digests(&command)
+            && self.reading_metadata.contains(&command.agent);
         // Later results must not overtake a deferred one.
-        let behind = self
-            .waiting
+        let follows_deferred = self
+            .deferred_results
             .iter()
-            .any(|(other, _)| other.op.rsc == order.op.rsc);
-        if unknown || behind {
-            self.waiting.push((order, execution));
+            .any(|(other, _)| other.op.rsc == command.op.rsc);
+        if awaits_metadata || follows_deferred {
+            self.deferred_results.push((command, execution));
             return;
         }
-        let metadata = known.and_then(|metadata| metadata.as_deref());
-        execution.digests = digests::digests(&order, metadata);
-        if order.recordable()
-            && let Some(rsc) = self.resources.get_mut(&order.op.rsc)
+        let metadata = cached.and_then(|metadata| metadata.as_deref());
+        execution.digests = digests::digests(&command, metadata);
+        if command.recordable()
+            && let Some(rsc) = self.resources.get_mut(&command.op.rsc)
         {
-            rsc.memory.record_result(&order, &execution);
+            rsc.history.record_result(&command, &execution);
         }
         effects.push(Effect::Report(Box::new(Report::Result(execution))));
     }
 
-    fn request_metadata(&mut self, order: &OperationCommand, effects: &mut Vec<Effect>) {
-        let fresh = order.op.task == Verb::Start || !self.metadata.contains_key(&order.agent);
-        if fresh && digests::needs_extra_digests(order) && self.reading.insert(order.agent.clone())
+    fn request_metadata(&mut self, command: &OperationCommand, effects: &mut Vec<Effect>) {
+        let needs_refresh =
+            command.op.task == Verb::Start || !self.metadata.contains_key(&command.agent);
+        if needs_refresh
+            && digests::needs_extra_digests(command)
+            && self.reading_metadata.insert(command.agent.clone())
         {
-            effects.push(Effect::ReadMetadata(order.agent.clone()));
+            effects.push(Effect::ReadMetadata(command.agent.clone()));
         }
     }
 
@@ -697,28 +727,28 @@ impl Machine {
         metadata: Option<Arc<Metadata>>,
         effects: &mut Vec<Effect>,
     ) {
-        self.reading.remove(&agent);
-        let known = self.metadata.entry(agent.clone()).or_default();
-        if metadata.is_some() || known.is_none() {
-            *known = metadata;
+        self.reading_metadata.remove(&agent);
+        let cached = self.metadata.entry(agent.clone()).or_default();
+        if metadata.is_some() || cached.is_none() {
+            *cached = metadata;
         }
-        let of_agent = |(order, _): &(OperationCommand, Execution)| order.agent == agent;
-        let (now, later) = std::mem::take(&mut self.waiting)
+        let uses_agent = |(command, _): &(OperationCommand, Execution)| command.agent == agent;
+        let (now, later) = std::mem::take(&mut self.deferred_results)
             .into_iter()
-            .partition(of_agent);
-        self.waiting = later;
+            .partition(uses_agent);
+        self.deferred_results = later;
         let now: Vec<(OperationCommand, Execution)> = now;
-        for (order, execution) in now {
-            self.report(order, execution, effects);
+        for (command, execution) in now {
+            self.report(command, execution, effects);
         }
     }
 }
 
 /// Whether the operation requires a valid lease. Stops, demotions and deletions may run at any
 /// time.
-fn needs_lease(order: &OperationCommand) -> bool {
-    let takes_away = matches!(order.op.task, Verb::Stop | Verb::Demote | Verb::Delete);
-    order.changes_state() && !takes_away
+fn needs_lease(command: &OperationCommand) -> bool {
+    let deactivates = matches!(command.op.task, Verb::Stop | Verb::Demote | Verb::Delete);
+    command.changes_state() && !deactivates
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl Command {
     /// Returns the key of the requesting action.
     pub fn key(&self) -> &TransitionKey {
         match self {
-            Self::Execute(order) => &order.key,
+            Self::Execute(command) => &command.key,
             Self::Cancel { key, .. } | Self::Forget { key, .. } | Self::Account { key, .. } => key,
         }
     }
@@ -144,7 +144,7 @@ impl OperationCommand {
     pub fn param(&self, name: &str) -> Option<&str> {
         self.params
             .iter()
-            .find(|(have, _)| have == name)
+            .find(|(param_name, _)| param_name == name)
             .map(|(_, value)| value.as_str())
     }
 
@@ -152,7 +152,7 @@ impl OperationCommand {
     pub fn meta(&self, name: &str) -> Option<&str> {
         self.params
             .iter()
-            .find(|(have, _)| have.strip_prefix("CRM_meta_") == Some(name))
+            .find(|(param_name, _)| param_name.strip_prefix("CRM_meta_") == Some(name))
             .map(|(_, value)| value.as_str())
     }
 

@@ -28,44 +28,48 @@ pub struct FenceAgentEnv {
 pub type Result = (std::result::Result<i32, Failure>, String);
 
 /// Runs an agent. A timeout is an unknown result, never a success.
-pub async fn run(place: &FenceAgentEnv, run: &AgentRun) -> Result {
-    run_until(place, run, std::future::pending()).await
+pub async fn run(agent_env: &FenceAgentEnv, run: &AgentRun) -> Result {
+    run_until(agent_env, run, std::future::pending()).await
 }
 
 /// Runs an agent, and kills it when `stop` completes.
 pub(super) async fn run_until(
-    place: &FenceAgentEnv,
+    agent_env: &FenceAgentEnv,
     run: &AgentRun,
     stop: impl Future<Output = ()>,
 ) -> Result {
-    let program = match find_agent(place, &run.agent) {
+    let program = match find_agent(agent_env, &run.agent) {
         Ok(program) => program,
         Err(failure) => return (Err(failure), String::new()),
     };
-    if let Some(why) = reason_not_to_run(run).await {
-        return (Err(Failure::CannotRun(why)), String::new());
+    if let Some(reason) = reason_not_to_run(run).await {
+        return (Err(Failure::CannotRun(reason)), String::new());
     }
     let mut lines = String::new();
     for (name, value) in &run.input {
-        let Some(value) = resolve_secret(place, run, name, value) else {
+        let Some(value) = resolve_secret(agent_env, run, name, value) else {
             return (Err(Failure::NoSecret(name.clone())), String::new());
         };
         // A line break would inject another parameter.
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
-    let spec = build_process_spec(place, program.clone(), lines, run.timeout_ms);
-    let ended = process::run(spec, stop).await;
-    let said = format!("{}\n{}", ended.stdout.text(), ended.stderr.text());
-    tracing::debug!(
-        device = %run.device, action = run.action, exit = ?ended.how, ms = ended.run_ms, "fence agent finished"
+    let spec = build_process_spec(agent_env, program.clone(), lines, run.timeout_ms);
+    let process_output = process::run(spec, stop).await;
+    let combined_output = format!(
+        "{}\n{}",
+        process_output.stdout.text(),
+        process_output.stderr.text()
     );
-    let result = exit_result(&ended, &program, run.timeout_ms);
+    tracing::debug!(
+        device = %run.device, action = run.action, exit = ?process_output.how, ms = process_output.run_ms, "fence agent finished"
+    );
+    let result = exit_result(&process_output, &program, run.timeout_ms);
     // A list is read from standard output only. Failures and parameter validation may report on
     // either stream.
     let output = if result == Ok(0) && run.action != VALIDATE_ACTION {
-        ended.stdout.text()
+        process_output.stdout.text()
     } else {
-        said
+        combined_output
     };
     (result, output)
 }
@@ -77,29 +81,29 @@ async fn reason_not_to_run(run: &AgentRun) -> Option<String> {
         return None;
     }
     let (call, limit) = (run.clone(), Duration::from_millis(run.timeout_ms));
-    let asked = tokio::task::spawn_blocking(move || {
+    let check = tokio::task::spawn_blocking(move || {
         sbd_check::rejection_reason(&call, sbd_check::read_disk_uuids)
     });
-    match tokio::time::timeout(limit, asked).await {
-        Ok(Ok(refusal)) => refusal,
+    match tokio::time::timeout(limit, check).await {
+        Ok(Ok(rejection)) => rejection,
         _ => Some("the SBD disks are not responding on this node".to_owned()),
     }
 }
 
 fn build_process_spec(
-    place: &FenceAgentEnv,
+    agent_env: &FenceAgentEnv,
     program: PathBuf,
     lines: String,
     timeout_ms: u64,
 ) -> ProcessSpec {
     let mut spec = ProcessSpec::new(program)
-        .env("PATH", &place.path)
+        .env("PATH", &agent_env.path)
         .env("LANG", "C")
         .env("HOME", "/")
         // Makes fence-agents lift their internal timeouts, so that `pcmk_*_timeout` is the only
         // limit.
         .env("PCMK_service", "pacemaker-fenced");
-    for (name, value) in &place.extra_env {
+    for (name, value) in &agent_env.extra_env {
         spec = spec.env(name, value);
     }
     spec.stdin = Some(lines.into_bytes());
@@ -107,11 +111,11 @@ fn build_process_spec(
 }
 
 fn exit_result(
-    ended: &ProcessOutput,
+    process_output: &ProcessOutput,
     program: &Path,
     timeout_ms: u64,
 ) -> std::result::Result<i32, Failure> {
-    match &ended.how {
+    match &process_output.how {
         ProcessExit::Exited(code) => Ok(*code),
         ProcessExit::TimedOut => {
             let limit = span::readable(timeout_ms);
@@ -132,21 +136,26 @@ fn exit_result(
     }
 }
 
-fn find_agent(place: &FenceAgentEnv, agent: &str) -> std::result::Result<PathBuf, Failure> {
+fn find_agent(agent_env: &FenceAgentEnv, agent: &str) -> std::result::Result<PathBuf, Failure> {
     let safe = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     if !agent.chars().all(safe) || agent.starts_with('.') || agent.is_empty() {
         return Err(Failure::CannotRun(format!(
             "'{agent}' is not a valid fence agent name"
         )));
     }
-    let all = place.agents.iter().map(|dir| dir.join(agent));
+    let all = agent_env.agents.iter().map(|dir| dir.join(agent));
     let installed: Vec<PathBuf> = all.filter(|path| path.exists()).collect();
     // The distribution's fence_sbd needs the `sbd` binary, which is in another package. Without it,
     // fall back to the built-in agent, which is last in the search order.
-    let works = |path: &&PathBuf| agent != sbd_check::AGENT || path.with_file_name("sbd").exists();
-    let found = installed.iter().find(works).or(installed.last()).cloned();
+    let is_usable =
+        |path: &&PathBuf| agent != sbd_check::AGENT || path.with_file_name("sbd").exists();
+    let found = installed
+        .iter()
+        .find(is_usable)
+        .or(installed.last())
+        .cloned();
     found.ok_or_else(|| {
-        let first = place
+        let first = agent_env
             .agents
             .first()
             .map(|dir| dir.join(agent))
@@ -157,7 +166,7 @@ fn find_agent(place: &FenceAgentEnv, agent: &str) -> std::result::Result<PathBuf
 
 /// Returns the value, resolving it if it refers to a secret. // rules/cluster §16.13
 fn resolve_secret(
-    place: &FenceAgentEnv,
+    agent_env: &FenceAgentEnv,
     run: &AgentRun,
     name: &str,
     value: &str,
@@ -166,7 +175,7 @@ fn resolve_secret(
         return Some(value.to_owned());
     }
     let mut params = [(name.to_owned(), value.to_owned())];
-    process::secrets::resolve(&place.secrets, run.device.as_str(), &mut params).ok()?;
+    process::secrets::resolve(&agent_env.secrets, run.device.as_str(), &mut params).ok()?;
     let [(_, value)] = params;
     Some(value)
 }
@@ -178,10 +187,15 @@ const VALIDATE_ACTION: &str = "validate-all";
 const PLACEHOLDER_TARGET: &str = "node1";
 
 /// Runs a device action that does not fence a node.
-pub async fn ask(place: &FenceAgentEnv, device: &Device, action: &str, timeout_ms: u64) -> Result {
-    let features = features(place, &device.agent).await.ok();
-    let anybody = (action == VALIDATE_ACTION).then_some(PLACEHOLDER_TARGET);
-    let (action, input) = device.agent_input(action, anybody, features.as_ref());
+pub async fn ask(
+    agent_env: &FenceAgentEnv,
+    device: &Device,
+    action: &str,
+    timeout_ms: u64,
+) -> Result {
+    let features = features(agent_env, &device.agent).await.ok();
+    let target = (action == VALIDATE_ACTION).then_some(PLACEHOLDER_TARGET);
+    let (action, input) = device.agent_input(action, target, features.as_ref());
     let call = AgentRun {
         agent: device.agent.clone(),
         device: device.id.clone(),
@@ -190,7 +204,7 @@ pub async fn ask(place: &FenceAgentEnv, device: &Device, action: &str, timeout_m
         timeout_ms,
         target: None,
     };
-    run(place, &call).await
+    run(agent_env, &call).await
 }
 
 /// Timeout of the `metadata` action.
@@ -198,16 +212,16 @@ const METADATA_TIMEOUT_MS: u64 = 30_000;
 
 /// Reads an agent's capabilities from its metadata.
 pub async fn features(
-    place: &FenceAgentEnv,
+    agent_env: &FenceAgentEnv,
     agent: &str,
 ) -> std::result::Result<FenceAgentFeatures, String> {
-    let program = find_agent(place, agent).map_err(|failure| failure.to_string())?;
+    let program = find_agent(agent_env, agent).map_err(|failure| failure.to_string())?;
     let lines = "action=metadata\n".to_owned();
-    let mut spec = build_process_spec(place, program.clone(), lines, METADATA_TIMEOUT_MS);
+    let mut spec = build_process_spec(agent_env, program.clone(), lines, METADATA_TIMEOUT_MS);
     spec.output_limit = 4 << 20;
-    let ended = process::run(spec, std::future::pending()).await;
-    match exit_result(&ended, &program, METADATA_TIMEOUT_MS) {
-        Ok(0) => parse_features(&ended.stdout.text()),
+    let process_output = process::run(spec, std::future::pending()).await;
+    match exit_result(&process_output, &program, METADATA_TIMEOUT_MS) {
+        Ok(0) => parse_features(&process_output.stdout.text()),
         Ok(code) => Err(format!(
             "{}: metadata exited with status {code}",
             program.display()
@@ -261,18 +275,18 @@ mod tests {
     #[test]
     fn the_built_in_fence_sbd_is_used_unless_sbd_is_installed() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
-        let [system, own] = dirs.each_ref().map(|dir| dir.path().join(sbd_check::AGENT));
-        let place = FenceAgentEnv {
+        let [system, builtin] = dirs.each_ref().map(|dir| dir.path().join(sbd_check::AGENT));
+        let agent_env = FenceAgentEnv {
             agents: dirs.iter().map(|dir| dir.path().to_owned()).collect(),
             path: String::new(),
             secrets: PathBuf::new(),
             extra_env: Vec::new(),
         };
         std::fs::write(&system, "").expect("writable");
-        std::fs::write(&own, "").expect("writable");
-        assert_eq!(find_agent(&place, sbd_check::AGENT), Ok(own));
+        std::fs::write(&builtin, "").expect("writable");
+        assert_eq!(find_agent(&agent_env, sbd_check::AGENT), Ok(builtin));
         std::fs::write(system.with_file_name("sbd"), "").expect("writable");
-        assert_eq!(find_agent(&place, sbd_check::AGENT), Ok(system));
+        assert_eq!(find_agent(&agent_env, sbd_check::AGENT), Ok(system));
     }
 
     #[test]

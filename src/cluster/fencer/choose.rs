@@ -16,7 +16,7 @@ pub(super) struct PeerSelector<'a> {
     /// The fencing action.
     pub(super) action: Action,
     /// Responses received so far.
-    pub(super) answers: &'a PeerCapabilities,
+    pub(super) responses: &'a PeerCapabilities,
     /// Peer and device pairs that have failed.
     pub(super) failed: &'a BTreeSet<(NodeName, RscId)>,
     /// Whether all peers have responded.
@@ -29,7 +29,7 @@ impl PeerSelector<'_> {
     /// Selects a peer for this device, or for any device if none is given.
     pub(super) fn select_peer(&self, device: Option<&RscId>) -> Option<(NodeName, Capability)> {
         let mut peers: Vec<(&NodeName, Vec<&Capability>)> = self
-            .answers
+            .responses
             .iter()
             .map(|(peer, all)| (peer, self.usable_devices(peer, all, device)))
             .filter(|(_, usable)| !usable.is_empty())
@@ -49,23 +49,23 @@ impl PeerSelector<'_> {
         let first = |(peer, usable): &(&NodeName, Vec<&Capability>)| {
             usable.first().map(|c| ((*peer).clone(), (*c).clone()))
         };
-        let itself = || {
+        let target_itself = || {
             peers
                 .iter()
                 .find(|(peer, _)| *peer == self.target && self.allow_self)
                 .and_then(first)
         };
         let on_target = || {
-            let mine = peers.iter().find(|(peer, _)| *peer == self.target)?;
-            let c = mine
+            let target_entry = peers.iter().find(|(peer, _)| *peer == self.target)?;
+            let c = target_entry
                 .1
                 .iter()
                 .find(|c| c.on_target && self.action == Action::On)?;
-            Some((mine.0.clone(), (*c).clone()))
+            Some((target_entry.0.clone(), (*c).clone()))
         };
         on_target()
             .or_else(|| others().find_map(first))
-            .or_else(itself)
+            .or_else(target_itself)
     }
 
     fn usable_devices<'c>(
@@ -74,30 +74,30 @@ impl PeerSelector<'_> {
         all: &'c [Capability],
         device: Option<&RscId>,
     ) -> Vec<&'c Capability> {
-        let wanted = |c: &&Capability| {
+        let is_usable = |c: &&Capability| {
             device.is_none_or(|device| c.device == *device)
                 && !self.failed.contains(&(peer.clone(), c.device.clone()))
                 // Actions of this kind run only on the target itself.
                 && (self.action != Action::On || !c.on_target || peer == self.target)
                 && (self.action != Action::On || c.supports_on)
         };
-        all.iter().filter(wanted).collect()
+        all.iter().filter(is_usable).collect()
     }
 }
 
 /// Returns any peer's response about a device.
 pub(super) fn find_capability<'a>(
-    answers: &'a PeerCapabilities,
+    responses: &'a PeerCapabilities,
     device: &RscId,
 ) -> Option<&'a Capability> {
-    answers.values().flatten().find(|c| c.device == *device)
+    responses.values().flatten().find(|c| c.device == *device)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn can(device: &str, verified: bool) -> Capability {
+    fn capability(device: &str, verified: bool) -> Capability {
         Capability {
             device: device.into(),
             verified,
@@ -111,7 +111,7 @@ mod tests {
     }
 
     fn next(
-        answers: &PeerCapabilities,
+        responses: &PeerCapabilities,
         complete: bool,
         allow_self: bool,
         failed: &[(&str, &str)],
@@ -120,15 +120,15 @@ mod tests {
             .iter()
             .map(|(p, d)| ((*p).into(), (*d).into()))
             .collect();
-        let choice = PeerSelector {
+        let selector = PeerSelector {
             target: &"h1".into(),
             action: Action::Off,
-            answers,
+            responses,
             failed: &failed,
             complete,
             allow_self,
         };
-        choice
+        selector
             .select_peer(None)
             .map_or("-".into(), |(peer, c)| format!("{peer} {}", c.device))
     }
@@ -136,20 +136,23 @@ mod tests {
     // rules/cluster §16.5
     #[test]
     fn prefers_verified_peer_then_any_peer_then_target() {
-        let mut answers = PeerCapabilities::new();
-        answers.insert("h2".into(), vec![can("a", false), can("b", false)]);
+        let mut responses = PeerCapabilities::new();
+        responses.insert(
+            "h2".into(),
+            vec![capability("a", false), capability("b", false)],
+        );
         assert_eq!(
-            next(&answers, false, true, &[]),
+            next(&responses, false, true, &[]),
             "-",
             "a peer that has not responded may have a verified device"
         );
-        assert_eq!(next(&answers, true, true, &[]), "h2 a");
-        assert_eq!(next(&answers, true, true, &[("h2", "a")]), "h2 b");
-        answers.insert("h3".into(), vec![can("b", true)]);
-        assert_eq!(next(&answers, false, true, &[]), "h3 b");
-        let mut own = PeerCapabilities::new();
-        own.insert("h1".into(), vec![can("a", true)]);
-        assert_eq!(next(&own, true, true, &[]), "h1 a");
-        assert_eq!(next(&own, true, false, &[]), "-");
+        assert_eq!(next(&responses, true, true, &[]), "h2 a");
+        assert_eq!(next(&responses, true, true, &[("h2", "a")]), "h2 b");
+        responses.insert("h3".into(), vec![capability("b", true)]);
+        assert_eq!(next(&responses, false, true, &[]), "h3 b");
+        let mut target_only = PeerCapabilities::new();
+        target_only.insert("h1".into(), vec![capability("a", true)]);
+        assert_eq!(next(&target_only, true, true, &[]), "h1 a");
+        assert_eq!(next(&target_only, true, false, &[]), "-");
     }
 }

@@ -13,14 +13,14 @@ pub(super) fn delay_ms(
     if !action.kills() || requested == PriorityDelay::Disabled {
         return 0;
     }
-    let own = if max_ms == 0 {
+    let device_delay = if max_ms == 0 {
         base_ms
     } else {
         let base_ms = base_ms.min(max_ms);
         let choices = (max_ms - base_ms) / 1000 + 1;
         base_ms + random % choices * 1000
     };
-    own + priority_delay_ms(requested)
+    device_delay + priority_delay_ms(requested)
 }
 
 /// Returns the maximum possible delay.
@@ -32,8 +32,8 @@ pub(super) fn max_delay_ms(
     if !action.kills() || requested == PriorityDelay::Disabled {
         return 0;
     }
-    let own = if max_ms == 0 { base_ms } else { max_ms };
-    own + priority_delay_ms(requested)
+    let device_delay = if max_ms == 0 { base_ms } else { max_ms };
+    device_delay + priority_delay_ms(requested)
 }
 
 fn priority_delay_ms(requested: PriorityDelay) -> u64 {
@@ -49,7 +49,9 @@ mod tests {
 
     #[test]
     fn delays() {
-        let off = |requested, own, random| delay_ms(Action::Off, requested, own, random);
+        let off = |requested, device_delay, random| {
+            delay_ms(Action::Off, requested, device_delay, random)
+        };
         assert_eq!(off(PriorityDelay::None, (2000, 0), 7), 2000);
         assert_eq!(off(PriorityDelay::None, (2000, 5000), 0), 2000);
         assert_eq!(off(PriorityDelay::None, (2000, 5000), 3), 5000);

@@ -28,13 +28,13 @@ impl Device {
             .filter(|value| !value.is_empty())
     }
 
-    fn action_param(&self, action: &str, what: &str) -> Option<&str> {
-        self.param(&format!("pcmk_{action}_{what}"))
+    fn action_param(&self, action: &str, suffix: &str) -> Option<&str> {
+        self.param(&format!("pcmk_{action}_{suffix}"))
     }
 
     /// Returns the host check, or `None` if it depends on metadata that has not been read yet.
     pub(super) fn host_check(&self, features: Option<&FenceAgentFeatures>) -> Option<HostCheck> {
-        let named = match self
+        let configured = match self
             .param("pcmk_host_check")
             .map(str::to_ascii_lowercase)
             .as_deref()
@@ -46,12 +46,14 @@ impl Device {
             _ => None,
         };
         let lists = ["pcmk_host_list", "pcmk_host_map"];
-        let fixed = || lists.iter().any(|name| self.param(name).is_some());
-        if let Some(check) = named.or_else(|| fixed().then_some(HostCheck::StaticList)) {
+        let has_static_list = || lists.iter().any(|name| self.param(name).is_some());
+        if let Some(check) =
+            configured.or_else(|| has_static_list().then_some(HostCheck::StaticList))
+        {
             return Some(check);
         }
-        let can = |action: &str| features.map(|features| features.actions.contains(action));
-        Some(match (can("list")?, can("status")?) {
+        let supports = |action: &str| features.map(|features| features.actions.contains(action));
+        Some(match (supports("list")?, supports("status")?) {
             (true, _) => HostCheck::DynamicList,
             (_, true) => HostCheck::Status,
             _ => HostCheck::None,
@@ -124,9 +126,9 @@ impl Device {
         action: Action,
         features: Option<&FenceAgentFeatures>,
     ) -> Action {
-        let named = self.action_param("reboot", "action").is_some();
-        let can = features.is_none_or(|features| features.actions.contains("reboot"));
-        if action == Action::Reboot && !named && !can {
+        let configured = self.action_param("reboot", "action").is_some();
+        let supports = features.is_none_or(|features| features.actions.contains("reboot"));
+        if action == Action::Reboot && !configured && !supports {
             Action::Off
         } else {
             action
@@ -135,15 +137,19 @@ impl Device {
 
     /// Returns the timeout of an action.
     pub(super) fn timeout_ms(&self, action: &str, requested_ms: u64) -> u64 {
-        let own = span::ms_or_zero(self.action_param(action, "timeout"));
-        if own > 0 { own } else { requested_ms }
+        let configured_ms = span::ms_or_zero(self.action_param(action, "timeout"));
+        if configured_ms > 0 {
+            configured_ms
+        } else {
+            requested_ms
+        }
     }
 
     /// Returns the total number of attempts.
     pub(super) fn max_attempts(&self, action: &str) -> u32 {
-        let tries = self.action_param(action, "retries").and_then(text::integer);
-        tries
-            .and_then(|tries| u32::try_from(tries).ok())
+        let attempts = self.action_param(action, "retries").and_then(text::integer);
+        attempts
+            .and_then(|attempts| u32::try_from(attempts).ok())
             .unwrap_or(2)
             .max(1)
     }
@@ -178,11 +184,11 @@ impl Device {
         target: Option<&str>,
         features: Option<&FenceAgentFeatures>,
     ) -> (String, Vec<(String, String)>) {
-        let word = self
+        let action_name = self
             .action_param(action, "action")
             .unwrap_or(action)
             .to_owned();
-        let mut lines = vec![("action".to_owned(), word.clone())];
+        let mut lines = vec![("action".to_owned(), action_name.clone())];
         let mut host_argument = None;
         if let Some(target) = target {
             lines.push(("nodename".to_owned(), target.to_owned()));
@@ -192,8 +198,8 @@ impl Device {
                 _ => "none",
             };
             let name = self.param("pcmk_host_argument").unwrap_or(default);
-            let own = self.param(name).filter(|value| *value != "dynamic");
-            if name != "none" && own.is_none() {
+            let configured = self.param(name).filter(|value| *value != "dynamic");
+            if name != "none" && configured.is_none() {
                 lines.push((name.to_owned(), self.alias(target)));
                 host_argument = Some(name.to_owned());
             }
@@ -202,17 +208,17 @@ impl Device {
             is_agent_parameter(name) && Some(name.as_str()) != host_argument.as_deref()
         });
         lines.extend(rest.map(|(name, value)| (name.clone(), value.clone())));
-        (word, lines)
+        (action_name, lines)
     }
 }
 
 /// Whether a parameter is passed to the agent rather than consumed by the fencer.
 fn is_agent_parameter(name: &str) -> bool {
-    let ours = matches!(
+    let is_reserved = matches!(
         name,
         "action" | "provides" | "stonith-timeout" | "crm_feature_set"
     );
-    !ours && !name.starts_with("pcmk_") && !name.starts_with("CRM_meta_")
+    !is_reserved && !name.starts_with("pcmk_") && !name.starts_with("CRM_meta_")
 }
 
 /// `NODE:VALUE` or `NODE=VALUE`, separated by `;`, blank or tab. A backslash escapes the next
@@ -246,9 +252,9 @@ pub(super) fn parse_host_list(text: &str) -> Vec<String> {
     let entries = lines.flat_map(|line| line.split("\\n"));
     let entries =
         entries.flat_map(|line| line.split(|c: char| c.is_whitespace() || c == ',' || c == ';'));
-    let letters = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     let names = entries.map(|entry| {
-        let end = entry.find(|c| !letters(c)).unwrap_or(entry.len());
+        let end = entry.find(|c| !is_name_char(c)).unwrap_or(entry.len());
         entry[..end].to_owned()
     });
     names
@@ -321,8 +327,8 @@ mod tests {
             device.host_check(Some(&features(&[]))),
             Some(HostCheck::None)
         );
-        let named = example("f", &[("pcmk_host_check", "none"), ("pcmk_host_list", "a")]);
-        assert_eq!(named.host_check(None), Some(HostCheck::None));
+        let configured = example("f", &[("pcmk_host_check", "none"), ("pcmk_host_list", "a")]);
+        assert_eq!(configured.host_check(None), Some(HostCheck::None));
     }
 
     #[test]

@@ -77,14 +77,11 @@ impl Handle {
     }
 
     /// Sends a tool's request. Returns `None` if the daemon is shutting down.
-    pub async fn ask(&self, question: FencerToolRequest) -> Option<Reply> {
-        let (answer, answered) = oneshot::channel();
-        let ticket = self.tools.register(answer);
-        self.events
-            .send(Event::Asked(ticket, question))
-            .await
-            .ok()?;
-        answered.await.ok()
+    pub async fn ask(&self, request: FencerToolRequest) -> Option<Reply> {
+        let (sender, receiver) = oneshot::channel();
+        let ticket = self.tools.register(sender);
+        self.events.send(Event::Asked(ticket, request)).await.ok()?;
+        receiver.await.ok()
     }
 
     /// Returns all known operations, including running ones.
@@ -103,11 +100,11 @@ impl Handle {
 struct PendingReplies(Mutex<(Ticket, BTreeMap<Ticket, oneshot::Sender<Reply>>)>);
 
 impl PendingReplies {
-    fn register(&self, answer: oneshot::Sender<Reply>) -> Ticket {
+    fn register(&self, sender: oneshot::Sender<Reply>) -> Ticket {
         let mut waiting = self.0.lock().expect("the reply lock is not poisoned");
         waiting.0 += 1;
         let ticket = waiting.0;
-        waiting.1.insert(ticket, answer);
+        waiting.1.insert(ticket, sender);
         ticket
     }
 
@@ -131,26 +128,26 @@ const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// vote request for that term.
 pub fn start_with_term(
     config: Config,
-    newest: Arc<AtomicU64>,
+    newest_term: Arc<AtomicU64>,
 ) -> (Handle, mpsc::UnboundedReceiver<FencerOutput>) {
     let (events, inbox) = mpsc::channel(EVENT_QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
-    let (show, history) = watch::channel(Arc::default());
+    let (history_sender, history) = watch::channel(Arc::default());
     let tools = Arc::new(PendingReplies::default());
-    let shell = FencerDriver {
+    let driver = FencerDriver {
         node: config.node.clone(),
         began: BTreeMap::new(),
         machine: Machine::new(config.node, rand::random()),
-        newest,
+        newest_term,
         tools: Arc::clone(&tools),
-        ends: mpsc::unbounded_channel(),
+        results: mpsc::unbounded_channel(),
         reading: BTreeSet::new(),
         kills: BTreeMap::new(),
         out,
-        show,
+        history_sender,
         place: Arc::new(config.place),
     };
-    tokio::spawn(shell.run(inbox));
+    tokio::spawn(driver.run(inbox));
     let handle = Handle {
         events,
         tools,
@@ -169,14 +166,14 @@ struct FencerDriver {
     /// Start times of the open operations that this node owns.
     began: BTreeMap<OpId, Mono>,
     machine: Machine,
-    newest: Arc<AtomicU64>,
+    newest_term: Arc<AtomicU64>,
     tools: Arc<PendingReplies>,
-    ends: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
+    results: (mpsc::UnboundedSender<Event>, mpsc::UnboundedReceiver<Event>),
     reading: BTreeSet<String>,
     /// A kill switch for each running agent.
     kills: BTreeMap<RunId, oneshot::Sender<()>>,
     out: mpsc::UnboundedSender<FencerOutput>,
-    show: watch::Sender<Arc<Vec<Record>>>,
+    history_sender: watch::Sender<Arc<Vec<Record>>>,
     place: Arc<FenceAgentEnv>,
 }
 
@@ -186,7 +183,7 @@ impl FencerDriver {
             let now = Mono::now();
             let wake = self.machine.next_wake(now).map(|at| at.wait_from(now));
             let event = tokio::select! {
-                event = self.ends.1.recv() => event,
+                event = self.results.1.recv() => event,
                 event = inbox.recv() => match event {
                     Some(event) => Some(event),
                     None => return,
@@ -212,9 +209,9 @@ impl FencerDriver {
             wall_ms: clock::wall_ms(),
             random: rand::random(),
         };
-        let newest = Term(self.newest.load(Ordering::SeqCst));
+        let newest_term = Term(self.newest_term.load(Ordering::SeqCst));
         self.machine
-            .step(now, Event::TermSeen(newest), &mut effects);
+            .step(now, Event::TermSeen(newest_term), &mut effects);
         self.machine.step(now, event, &mut effects);
 
         let mut changed = false;
@@ -230,11 +227,11 @@ impl FencerDriver {
             // A withdrawn operation leaves the history without being counted.
             self.began
                 .retain(|op, _| history.iter().any(|it| it.op == *op));
-            let under_way = history.iter().filter(|it| it.completed_ms.is_none());
-            for record in under_way.filter(|it| it.origin == self.node) {
+            let in_progress = history.iter().filter(|it| it.completed_ms.is_none());
+            for record in in_progress.filter(|it| it.origin == self.node) {
                 self.began.entry(record.op.clone()).or_insert(now.mono);
             }
-            self.show.send_replace(Arc::new(history));
+            self.history_sender.send_replace(Arc::new(history));
         }
     }
 
@@ -262,7 +259,7 @@ impl FencerDriver {
             Effect::Done(request, op, outcome) => FencerOutput::Done(request, op, outcome),
             Effect::Ended(record) => FencerOutput::Ended(record),
             Effect::DeviceDone { call, result } => FencerOutput::DeviceDone { call, result },
-            Effect::Panic(why) => FencerOutput::Panic(why),
+            Effect::Panic(reason) => FencerOutput::Panic(reason),
             Effect::Reply(ticket, reply) => return self.tools.reply(ticket, reply),
             Effect::Changed => return,
         };
@@ -271,7 +268,7 @@ impl FencerDriver {
     }
 
     fn start_agent(&mut self, run: RunId, call: AgentRun) {
-        let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
+        let (agent_env, results) = (Arc::clone(&self.place), self.results.0.clone());
         let (kill, killed) = oneshot::channel();
         self.kills.insert(run, kill);
         let stop = async move {
@@ -281,8 +278,8 @@ impl FencerDriver {
             }
         };
         tokio::spawn(async move {
-            let (result, output) = agent::run_until(&place, &call, stop).await;
-            let _ = ends.send(Event::Ended {
+            let (result, output) = agent::run_until(&agent_env, &call, stop).await;
+            let _ = results.send(Event::Ended {
                 run,
                 result,
                 output,
@@ -301,9 +298,9 @@ impl FencerDriver {
         if !self.reading.insert(agent.clone()) {
             return;
         }
-        let (place, ends) = (Arc::clone(&self.place), self.ends.0.clone());
+        let (agent_env, results) = (Arc::clone(&self.place), self.results.0.clone());
         tokio::spawn(async move {
-            let features = agent::features(&place, &agent).await;
+            let features = agent::features(&agent_env, &agent).await;
             if let Err(error) = &features {
                 tracing::warn!(
                     agent,
@@ -311,7 +308,7 @@ impl FencerDriver {
                     "failed to read fence agent metadata of {agent}: {error}"
                 );
             }
-            let _ = ends.send(Event::Features(agent, features.ok()));
+            let _ = results.send(Event::Features(agent, features.ok()));
         });
     }
 }

@@ -20,16 +20,16 @@ impl History {
     /// Stores a record from its owner. Returns true if the operation is newly completed.
     pub(super) fn store(&mut self, record: Record) -> bool {
         let open = |state: State| matches!(state, State::Querying | State::Executing);
-        let known = self.records.get(&record.op);
+        let existing = self.records.get(&record.op);
         // A completed operation is final; late updates are ignored.
-        if known.is_some_and(|known| !open(known.state)) {
+        if existing.is_some_and(|existing| !open(existing.state)) {
             return false;
         }
-        let ended = !open(record.state);
+        let completed = !open(record.state);
         self.changes += 1;
         self.records.insert(record.op.clone(), record);
         self.trim();
-        ended
+        completed
     }
 
     /// Fails the open operations of owners that have left, and returns them.
@@ -85,14 +85,14 @@ impl History {
         if self.records.len() <= MAX_HISTORY_ENTRIES {
             return;
         }
-        let mut ended: Vec<(Option<i64>, OpId)> = self
+        let mut completed: Vec<(Option<i64>, OpId)> = self
             .records
             .values()
             .filter(|record| matches!(record.state, State::Done | State::Failed))
             .map(|record| (record.completed_ms, record.op.clone()))
             .collect();
-        ended.sort();
-        for (_, op) in ended.iter().take(ended.len() / 2) {
+        completed.sort();
+        for (_, op) in completed.iter().take(completed.len() / 2) {
             self.records.remove(op);
         }
     }

@@ -40,14 +40,14 @@ const MAX_CANCELLATIONS: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
     /// The fencer incarnation in which device capabilities are offered.
-    pub(super) life: FencerIncarnation,
+    pub(super) incarnation: FencerIncarnation,
     /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
     /// slot.
     pub(super) slots: BTreeMap<NodeName, (u64, Disks)>,
     devices: BTreeMap<RscId, RegisteredDevice>,
     features: BTreeMap<String, Option<FenceAgentFeatures>>,
     /// Metadata reads that are in progress (no retry time) or scheduled for a retry.
-    reading: BTreeMap<String, MetadataRead>,
+    metadata_reads: BTreeMap<String, MetadataRead>,
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
     cancelled: VecDeque<(OpId, PeerRequestId)>,
@@ -59,7 +59,7 @@ pub(super) struct Jobs {
 struct RegisteredDevice {
     device: Device,
     configured: bool,
-    by_hand: bool,
+    registered_manually: bool,
     started: bool,
     verified: bool,
     listed: Option<(Mono, Vec<String>)>,
@@ -67,7 +67,7 @@ struct RegisteredDevice {
 
 #[derive(Debug)]
 struct MetadataRead {
-    again_at: Option<Mono>,
+    retry_at: Option<Mono>,
     wait_ms: u64,
 }
 
@@ -79,7 +79,7 @@ struct OpenQuery {
     until: Mono,
     /// Devices whose capability is still unknown.
     open: BTreeSet<RscId>,
-    able: Vec<RscId>,
+    capable: Vec<RscId>,
     status: BTreeMap<RscId, bool>,
     list_failed: BTreeSet<RscId>,
 }
@@ -92,13 +92,13 @@ struct Job {
     kind: JobKind,
     timeout_ms: u64,
     not_before: Mono,
-    tries_left: u32,
+    attempts_left: u32,
     /// The latest backoff: its end and its nominal length.
-    pause: Option<(Mono, u64)>,
+    backoff: Option<(Mono, u64)>,
     began: Option<Mono>,
     run: Option<RunId>,
     /// The node that the running agent is fencing.
-    ends: Option<Target>,
+    fenced_target: Option<Target>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +106,7 @@ enum JobKind {
     Fence {
         to: NodeName,
         op: OpId,
-        ask: PeerRequestId,
+        request_id: PeerRequestId,
         term: Option<Term>,
     },
     Call {
@@ -114,7 +114,7 @@ enum JobKind {
     },
     List,
     Status,
-    Asked(Ticket),
+    ToolRequest(Ticket),
 }
 
 enum HostCheckResult {
@@ -127,9 +127,9 @@ enum HostCheckResult {
 
 impl Jobs {
     /// Creates an empty job set for this fencer incarnation.
-    pub(super) fn for_incarnation(life: FencerIncarnation) -> Self {
+    pub(super) fn for_incarnation(incarnation: FencerIncarnation) -> Self {
         Self {
-            life,
+            incarnation,
             ..Self::default()
         }
     }
@@ -138,24 +138,24 @@ impl Jobs {
     pub(super) fn configure(&mut self, devices: Vec<Device>, out: &mut StepOutput) {
         self.devices
             .values_mut()
-            .for_each(|known| known.configured = false);
+            .for_each(|registered| registered.configured = false);
         for device in devices {
             self.register(device, out).configured = true;
         }
-        self.devices.retain(|_, known| known.is_in_use());
+        self.devices.retain(|_, registered| registered.is_in_use());
     }
 
     /// Registers a device manually.
     pub(super) fn register_manually(&mut self, device: Device, out: &mut StepOutput) {
-        self.register(device, out).by_hand = true;
+        self.register(device, out).registered_manually = true;
     }
 
     /// Removes a manual registration. A configured device stays.
     pub(super) fn deregister_manually(&mut self, device: &RscId) {
-        if let Some(known) = self.devices.get_mut(device) {
-            known.by_hand = false;
+        if let Some(registered) = self.devices.get_mut(device) {
+            registered.registered_manually = false;
         }
-        self.devices.retain(|_, known| known.is_in_use());
+        self.devices.retain(|_, registered| registered.is_in_use());
     }
 
     /// Returns the names of all devices.
@@ -177,42 +177,49 @@ impl Jobs {
         ticket: Ticket,
         requested_ms: u64,
     ) {
-        let Some(known) = self.devices.get(&device) else {
+        let Some(registered) = self.devices.get(&device) else {
             return;
         };
         let limits = (
-            known.device.timeout_ms(action, requested_ms),
-            known.device.max_attempts(action),
+            registered.device.timeout_ms(action, requested_ms),
+            registered.device.max_attempts(action),
         );
-        self.push(now, device, action, None, JobKind::Asked(ticket), limits);
+        self.push(
+            now,
+            device,
+            action,
+            None,
+            JobKind::ToolRequest(ticket),
+            limits,
+        );
     }
 
     fn register(&mut self, device: Device, out: &mut StepOutput) -> &mut RegisteredDevice {
         self.request_features(&device.agent, out);
         let id = device.id.clone();
-        let known = self
+        let registered = self
             .devices
             .entry(id)
             .or_insert_with(|| RegisteredDevice::new(device.clone()));
-        if known.device != device {
+        if registered.device != device {
             // The definition changed, so the cached state of the old device is invalid.
-            *known = RegisteredDevice {
-                started: known.started,
-                by_hand: known.by_hand,
+            *registered = RegisteredDevice {
+                started: registered.started,
+                registered_manually: registered.registered_manually,
                 ..RegisteredDevice::new(device)
             };
         }
-        known
+        registered
     }
 
     fn request_features(&mut self, agent: &str, out: &mut StepOutput) {
-        let known = self.features.get(agent).is_some_and(Option::is_some);
-        if !known && !self.reading.contains_key(agent) {
+        let is_cached = self.features.get(agent).is_some_and(Option::is_some);
+        if !is_cached && !self.metadata_reads.contains_key(agent) {
             let reading = MetadataRead {
-                again_at: None,
+                retry_at: None,
                 wait_ms: METADATA_BACKOFF_MS.0,
             };
-            self.reading.insert(agent.to_owned(), reading);
+            self.metadata_reads.insert(agent.to_owned(), reading);
             out.push_effect(Effect::ReadFeatures(agent.to_owned()));
         }
     }
@@ -225,9 +232,9 @@ impl Jobs {
         features: Option<FenceAgentFeatures>,
     ) {
         if features.is_some() {
-            self.reading.remove(&agent);
-        } else if let Some(reading) = self.reading.get_mut(&agent) {
-            reading.again_at = Some(now.mono.plus(reading.wait_ms));
+            self.metadata_reads.remove(&agent);
+        } else if let Some(reading) = self.metadata_reads.get_mut(&agent) {
+            reading.retry_at = Some(now.mono.plus(reading.wait_ms));
             reading.wait_ms = (reading.wait_ms * 2).min(METADATA_BACKOFF_MS.1);
         }
         self.features.insert(agent, features);
@@ -240,7 +247,7 @@ impl Jobs {
             until: now.mono.plus(query.timeout_ms.max(1_000)),
             query,
             open: self.devices.keys().cloned().collect(),
-            able: Vec::new(),
+            capable: Vec::new(),
             status: BTreeMap::new(),
             list_failed: BTreeSet::new(),
         });
@@ -255,10 +262,10 @@ impl Jobs {
         out: &mut StepOutput,
     ) {
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
-            let answer = FencerResponse::Ran(Err(Failure::withdrawn()));
-            return out.send(&from, Message::Answer(run.ask, answer));
+            let response = FencerResponse::Ran(Err(Failure::withdrawn()));
+            return out.send(&from, Message::Answer(run.ask, response));
         }
-        let Some(known) = self.devices.get(&run.device) else {
+        let Some(registered) = self.devices.get(&run.device) else {
             let failure =
                 Failure::Failed(format!("No device configured for target '{}'", run.target));
             out.send(
@@ -267,7 +274,7 @@ impl Jobs {
             );
             return;
         };
-        let device = &known.device;
+        let device = &registered.device;
         let action = device.effective_action(run.action, self.features_of(device));
         let delays = device.delays_ms(run.target.as_str());
         let delay = delay::delay_ms(run.action, run.delay, delays, now.random);
@@ -280,59 +287,59 @@ impl Jobs {
                 "fencing is delayed by {delay} ms for node {node} on device {device}"
             );
         }
-        let word = action.as_str();
+        let action_name = action.as_str();
         self.jobs.push(Job {
             device: run.device,
-            action: word.to_owned(),
-            timeout_ms: device.timeout_ms(word, run.timeout_ms),
-            tries_left: device.max_attempts(word),
+            action: action_name.to_owned(),
+            timeout_ms: device.timeout_ms(action_name, run.timeout_ms),
+            attempts_left: device.max_attempts(action_name),
             target: Some(run.target),
             kind: JobKind::Fence {
                 to: from,
                 op: run.op,
-                ask: run.ask,
+                request_id: run.ask,
                 term: run.term,
             },
             not_before: now.mono.plus(delay),
-            pause: None,
+            backoff: None,
             began: None,
             run: None,
-            ends: None,
+            fenced_target: None,
         });
     }
 
     /// Handles a start, stop or monitor of a device from the local executor.
     pub(super) fn on_device_call(&mut self, now: Now, call: DeviceCall, out: &mut StepOutput) {
         let id = call.device.id.clone();
-        let known = self.devices.get_mut(&id);
-        let answer = match call.verb {
-            DeviceVerb::Probe => match known {
-                Some(known) if known.started => Some(0),
+        let registered = self.devices.get_mut(&id);
+        let response = match call.verb {
+            DeviceVerb::Probe => match registered {
+                Some(registered) if registered.started => Some(0),
                 _ => Some(NOT_RUNNING),
             },
             DeviceVerb::Stop => {
-                if let Some(known) = known {
-                    known.started = false;
-                    known.verified = false;
+                if let Some(registered) = registered {
+                    registered.started = false;
+                    registered.verified = false;
                 }
-                self.devices.retain(|_, known| known.is_in_use());
+                self.devices.retain(|_, registered| registered.is_in_use());
                 Some(0)
             }
             // The watchdog device has no agent to run.
             DeviceVerb::Start | DeviceVerb::Monitor if call.device.agent == WATCHDOG_AGENT => {
                 Some(0)
             }
-            DeviceVerb::Monitor if known.is_none() => Some(NOT_RUNNING),
+            DeviceVerb::Monitor if registered.is_none() => Some(NOT_RUNNING),
             DeviceVerb::Monitor => None,
             DeviceVerb::Start => {
-                if known.is_none() {
+                if registered.is_none() {
                     self.register(call.device, out);
                 }
                 self.devices.get_mut(&id).expect("registered above").started = true;
                 None
             }
         };
-        if let Some(rc) = answer {
+        if let Some(rc) = response {
             out.push_effect(Effect::DeviceDone {
                 call: call.call,
                 result: Ok(rc),
@@ -341,9 +348,9 @@ impl Jobs {
         }
         let device = &self.devices[&id].device;
         let timeout_ms = device.timeout_ms("monitor", call.timeout_ms);
-        let tries_left = device.max_attempts("monitor");
+        let attempts_left = device.max_attempts("monitor");
         let kind = JobKind::Call { call: call.call };
-        self.push(now, id, "monitor", None, kind, (timeout_ms, tries_left));
+        self.push(now, id, "monitor", None, kind, (timeout_ms, attempts_left));
     }
 
     fn push(
@@ -353,7 +360,7 @@ impl Jobs {
         action: &str,
         target: Option<NodeName>,
         kind: JobKind,
-        (timeout_ms, tries_left): (u64, u32),
+        (timeout_ms, attempts_left): (u64, u32),
     ) {
         self.jobs.push(Job {
             device,
@@ -362,11 +369,11 @@ impl Jobs {
             kind,
             timeout_ms,
             not_before: now.mono,
-            tries_left,
-            pause: None,
+            attempts_left,
+            backoff: None,
             began: None,
             run: None,
-            ends: None,
+            fenced_target: None,
         });
     }
 
@@ -376,14 +383,17 @@ impl Jobs {
         self.jobs.retain_mut(|job| match &job.kind {
             JobKind::Fence {
                 to,
-                ask,
+                request_id,
                 term: Some(term),
                 ..
             } if *term < newest => {
                 if job.run.is_none() {
-                    out.send(to, Message::Answer(*ask, FencerResponse::OldTerm(newest)));
+                    out.send(
+                        to,
+                        Message::Answer(*request_id, FencerResponse::OldTerm(newest)),
+                    );
                 }
-                job.tries_left = 1;
+                job.attempts_left = 1;
                 job.run.is_some()
             }
             _ => true,
@@ -400,12 +410,14 @@ impl Jobs {
         self.cancelled.truncate(MAX_CANCELLATIONS - 1);
         self.cancelled.push_front((operation.clone(), request));
         self.jobs.retain_mut(|job| match &job.kind {
-            JobKind::Fence { to, op, ask, .. } if op == operation && *ask == request => {
+            JobKind::Fence {
+                to, op, request_id, ..
+            } if op == operation && *request_id == request => {
                 if job.run.is_none() {
-                    let answer = FencerResponse::Ran(Err(Failure::withdrawn()));
-                    out.send(to, Message::Answer(*ask, answer));
+                    let response = FencerResponse::Ran(Err(Failure::withdrawn()));
+                    out.send(to, Message::Answer(*request_id, response));
                 }
-                job.tries_left = 1;
+                job.attempts_left = 1;
                 job.run.is_some()
             }
             _ => true,
@@ -429,9 +441,9 @@ impl Jobs {
             // For `status`, exit codes 1 and 2 are valid results.
             (JobKind::Status, result) => result,
             (_, Ok(0)) if self.has_target_lost_disks(at) => {
-                let why =
+                let reason =
                     "the node is alive and has lost access to the disk that holds its poison pill";
-                Err(Failure::Failed(why.to_owned()))
+                Err(Failure::Failed(reason.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
             // The device responds and reports its outlet as off. Its monitor must not fail for
@@ -442,24 +454,24 @@ impl Jobs {
             (_, Err(failure)) => Err(failure),
         };
         let used = now.mono.since(job.began.unwrap_or(now.mono));
-        let may_again = !matches!(
+        let is_retryable = !matches!(
             result,
             Ok(_) | Err(Failure::TimedOut(_) | Failure::NoSecret(_))
         );
-        if may_again
-            && job.tries_left > 1
+        if is_retryable
+            && job.attempts_left > 1
             && used * 100 < job.timeout_ms * RETRY_WITHIN_PERCENT
             && !matches!(job.kind, JobKind::List)
         {
             let job = &mut self.jobs[at];
-            let pause_ms = job
-                .pause
+            let backoff_ms = job
+                .backoff
                 .map_or(RETRY_BACKOFF_MS.0, |(_, ms)| ms * 2)
                 .min(RETRY_BACKOFF_MS.1);
             // A short timeout must leave time for the attempt itself.
             let longest_ms = (job.timeout_ms - used) / 4;
-            job.pause = Some((now.mono.plus(pause_ms.min(longest_ms)), pause_ms));
-            job.tries_left -= 1;
+            job.backoff = Some((now.mono.plus(backoff_ms.min(longest_ms)), backoff_ms));
+            job.attempts_left -= 1;
             job.run = None;
             return;
         }
@@ -470,19 +482,24 @@ impl Jobs {
     /// Whether an SBD job's success is void because its target has since reported that it no longer
     /// reads the shared disks.
     fn has_target_lost_disks(&self, job: usize) -> bool {
-        let Job { device, ends, .. } = &self.jobs[job];
-        let known = self.devices.get(device);
-        let by_disk = known.is_some_and(|known| known.device.agent == sbd_check::AGENT);
-        let said = ends
+        let Job {
+            device,
+            fenced_target,
+            ..
+        } = &self.jobs[job];
+        let registered = self.devices.get(device);
+        let is_sbd =
+            registered.is_some_and(|registered| registered.device.agent == sbd_check::AGENT);
+        let slot_states = fenced_target
             .as_ref()
             .map(|target| (target.life, self.sbd_slot(&target.node)));
-        by_disk && said.is_some_and(|(life, now)| now == (life, Disks::NONE))
+        is_sbd && slot_states.is_some_and(|(incarnation, now)| now == (incarnation, Disks::NONE))
     }
 
     fn sbd_slot(&self, node: &NodeName) -> (u64, Disks) {
-        let same = |known: &&NodeName| known.as_str().eq_ignore_ascii_case(node.as_str());
-        let known = self.slots.keys().find(same);
-        known.map_or((0, Disks::NONE), |known| self.slots[known])
+        let same = |name: &&NodeName| name.as_str().eq_ignore_ascii_case(node.as_str());
+        let name = self.slots.keys().find(same);
+        name.map_or((0, Disks::NONE), |name| self.slots[name])
     }
 
     fn finish(
@@ -494,19 +511,19 @@ impl Jobs {
         out: &mut StepOutput,
     ) {
         match job.kind {
-            JobKind::Fence { to, ask, .. } => {
+            JobKind::Fence { to, request_id, .. } => {
                 out.send(
                     &to,
-                    Message::Answer(ask, FencerResponse::Ran(result.map(|_| ()))),
+                    Message::Answer(request_id, FencerResponse::Ran(result.map(|_| ()))),
                 );
             }
             JobKind::Call { call } => {
-                if let Some(known) = self.devices.get_mut(&job.device) {
-                    known.verified = result.is_ok();
+                if let Some(registered) = self.devices.get_mut(&job.device) {
+                    registered.verified = result.is_ok();
                 }
                 out.push_effect(Effect::DeviceDone { call, result });
             }
-            JobKind::Asked(ticket) => {
+            JobKind::ToolRequest(ticket) => {
                 let reply = match result {
                     Ok(_) if job.action == "list" => Reply::Names(parse_host_list(output)),
                     Ok(_) => Reply::Done,
@@ -515,11 +532,11 @@ impl Jobs {
                 out.push_effect(Effect::Reply(ticket, reply));
             }
             JobKind::List => {
-                let Some(known) = self.devices.get_mut(&job.device) else {
+                let Some(registered) = self.devices.get_mut(&job.device) else {
                     return;
                 };
                 if result.is_ok() {
-                    known.listed = Some((now.mono, parse_host_list(output)));
+                    registered.listed = Some((now.mono, parse_host_list(output)));
                     return;
                 }
                 for query in &mut self.queries {
@@ -527,10 +544,10 @@ impl Jobs {
                 }
             }
             JobKind::Status => {
-                let able = matches!(result, Ok(0 | 2));
+                let capable = matches!(result, Ok(0 | 2));
                 for query in &mut self.queries {
                     if Some(&query.query.target) == job.target.as_ref() {
-                        query.status.insert(job.device.clone(), able);
+                        query.status.insert(job.device.clone(), capable);
                     }
                 }
             }
@@ -539,16 +556,16 @@ impl Jobs {
 
     /// Answers completed queries and starts ready jobs.
     pub(super) fn advance(&mut self, now: Now, out: &mut StepOutput) {
-        let again: Vec<String> = self
-            .reading
+        let to_retry: Vec<String> = self
+            .metadata_reads
             .iter_mut()
-            .filter(|(_, reading)| reading.again_at.is_some_and(|at| at <= now.mono))
+            .filter(|(_, reading)| reading.retry_at.is_some_and(|at| at <= now.mono))
             .map(|(agent, reading)| {
-                reading.again_at = None;
+                reading.retry_at = None;
                 agent.clone()
             })
             .collect();
-        again
+        to_retry
             .into_iter()
             .for_each(|agent| out.push_effect(Effect::ReadFeatures(agent)));
         self.answer_queries(now, out);
@@ -563,7 +580,7 @@ impl Jobs {
                 let verdict = self.check_host(now, query, &id);
                 let status = matches!(verdict, HostCheckResult::Status);
                 match verdict {
-                    HostCheckResult::Yes => query.able.push(id.clone()),
+                    HostCheckResult::Yes => query.capable.push(id.clone()),
                     HostCheckResult::No => {}
                     HostCheckResult::Wait => continue,
                     HostCheckResult::List | HostCheckResult::Status => {
@@ -579,8 +596,8 @@ impl Jobs {
                         if !self.jobs.iter().any(same) {
                             let device = &self.devices[&id].device;
                             let timeout_ms = device.timeout_ms(action, query.query.timeout_ms);
-                            let tries = device.max_attempts(action);
-                            self.push(now, id, action, target, kind, (timeout_ms, tries));
+                            let attempts = device.max_attempts(action);
+                            self.push(now, id, action, target, kind, (timeout_ms, attempts));
                         }
                         continue;
                     }
@@ -595,23 +612,23 @@ impl Jobs {
         self.queries = open;
         let done: Vec<OpenQuery> = done;
         for query in done {
-            let able = query
-                .able
+            let capable = query
+                .capable
                 .iter()
                 .filter_map(|id| self.capability(id, &query.query));
-            let answer = FencerResponse::Capable(self.life, able.collect());
-            out.send(&query.from, Message::Answer(query.query.ask, answer));
+            let response = FencerResponse::Capable(self.incarnation, capable.collect());
+            out.send(&query.from, Message::Answer(query.query.ask, response));
         }
     }
 
     fn check_host(&self, now: Now, query: &OpenQuery, id: &RscId) -> HostCheckResult {
-        let Some(known) = self.devices.get(id) else {
+        let Some(registered) = self.devices.get(id) else {
             return HostCheckResult::No;
         };
-        let (device, target) = (&known.device, query.query.target.as_str());
+        let (device, target) = (&registered.device, query.query.target.as_str());
         let features = self.features_of(device);
-        let yes = |yes| {
-            if yes {
+        let to_result = |to_result| {
+            if to_result {
                 HostCheckResult::Yes
             } else {
                 HostCheckResult::No
@@ -630,20 +647,20 @@ impl Jobs {
             return HostCheckResult::No;
         };
         let status = || match query.status.get(id) {
-            Some(able) => yes(*able),
+            Some(capable) => to_result(*capable),
             None => HostCheckResult::Status,
         };
         match check {
             HostCheck::StaticList | HostCheck::None => HostCheckResult::Yes,
             HostCheck::Status => status(),
             HostCheck::DynamicList => {
-                let lists = |names: &[String]| yes(device.is_listed(target, names));
-                let fails = query.list_failed.contains(id);
-                match &known.listed {
-                    Some((at, names)) if fails || now.mono.since(*at) < LIST_CACHE_TTL_MS => {
+                let lists = |names: &[String]| to_result(device.is_listed(target, names));
+                let list_failed = query.list_failed.contains(id);
+                match &registered.listed {
+                    Some((at, names)) if list_failed || now.mono.since(*at) < LIST_CACHE_TTL_MS => {
                         lists(names)
                     }
-                    _ if !fails => HostCheckResult::List,
+                    _ if !list_failed => HostCheckResult::List,
                     _ if device.has_default_host_check() => status(),
                     _ => HostCheckResult::No,
                 }
@@ -652,19 +669,19 @@ impl Jobs {
     }
 
     fn capability(&self, id: &RscId, query: &DeviceQuery) -> Option<Capability> {
-        let known = self.devices.get(id)?;
-        let device = &known.device;
+        let registered = self.devices.get(id)?;
+        let device = &registered.device;
         let features = self.features_of(device);
-        let can = |action: &str| features.is_some_and(|f| f.actions.contains(action));
+        let supports = |action: &str| features.is_some_and(|f| f.actions.contains(action));
         let delays = device.delays_ms(query.target.as_str());
         let all = [Action::Off, Action::Reboot, Action::On];
         let timeout = |action: Action| {
-            let word = device.effective_action(action, features).as_str();
-            device.timeout_ms(word, query.timeout_ms)
+            let action_name = device.effective_action(action, features).as_str();
+            device.timeout_ms(action_name, query.timeout_ms)
         };
         Some(Capability {
             device: id.clone(),
-            verified: known.verified,
+            verified: registered.verified,
             timeout_ms: all.map(|action| (action, timeout(action))).into(),
             delay_ms: all
                 .map(|action| {
@@ -675,7 +692,7 @@ impl Jobs {
                 })
                 .into(),
             unfences: device.provides_unfencing || features.is_some_and(|f| f.unfences),
-            supports_on: can("on"),
+            supports_on: supports("on"),
             on_target: features.is_some_and(|f| f.on_target.contains(query.action.as_str())),
             reboot_is_off: device.reboot_is_off(),
         })
@@ -695,12 +712,12 @@ impl Jobs {
             if job.run.is_some() || job.ready_at() > now.mono {
                 continue;
             }
-            let Some(known) = self.devices.get(&job.device) else {
+            let Some(registered) = self.devices.get(&job.device) else {
                 continue;
             };
             let same = |other: &&Job| other.run.is_some() && other.device == job.device;
             let running = self.jobs.iter().filter(same).count();
-            if known
+            if registered
                 .device
                 .action_limit()
                 .is_some_and(|limit| running >= limit)
@@ -708,19 +725,23 @@ impl Jobs {
                 continue;
             }
             let target = job.target.as_ref().map(NodeName::as_str);
-            let features = self.features_of(&known.device);
-            let (action, input) = known.device.agent_input(&job.action, target, features);
-            let agent = known.device.agent.clone();
-            let is_end = matches!(job.kind, JobKind::Fence { .. }) && job.action != "on";
-            let ends = job.target.clone().filter(|_| is_end).map(|node| {
-                let (life, disks) = self.sbd_slot(&node);
-                Target { node, life, disks }
+            let features = self.features_of(&registered.device);
+            let (action, input) = registered.device.agent_input(&job.action, target, features);
+            let agent = registered.device.agent.clone();
+            let fences_node = matches!(job.kind, JobKind::Fence { .. }) && job.action != "on";
+            let fenced_target = job.target.clone().filter(|_| fences_node).map(|node| {
+                let (incarnation, disks) = self.sbd_slot(&node);
+                Target {
+                    node,
+                    life: incarnation,
+                    disks,
+                }
             });
             let job = &mut self.jobs[at];
-            job.ends.clone_from(&ends);
+            job.fenced_target.clone_from(&fenced_target);
             let began = *job.began.get_or_insert(now.mono);
             // The requester waits 20% longer than the device's timeout, measured from its request.
-            let left = match job.kind {
+            let remaining_ms = match job.kind {
                 JobKind::Fence { .. } => {
                     let until = job.not_before.plus(job.timeout_ms * 6 / 5);
                     until.since(now.mono)
@@ -731,7 +752,7 @@ impl Jobs {
             let run = RunId(self.next);
             job.run = Some(run);
             let used = now.mono.since(began);
-            let timeout_ms = job.timeout_ms.saturating_sub(used).min(left).max(1);
+            let timeout_ms = job.timeout_ms.saturating_sub(used).min(remaining_ms).max(1);
             let device = job.device.clone();
             out.push_effect(Effect::Run(
                 run,
@@ -741,7 +762,7 @@ impl Jobs {
                     action,
                     input,
                     timeout_ms,
-                    target: ends,
+                    target: fenced_target,
                 },
             ));
         }
@@ -757,8 +778,8 @@ impl Jobs {
         };
         let late: Vec<Job> = self.jobs.extract_if(.., is_late).collect();
         for job in late {
-            let why = format!("device '{}' was busy for too long", job.device);
-            self.finish(now, job, Err(Failure::CannotRun(why)), "", out);
+            let reason = format!("device '{}' was busy for too long", job.device);
+            self.finish(now, job, Err(Failure::CannotRun(reason)), "", out);
         }
     }
 
@@ -769,8 +790,11 @@ impl Jobs {
         for job in self.jobs.extract_if(.., orphan) {
             let failure = Failure::Failed(format!("device '{}' was removed", job.device));
             match job.kind {
-                JobKind::Fence { to, ask, .. } => {
-                    out.send(&to, Message::Answer(ask, FencerResponse::Ran(Err(failure))));
+                JobKind::Fence { to, request_id, .. } => {
+                    out.send(
+                        &to,
+                        Message::Answer(request_id, FencerResponse::Ran(Err(failure))),
+                    );
                 }
                 JobKind::Call { call } => {
                     out.push_effect(Effect::DeviceDone {
@@ -778,7 +802,7 @@ impl Jobs {
                         result: Err(failure),
                     });
                 }
-                JobKind::Asked(ticket) => {
+                JobKind::ToolRequest(ticket) => {
                     out.push_effect(Effect::Reply(ticket, Reply::Failed(failure)));
                 }
                 JobKind::List | JobKind::Status => {}
@@ -792,7 +816,10 @@ impl Jobs {
             .jobs
             .iter()
             .filter(|job| job.run.is_none() && job.ready_at() > now);
-        let reading = self.reading.values().filter_map(|reading| reading.again_at);
+        let reading = self
+            .metadata_reads
+            .values()
+            .filter_map(|reading| reading.retry_at);
         let queries = self
             .queries
             .iter()
@@ -805,7 +832,7 @@ impl Jobs {
 
 impl Job {
     fn ready_at(&self) -> Mono {
-        self.pause.map_or(self.not_before, |(end, _)| end)
+        self.backoff.map_or(self.not_before, |(end, _)| end)
     }
 }
 
@@ -813,21 +840,21 @@ impl OpenQuery {
     /// Whether a partial response may be sent. An empty one would wrongly say that no device can
     /// fence the node, and unfencing needs the complete list.
     fn allows_partial_response(&self) -> bool {
-        !self.able.is_empty() && self.query.action != Action::On
+        !self.capable.is_empty() && self.query.action != Action::On
     }
 }
 
 impl RegisteredDevice {
     /// Whether the device is configured, started or registered manually.
     fn is_in_use(&self) -> bool {
-        self.configured || self.started || self.by_hand
+        self.configured || self.started || self.registered_manually
     }
 
     fn new(device: Device) -> Self {
         Self {
             device,
             configured: false,
-            by_hand: false,
+            registered_manually: false,
             started: false,
             verified: false,
             listed: None,
@@ -851,14 +878,14 @@ fn format_failure_reason(job: &Job, code: i32, output: &str) -> String {
     let shorten = |line: &str| line.chars().take(MAX_REASON_LINE_CHARS).collect();
     let mut last: Vec<String> = lines.rev().take(MAX_REASON_LINES).map(shorten).collect();
     last.reverse();
-    let said = last.join("; ");
-    let said = if said.is_empty() {
+    let detail = last.join("; ");
+    let detail = if detail.is_empty() {
         String::new()
     } else {
-        format!(": {said}")
+        format!(": {detail}")
     };
     format!(
-        "device '{}' failed action '{}' with exit status {code}{said}",
+        "device '{}' failed action '{}' with exit status {code}{detail}",
         job.device, job.action
     )
 }

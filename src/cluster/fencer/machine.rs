@@ -31,7 +31,7 @@ pub struct Machine {
     newest: Term,
     pub(super) peers: BTreeSet<NodeName>,
     levels: Vec<Level>,
-    pub(super) levels_by_hand: Vec<Level>,
+    pub(super) manual_levels: Vec<Level>,
     attributes: NodeAttributes,
     watchdogs: BTreeMap<NodeName, u64>,
     renewing: BTreeSet<NodeName>,
@@ -40,7 +40,7 @@ pub struct Machine {
     pub(super) history: History,
     pub(super) tools: ToolRequests,
     next_op: u64,
-    next_ask: u64,
+    next_request_id: u64,
 }
 
 impl Machine {
@@ -52,7 +52,7 @@ impl Machine {
             incarnation,
             newest: Term(0),
             levels: Vec::new(),
-            levels_by_hand: Vec::new(),
+            manual_levels: Vec::new(),
             attributes: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
             renewing: BTreeSet::new(),
@@ -61,21 +61,21 @@ impl Machine {
             history: History::default(),
             tools: ToolRequests::default(),
             next_op: 0,
-            next_ask: 0,
+            next_request_id: 0,
         }
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         let me = self.me.clone();
-        let (mut own, mut next_ask) = (VecDeque::new(), self.next_ask);
+        let (mut local_messages, mut next_request_id) = (VecDeque::new(), self.next_request_id);
         let mut out = StepOutput {
             me: &me,
             effects,
-            own: &mut own,
-            next_ask: &mut next_ask,
+            local_messages: &mut local_messages,
+            next_request_id: &mut next_request_id,
         };
-        let (known, term) = (self.history.revision(), self.newest);
+        let (revision, term) = (self.history.revision(), self.newest);
         self.handle_event(now, event, &mut out);
         loop {
             self.jobs.advance(now, &mut out);
@@ -85,16 +85,16 @@ impl Machine {
                 operation.advance(now, &mut out);
             }
             self.finish_operations(now, &mut out);
-            let Some(message) = out.own.pop_front() else {
+            let Some(message) = out.local_messages.pop_front() else {
                 break;
             };
             self.on_message(now, me.clone(), message, &mut out);
         }
         self.reply_with_history(now, &mut out);
-        if self.history.revision() != known {
+        if self.history.revision() != revision {
             out.push_effect(Effect::Changed);
         }
-        self.next_ask = next_ask;
+        self.next_request_id = next_request_id;
         self.assert_invariants(term);
     }
 
@@ -132,7 +132,7 @@ impl Machine {
     fn handle_event(&mut self, now: Now, event: Event, out: &mut StepOutput) {
         match event {
             Event::Command(command) => self.on_command(now, *command, out),
-            Event::Asked(ticket, question) => self.on_tool_request(now, ticket, question, out),
+            Event::Asked(ticket, request) => self.on_tool_request(now, ticket, request, out),
             Event::Configured {
                 devices,
                 levels,
@@ -148,7 +148,7 @@ impl Machine {
             }
             Event::Peers(peers) => self.on_peers_changed(now, peers, out),
             Event::TermSeen(term) => self.on_term_seen(term, out),
-            Event::LeaseLost => self.jobs.life = self.jobs.life.next(),
+            Event::LeaseLost => self.jobs.incarnation = self.jobs.incarnation.next(),
             Event::QueryPower(target) => {
                 if !same_node(&target, &self.me) && self.jobs.may_query_power(now, &target) {
                     let levels = self.levels_for(&target);
@@ -249,7 +249,7 @@ impl Machine {
     }
 
     fn levels_for(&self, target: &NodeName) -> Vec<Vec<RscId>> {
-        let levels = self.levels.iter().chain(&self.levels_by_hand);
+        let levels = self.levels.iter().chain(&self.manual_levels);
         let levels: Vec<Level> = levels.cloned().collect();
         topology::levels_for(target, &levels, &self.attributes)
     }
@@ -270,7 +270,7 @@ impl Machine {
 
     /// Returns a successful operation that is recent enough to satisfy this request.
     fn recent_success(&self, now: Now, request: &Request) -> Option<Record> {
-        let young = |record: &Record| {
+        let is_recent = |record: &Record| {
             let age = now.wall_ms - record.completed_ms.unwrap_or(0);
             u64::try_from(age).is_ok_and(|age| age < request.tolerance_ms)
         };
@@ -278,7 +278,7 @@ impl Machine {
             record.state == State::Done
                 && record.target == request.target
                 && record.action == request.action
-                && young(record)
+                && is_recent(record)
         })
     }
 
@@ -293,14 +293,14 @@ impl Machine {
 
     /// Handles an operator's confirmation that the node is down.
     fn confirm(&mut self, now: Now, target: NodeName, client: String, out: &mut StepOutput) {
-        let mut any = false;
+        let mut confirmed_any = false;
         for op in &mut self.operations {
             if op.request.target == target && op.request.action.kills() && op.end.is_none() {
                 op.on_manual_confirmation();
-                any = true;
+                confirmed_any = true;
             }
         }
-        if any {
+        if confirmed_any {
             return;
         }
         let request = Request {
@@ -315,8 +315,8 @@ impl Machine {
             tolerance_ms: 0,
         };
         let id = self.allocate_op_id();
-        let nobody = BTreeSet::new();
-        let mut operation = Operation::begin(now, id, request, &nobody, Vec::new(), 0, out);
+        let no_peers = BTreeSet::new();
+        let mut operation = Operation::begin(now, id, request, &no_peers, Vec::new(), 0, out);
         operation.on_manual_confirmation();
         self.operations.push(operation);
     }
@@ -325,20 +325,20 @@ impl Machine {
         let all = self.history.all();
         // On first contact, also request the peers' history, which covers the time before this
         // daemon started.
-        let first = self.peers.len() == 1;
+        let is_first_contact = self.peers.len() == 1;
         for new in peers
             .difference(&self.peers)
             .filter(|peer| **peer != self.me)
         {
             out.send(new, Message::History(all.clone()));
-            if first {
+            if is_first_contact {
                 out.send(new, Message::Want);
             }
         }
-        for gone in self.peers.difference(&peers) {
+        for departed in self.peers.difference(&peers) {
             self.operations
                 .iter_mut()
-                .for_each(|op| op.on_peer_unreachable(gone));
+                .for_each(|op| op.on_peer_unreachable(departed));
         }
         self.peers = peers;
         self.peers.insert(self.me.clone());
@@ -371,8 +371,8 @@ impl Machine {
                 // The target is queried only for its incarnation, and no device lookup may delay
                 // that.
                 if query.target == self.me && query.action.kills() {
-                    let answer = FencerResponse::Capable(self.jobs.life, Vec::new());
-                    return out.send(&from, Message::Answer(query.ask, answer));
+                    let response = FencerResponse::Capable(self.jobs.incarnation, Vec::new());
+                    return out.send(&from, Message::Answer(query.ask, response));
                 }
                 self.jobs.start_query(now, from, query);
             }
@@ -380,12 +380,12 @@ impl Machine {
                 if self.reject_if_stale_term(&from, run.ask, run.term, out) {
                     return;
                 }
-                if run.life != self.jobs.life && from != self.me {
+                if run.life != self.jobs.incarnation && from != self.me {
                     // The request was delayed in transit, and its sender has replanned since.
                     let text =
                         "the peer's fencer restarted or lost its lease after offering its devices";
-                    let answer = FencerResponse::Ran(Err(Failure::Failed(text.to_owned())));
-                    return out.send(&from, Message::Answer(run.ask, answer));
+                    let response = FencerResponse::Ran(Err(Failure::Failed(text.to_owned())));
+                    return out.send(&from, Message::Answer(run.ask, response));
                 }
                 if run.device.as_str() == WATCHDOG_DEVICE
                     && run.target == self.me
@@ -399,22 +399,22 @@ impl Machine {
                 }
                 self.jobs.queue_fencing(now, from, run, out);
             }
-            Message::Answer(ask, answer) => {
-                if let FencerResponse::OldTerm(term) = answer {
+            Message::Answer(request_id, response) => {
+                if let FencerResponse::OldTerm(term) = response {
                     self.on_term_seen(term, out);
                 }
-                if let FencerResponse::Capable(_, devices) = &answer
-                    && self.tools.on_capabilities(ask, devices, out)
+                if let FencerResponse::Capable(_, devices) = &response
+                    && self.tools.on_capabilities(request_id, devices, out)
                 {
                     return;
                 }
                 self.operations
                     .iter_mut()
-                    .any(|op| op.on_response(now, &from, ask, &answer));
+                    .any(|op| op.on_response(now, &from, request_id, &response));
             }
             Message::Notice(notice) => {
-                if let Some(ask) = notice.cancel {
-                    self.jobs.cancel(&notice.record.op, ask, out);
+                if let Some(request_id) = notice.cancel {
+                    self.jobs.cancel(&notice.record.op, request_id, out);
                 }
                 self.on_peer_record(notice.record, out);
             }
@@ -431,7 +431,7 @@ impl Machine {
     fn reject_if_stale_term(
         &mut self,
         from: &NodeName,
-        ask: PeerRequestId,
+        request_id: PeerRequestId,
         term: Option<Term>,
         out: &mut StepOutput,
     ) -> bool {
@@ -439,7 +439,7 @@ impl Machine {
         if term < self.newest {
             out.send(
                 from,
-                Message::Answer(ask, FencerResponse::OldTerm(self.newest)),
+                Message::Answer(request_id, FencerResponse::OldTerm(self.newest)),
             );
             return true;
         }
@@ -453,8 +453,13 @@ impl Machine {
         }
         // An operator may have confirmed the fencing on another node. A confirmation of an earlier
         // loss does not apply to this one.
-        let vouched = record.delegate.as_deref() == Some(A_HUMAN) && record.state == State::Done;
-        for op in self.operations.iter_mut().filter(|_| vouched) {
+        let is_manual_confirmation =
+            record.delegate.as_deref() == Some(A_HUMAN) && record.state == State::Done;
+        for op in self
+            .operations
+            .iter_mut()
+            .filter(|_| is_manual_confirmation)
+        {
             let same = op.request.target == record.target && op.request.action.kills();
             let is_later = record.completed_ms.is_some_and(|at| at >= op.begun_ms);
             if same && is_later && op.end.is_none() {
@@ -494,15 +499,15 @@ impl Machine {
                     delegate = outcome.delegate.as_deref().unwrap_or("none"),
                     "fencing operation succeeded for node {node}"
                 ),
-                Err(why) if why.is_withdrawn() => {
-                    tracing::info!(%node, %operation, "{why}");
+                Err(reason) if reason.is_withdrawn() => {
+                    tracing::info!(%node, %operation, "{reason}");
                 }
-                Err(why) => {
+                Err(reason) => {
                     tracing::error!(
                         %node,
                         %operation,
-                        error = %why,
-                        "fencing failed for node {node}: {why}"
+                        error = %reason,
+                        "fencing failed for node {node}: {reason}"
                     );
                 }
             }

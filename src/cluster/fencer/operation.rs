@@ -38,9 +38,9 @@ fn with_margin(ms: u64) -> u64 {
     ms.saturating_mul(MARGIN_PERCENT) / 100
 }
 
-fn query_message(request: &Request, ask: PeerRequestId) -> Message {
+fn query_message(request: &Request, request_id: PeerRequestId) -> Message {
     Message::Query(DeviceQuery {
-        ask,
+        ask: request_id,
         term: request.term,
         target: request.target.clone(),
         action: request.action,
@@ -58,9 +58,9 @@ pub(super) struct Operation {
     /// Identical later requests, which get the same result.
     pub(super) waiters: Vec<Request>,
     phase: Phase,
-    answers: PeerCapabilities,
+    responses: PeerCapabilities,
     /// The fencer incarnation of each peer's response.
-    lives: BTreeMap<NodeName, FencerIncarnation>,
+    incarnations: BTreeMap<NodeName, FencerIncarnation>,
     unanswered: BTreeMap<NodeName, PeerRequestId>,
     query_until: Mono,
     requery_at: Option<Mono>,
@@ -74,10 +74,10 @@ pub(super) struct Operation {
     /// The requested delay, which applies only to the first device.
     delay: PriorityDelay,
     delegate: Option<NodeName>,
-    last: Option<Failure>,
+    last_failure: Option<Failure>,
     watchdog_ms: u64,
     /// The query for the target's fencer incarnation, which watchdog self-fencing needs.
-    target_ask: Option<PeerRequestId>,
+    target_query_id: Option<PeerRequestId>,
     /// The self-fence command has yet to be sent, or is due again.
     self_fence_due: bool,
     /// The target's run lease is still being renewed.
@@ -98,7 +98,7 @@ enum Phase {
 
 #[derive(Debug)]
 struct RunningStep {
-    ask: PeerRequestId,
+    request_id: PeerRequestId,
     peer: NodeName,
     step: Step,
     until: Mono,
@@ -117,21 +117,21 @@ impl Operation {
     ) -> Self {
         let mut unanswered = BTreeMap::new();
         // A dead node does not respond, so the target is queried only if it may take part.
-        let asks_target = request.allow_self || request.action == Action::On;
-        let may_end_itself = watchdog_ms > 0 && request.action.kills();
-        let mut target_ask = None;
+        let queries_target = request.allow_self || request.action == Action::On;
+        let may_self_fence = watchdog_ms > 0 && request.action.kills();
+        let mut target_query_id = None;
         for peer in peers {
-            let is_target = *peer == request.target && !asks_target;
-            if is_target && !may_end_itself {
+            let is_target = *peer == request.target && !queries_target;
+            if is_target && !may_self_fence {
                 continue;
             }
-            let ask = out.next_request_id();
+            let request_id = out.next_request_id();
             if is_target {
-                target_ask = Some(ask);
+                target_query_id = Some(request_id);
             } else {
-                unanswered.insert(peer.clone(), ask);
+                unanswered.insert(peer.clone(), request_id);
             }
-            out.send(peer, query_message(&request, ask));
+            out.send(peer, query_message(&request, request_id));
         }
         Self {
             id,
@@ -143,8 +143,8 @@ impl Operation {
             request,
             waiters: Vec::new(),
             phase: Phase::Querying,
-            answers: PeerCapabilities::new(),
-            lives: BTreeMap::new(),
+            responses: PeerCapabilities::new(),
+            incarnations: BTreeMap::new(),
             unanswered,
             levels: (!levels.is_empty()).then(|| levels.into()),
             steps: VecDeque::new(),
@@ -152,9 +152,9 @@ impl Operation {
             current: None,
             total_until: None,
             delegate: None,
-            last: None,
+            last_failure: None,
             watchdog_ms,
-            target_ask,
+            target_query_id,
             self_fence_due: true,
             target_renews: false,
             withdrawn: false,
@@ -168,36 +168,36 @@ impl Operation {
         &mut self,
         now: Now,
         from: &NodeName,
-        ask: PeerRequestId,
-        answer: &FencerResponse,
+        request_id: PeerRequestId,
+        response: &FencerResponse,
     ) -> bool {
-        if self.unanswered.get(from) == Some(&ask) {
+        if self.unanswered.get(from) == Some(&request_id) {
             self.unanswered.remove(from);
-            match answer {
-                FencerResponse::Capable(life, all) => {
-                    self.lives.insert(from.clone(), *life);
-                    self.answers.insert(from.clone(), all.clone());
+            match response {
+                FencerResponse::Capable(incarnation, all) => {
+                    self.incarnations.insert(from.clone(), *incarnation);
+                    self.responses.insert(from.clone(), all.clone());
                 }
                 FencerResponse::OldTerm(newest) => self.fail_for_stale_term(*newest),
                 FencerResponse::Ran(_) => {}
             }
             return true;
         }
-        if self.target_ask == Some(ask) {
-            if let FencerResponse::Capable(life, _) = answer {
-                let known = self.lives.insert(from.clone(), *life);
-                self.self_fence_due |= known != Some(*life);
+        if self.target_query_id == Some(request_id) {
+            if let FencerResponse::Capable(incarnation, _) = response {
+                let previous = self.incarnations.insert(from.clone(), *incarnation);
+                self.self_fence_due |= previous != Some(*incarnation);
             }
             return true;
         }
         if self
             .current
             .as_ref()
-            .is_none_or(|current| current.ask != ask || current.peer != *from)
+            .is_none_or(|current| current.request_id != request_id || current.peer != *from)
         {
             return false;
         }
-        match answer {
+        match response {
             FencerResponse::Ran(Ok(())) => self.on_step_done(now),
             FencerResponse::Ran(Err(failure)) if failure.is_withdrawn() => self.on_step_cancelled(),
             FencerResponse::Ran(Err(failure)) => self.on_step_failed(failure.clone()),
@@ -251,7 +251,7 @@ impl Operation {
         // step.
         let notice = OperationUpdate {
             record: self.record(now),
-            cancel: Some(current.ask),
+            cancel: Some(current.request_id),
         };
         out.send(&current.peer, Message::Notice(notice));
     }
@@ -288,25 +288,28 @@ impl Operation {
     /// have been reset already.
     fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
-        let is_unanswered = self.target_ask.is_some() && !self.lives.contains_key(target);
+        let is_unanswered =
+            self.target_query_id.is_some() && !self.incarnations.contains_key(target);
         if !self.target_renews && !is_unanswered {
             return;
         }
-        let ask = *self.target_ask.get_or_insert_with(|| out.next_request_id());
-        out.send(target, query_message(&self.request, ask));
+        let request_id = *self
+            .target_query_id
+            .get_or_insert_with(|| out.next_request_id());
+        out.send(target, query_message(&self.request, request_id));
     }
 
     /// Sends the self-fence command. A reachable target must reset immediately, or it would keep
     /// running while considered dead. // rules/cluster §16.9
     fn send_self_fence(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
-        if let Some(life) = self.lives.get(target).copied()
+        if let Some(incarnation) = self.incarnations.get(target).copied()
             && std::mem::take(&mut self.self_fence_due)
         {
             let run = DeviceRunRequest {
                 ask: out.next_request_id(),
                 term: self.request.term,
-                life,
+                life: incarnation,
                 op: self.id.clone(),
                 device: WATCHDOG_DEVICE.into(),
                 target: target.clone(),
@@ -357,7 +360,7 @@ impl Operation {
         match self.phase {
             Phase::Querying if self.query_until <= now.mono && !self.unanswered.is_empty() => {
                 self.unanswered.clear();
-                if self.answers.values().all(Vec::is_empty) && self.watchdog_ms == 0 {
+                if self.responses.values().all(Vec::is_empty) && self.watchdog_ms == 0 {
                     self.fail(Failure::TimedOut(NO_REPLY_REASON.to_owned()));
                 }
             }
@@ -405,15 +408,15 @@ impl Operation {
 
     fn requery(&mut self, now: Now, out: &mut StepOutput) {
         self.query_until = now.mono.plus(with_margin(self.request.timeout_ms));
-        for peer in std::mem::take(&mut self.answers).into_keys() {
-            let ask = out.next_request_id();
-            out.send(&peer, query_message(&self.request, ask));
-            self.unanswered.insert(peer, ask);
+        for peer in std::mem::take(&mut self.responses).into_keys() {
+            let request_id = out.next_request_id();
+            out.send(&peer, query_message(&self.request, request_id));
+            self.unanswered.insert(peer, request_id);
         }
     }
 
     fn unfencing_devices(&self) -> BTreeSet<RscId> {
-        let all = self.answers.values().flatten();
+        let all = self.responses.values().flatten();
         let required = all.filter(|c| c.unfences && c.supports_on);
         required.map(|c| c.device.clone()).collect()
     }
@@ -445,13 +448,14 @@ impl Operation {
     }
 
     fn execute(&mut self, now: Now) {
-        let nobody = self.answers.values().all(Vec::is_empty);
-        let by_watchdog = |level: &Vec<RscId>| level.iter().any(|d| d.as_str() == WATCHDOG_DEVICE);
-        let named = self
+        let has_no_device = self.responses.values().all(Vec::is_empty);
+        let uses_watchdog =
+            |level: &Vec<RscId>| level.iter().any(|d| d.as_str() == WATCHDOG_DEVICE);
+        let has_watchdog_level = self
             .levels
             .as_ref()
-            .is_some_and(|levels| levels.iter().any(by_watchdog));
-        if nobody && !named {
+            .is_some_and(|levels| levels.iter().any(uses_watchdog));
+        if has_no_device && !has_watchdog_level {
             if self.watchdog_ms > 0 && self.request.action.kills() {
                 self.await_watchdog(now);
             } else {
@@ -475,11 +479,11 @@ impl Operation {
     /// Returns the sum of the timeouts and delays of all devices that may take part.
     fn total_device_time_ms(&self) -> u64 {
         let action = self.request.action;
-        let of = |device: &RscId, action: Action| {
+        let device_time_ms = |device: &RscId, action: Action| {
             if device.as_str() == WATCHDOG_DEVICE {
                 return WatchdogWait::max_duration_ms(self.watchdog_ms);
             }
-            let Some(c) = find_capability(&self.answers, device) else {
+            let Some(c) = find_capability(&self.responses, device) else {
                 return 0;
             };
             let ms = |map: &BTreeMap<Action, u64>| map.get(&action).copied().unwrap_or(0);
@@ -492,12 +496,17 @@ impl Operation {
         let devices: u64 = match &self.levels {
             Some(levels) => {
                 let steps = levels.iter().flat_map(|level| self.steps_of(level));
-                steps.map(|step| of(&step.device, step.action)).sum()
+                steps
+                    .map(|step| device_time_ms(&step.device, step.action))
+                    .sum()
             }
             None => {
                 // Any peer may have to try all of its devices.
-                let peers = self.answers.values();
-                peers.flatten().map(|c| of(&c.device, action)).sum()
+                let peers = self.responses.values();
+                peers
+                    .flatten()
+                    .map(|c| device_time_ms(&c.device, action))
+                    .sum()
             }
         };
         devices + requested
@@ -505,7 +514,7 @@ impl Operation {
 
     fn steps_of(&self, level: &[RscId]) -> VecDeque<Step> {
         topology::level_steps(self.request.action, level, |device| {
-            find_capability(&self.answers, device).cloned()
+            find_capability(&self.responses, device).cloned()
         })
     }
 
@@ -513,14 +522,14 @@ impl Operation {
     fn start_next_step(&mut self, now: Now, out: &mut StepOutput) {
         if self.withdrawn && (!self.level_begun || self.steps.is_empty()) {
             // If a device failed before the withdrawal, report that failure instead.
-            let failure = self.last.take().unwrap_or_else(Failure::withdrawn);
+            let failure = self.last_failure.take().unwrap_or_else(Failure::withdrawn);
             return self.fail(failure);
         }
         if self.levels.is_none() {
             let step = |device: RscId| Step {
                 device,
                 action: self.request.action,
-                must: true,
+                required: true,
             };
             match self.select_peer(None) {
                 Some((peer, c)) => {
@@ -546,9 +555,9 @@ impl Operation {
         }
         match self.select_peer_for_step(&step) {
             Some(peer) => self.run_step(now, peer, step, out),
-            None if step.must => {
+            None if step.required => {
                 let text = format!("no node can use device '{}'", step.device);
-                self.last.get_or_insert(Failure::Failed(text));
+                self.last_failure.get_or_insert(Failure::Failed(text));
                 self.steps.clear();
             }
             // Failing to restore one of several power supplies does not undo the fencing.
@@ -570,7 +579,7 @@ impl Operation {
         PeerSelector {
             target: &self.request.target,
             action,
-            answers: &self.answers,
+            responses: &self.responses,
             failed: &self.failed,
             complete: self.unanswered.is_empty() || self.phase == Phase::Executing,
             // A node can unfence itself, but cannot power itself on during a reboot.
@@ -583,7 +592,7 @@ impl Operation {
 
     fn run_step(&mut self, now: Now, peer: NodeName, step: Step, out: &mut StepOutput) {
         let delay = std::mem::take(&mut self.delay);
-        let c = find_capability(&self.answers, &step.device);
+        let c = find_capability(&self.responses, &step.device);
         let ms = |map: Option<&BTreeMap<Action, u64>>| {
             map.and_then(|map| map.get(&step.action))
                 .copied()
@@ -594,12 +603,12 @@ impl Operation {
         } else {
             0
         };
-        let work = ms(c.map(|c| &c.timeout_ms)) + ms(c.map(|c| &c.delay_ms)) + requested;
-        let ask = out.next_request_id();
+        let duration_ms = ms(c.map(|c| &c.timeout_ms)) + ms(c.map(|c| &c.delay_ms)) + requested;
+        let request_id = out.next_request_id();
         let run = DeviceRunRequest {
-            ask,
+            ask: request_id,
             term: self.request.term,
-            life: self.lives.get(&peer).copied().unwrap_or_default(),
+            life: self.incarnations.get(&peer).copied().unwrap_or_default(),
             op: self.id.clone(),
             device: step.device.clone(),
             target: self.request.target.clone(),
@@ -607,9 +616,9 @@ impl Operation {
             timeout_ms: self.request.timeout_ms,
             delay,
         };
-        let until = now.mono.plus(with_margin(work.max(1)));
+        let until = now.mono.plus(with_margin(duration_ms.max(1)));
         self.current = Some(RunningStep {
-            ask,
+            request_id,
             peer: peer.clone(),
             step,
             until,
@@ -621,7 +630,7 @@ impl Operation {
         let Some(current) = self.current.take() else {
             return;
         };
-        if current.step.must {
+        if current.step.required {
             self.delegate = Some(current.peer);
         }
         self.level_begun = true;
@@ -669,17 +678,17 @@ impl Operation {
             self.request.target
         );
         self.failed.insert((peer, step.device.clone()));
-        let elsewhere = matches!(failure, Failure::Unreachable(_) | Failure::CannotRun(_));
-        if step.must {
-            self.last = Some(failure);
+        let is_node_failure = matches!(failure, Failure::Unreachable(_) | Failure::CannotRun(_));
+        if step.required {
+            self.last_failure = Some(failure);
         }
         if self.levels.is_none() {
             return;
         }
-        if !step.must {
+        if !step.required {
             return self.finish_if_complete();
         }
-        if elsewhere && self.select_peer_for_step(&step).is_some() {
+        if is_node_failure && self.select_peer_for_step(&step).is_some() {
             // The node failed, not the device, so another node may try it.
             self.steps.push_front(step);
         } else {
@@ -703,10 +712,10 @@ impl Operation {
     }
 
     fn fail_exhausted(&mut self, text: &str) {
-        let failure = match self.last.take() {
+        let failure = match self.last_failure.take() {
             // A timeout stays an unknown result: a device may have fenced the node after all.
-            Some(Failure::TimedOut(why)) => Failure::TimedOut(format!("{text} ({why})")),
-            Some(why) => Failure::Failed(format!("{text} ({why})")),
+            Some(Failure::TimedOut(reason)) => Failure::TimedOut(format!("{text} ({reason})")),
+            Some(reason) => Failure::Failed(format!("{text} ({reason})")),
             None => Failure::Failed(text.to_owned()),
         };
         self.fail(failure);

@@ -17,10 +17,10 @@ pub const AGENT: &str = "fence_sbd";
 /// cannot be read here.
 pub(super) fn rejection_reason(
     run: &AgentRun,
-    name_on: impl Fn(&[&str]) -> Vec<Option<Uuid>>,
+    read_uuids: impl Fn(&[&str]) -> Vec<Option<Uuid>>,
 ) -> Option<String> {
-    let is_ours = run.agent == AGENT;
-    let Target { node, disks, .. } = run.target.as_ref().filter(|_| is_ours)?;
+    let is_sbd = run.agent == AGENT;
+    let Target { node, disks, .. } = run.target.as_ref().filter(|_| is_sbd)?;
     if disks.is_empty() {
         return Some(format!(
             "{node} does not report that it watches its SBD slot, so a poison pill would prove \
@@ -29,7 +29,7 @@ pub(super) fn rejection_reason(
         ));
     }
     let param = |name: &str| {
-        let mut all = run.input.iter().filter(|(known, _)| known == name);
+        let mut all = run.input.iter().filter(|(key, _)| key == name);
         all.next_back().map(|(_, value)| value.as_str())
     };
     if let Some(slot) = param("plug").or(param("port"))
@@ -46,7 +46,7 @@ pub(super) fn rejection_reason(
         .split(',')
         .map(str::trim);
     let devices: Vec<&str> = devices.filter(|device| !device.is_empty()).collect();
-    let written = name_on(&devices);
+    let written = read_uuids(&devices);
     (!disks_match(*disks, &written)).then(|| {
         format!(
             "{} writes to {}, which are not the disks on which {node} watches its slot ({disks}): \
@@ -65,9 +65,9 @@ fn disks_match(read: Disks, written: &[Option<Uuid>]) -> bool {
     known.dedup();
     let is_read = |id: &&Uuid| read.all().any(|known| known == Some(**id));
     let same = known.iter().filter(is_read).count();
-    let strange = known.len() - same;
+    let unmatched = known.len() - same;
     let unknown = read.all().filter(Option::is_none).count();
-    read.count() == written.len() && same > written.len() / 2 && strange <= unknown
+    read.count() == written.len() && same > written.len() / 2 && unmatched <= unknown
 }
 
 /// Reads the UUID of each disk. Returns within [`sbd::IO_TIMEOUT`] even if disks hang.
@@ -92,13 +92,13 @@ mod tests {
     }
 
     /// Runs the check. `/dev/N` has UUID N, and `/dev/x` is unreadable.
-    fn asked(agent: &str, disks: Disks, input: &[(&str, &str)]) -> Option<String> {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+    fn check(agent: &str, disks: Disks, input: &[(&str, &str)]) -> Option<String> {
+        let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let run = AgentRun {
             agent: agent.into(),
             device: "f".into(),
             action: "reboot".into(),
-            input: input.iter().map(own).collect(),
+            input: input.iter().map(to_owned).collect(),
             timeout_ms: 1,
             target: Some(Target {
                 node: "h2".into(),
@@ -132,15 +132,15 @@ mod tests {
                 None,
             ),
         ] {
-            let why = asked(AGENT, disks, &[("plug", "h2"), ("devices", devices)]);
-            let is_so = match (&why, expected) {
-                (Some(why), Some(part)) => why.contains(part),
-                (why, part) => why.is_none() && part.is_none(),
+            let reason = check(AGENT, disks, &[("plug", "h2"), ("devices", devices)]);
+            let as_expected = match (&reason, expected) {
+                (Some(reason), Some(part)) => reason.contains(part),
+                (reason, part) => reason.is_none() && part.is_none(),
             };
-            assert!(is_so, "{disks} {devices}: {why:?}");
+            assert!(as_expected, "{disks} {devices}: {reason:?}");
         }
-        let alias = asked(AGENT, one, &[("plug", "other"), ("devices", "/dev/1")]);
-        assert!(alias.is_some_and(|why| why.contains("`other`")));
-        assert_eq!(asked("fence_ipmilan", Disks::NONE, &[]), None);
+        let alias = check(AGENT, one, &[("plug", "other"), ("devices", "/dev/1")]);
+        assert!(alias.is_some_and(|reason| reason.contains("`other`")));
+        assert_eq!(check("fence_ipmilan", Disks::NONE, &[]), None);
     }
 }

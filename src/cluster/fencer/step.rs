@@ -22,8 +22,8 @@ pub struct Now {
 pub(super) struct StepOutput<'a> {
     pub(super) me: &'a NodeName,
     pub(super) effects: &'a mut Vec<Effect>,
-    pub(super) own: &'a mut VecDeque<Message>,
-    pub(super) next_ask: &'a mut u64,
+    pub(super) local_messages: &'a mut VecDeque<Message>,
+    pub(super) next_request_id: &'a mut u64,
 }
 
 impl StepOutput<'_> {
@@ -33,14 +33,14 @@ impl StepOutput<'_> {
 
     pub(super) fn send(&mut self, to: &NodeName, message: Message) {
         if to == self.me {
-            self.own.push_back(message);
+            self.local_messages.push_back(message);
         } else {
             self.effects.push(Effect::Send(to.clone(), message));
         }
     }
 
     pub(super) fn next_request_id(&mut self) -> PeerRequestId {
-        *self.next_ask += 1;
-        PeerRequestId(*self.next_ask)
+        *self.next_request_id += 1;
+        PeerRequestId(*self.next_request_id)
     }
 }

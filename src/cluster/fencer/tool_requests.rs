@@ -23,9 +23,9 @@ const HISTORY_COLLECT_TIMEOUT_MS: u64 = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct ToolRequests {
     /// Requests for the devices that can fence a node.
-    able: Vec<(PeerRequestId, Ticket)>,
+    capability_queries: Vec<(PeerRequestId, Ticket)>,
     /// Requests waiting for the history of other nodes.
-    gathering: Vec<HistoryCollection>,
+    history_collections: Vec<HistoryCollection>,
 }
 
 #[derive(Debug)]
@@ -38,22 +38,26 @@ struct HistoryCollection {
 impl ToolRequests {
     /// Records that a peer sent its history or is unreachable.
     pub(super) fn mark_peer_done(&mut self, peer: &NodeName) {
-        for one in &mut self.gathering {
-            one.open.remove(peer);
+        for collection in &mut self.history_collections {
+            collection.open.remove(peer);
         }
     }
 
     /// Handles the result of a local device query. Returns true if a tool requested it.
     pub(super) fn on_capabilities(
         &mut self,
-        ask: PeerRequestId,
+        request_id: PeerRequestId,
         devices: &[Capability],
         out: &mut StepOutput,
     ) -> bool {
-        let Some(at) = self.able.iter().position(|(asked, _)| *asked == ask) else {
+        let Some(at) = self
+            .capability_queries
+            .iter()
+            .position(|(pending_id, _)| *pending_id == request_id)
+        else {
             return false;
         };
-        let (_, ticket) = self.able.remove(at);
+        let (_, ticket) = self.capability_queries.remove(at);
         let names = devices.iter().map(|c| c.device.to_string()).collect();
         out.push_effect(Effect::Reply(ticket, Reply::Names(names)));
         true
@@ -61,13 +65,18 @@ impl ToolRequests {
 
     /// Returns the tickets of history requests that are complete or have timed out.
     pub(super) fn take_finished(&mut self, now: Now) -> Vec<Ticket> {
-        let ready = |one: &mut HistoryCollection| one.open.is_empty() || one.until <= now.mono;
-        let ready = self.gathering.extract_if(.., ready);
-        ready.map(|one| one.ticket).collect()
+        let ready = |collection: &mut HistoryCollection| {
+            collection.open.is_empty() || collection.until <= now.mono
+        };
+        let ready = self.history_collections.extract_if(.., ready);
+        ready.map(|collection| collection.ticket).collect()
     }
 
     pub(super) fn next_wake(&self) -> Option<Mono> {
-        self.gathering.iter().map(|one| one.until).min()
+        self.history_collections
+            .iter()
+            .map(|collection| collection.until)
+            .min()
     }
 }
 
@@ -77,20 +86,21 @@ impl Machine {
         &mut self,
         now: Now,
         ticket: Ticket,
-        question: FencerToolRequest,
+        request: FencerToolRequest,
         out: &mut StepOutput,
     ) {
-        let reply = match question {
+        let reply = match request {
             FencerToolRequest::Fence { target, .. } => {
-                let why = format!("cannot fence '{target}' through a query; use a fencing command");
-                Reply::Failed(Failure::CannotRun(why))
+                let reason =
+                    format!("cannot fence '{target}' through a query; use a fencing command");
+                Reply::Failed(Failure::CannotRun(reason))
             }
             FencerToolRequest::Registered => Reply::Names(self.jobs.device_names()),
             FencerToolRequest::Able(target, timeout_ms) => {
-                let ask = out.next_request_id();
-                self.tools.able.push((ask, ticket));
+                let request_id = out.next_request_id();
+                self.tools.capability_queries.push((request_id, ticket));
                 let query = DeviceQuery {
-                    ask,
+                    ask: request_id,
                     term: None,
                     target,
                     action: Action::Off,
@@ -128,12 +138,12 @@ impl Machine {
             }
             FencerToolRequest::Level(mut level) => {
                 // Entries with one index form one level; repeating a command adds nothing.
-                for known in &self.levels_by_hand {
-                    if known.target == level.target && known.index == level.index {
-                        level.devices.retain(|id| !known.devices.contains(id));
+                for existing in &self.manual_levels {
+                    if existing.target == level.target && existing.index == level.index {
+                        level.devices.retain(|id| !existing.devices.contains(id));
                     }
                 }
-                self.levels_by_hand.push(level);
+                self.manual_levels.push(level);
                 Reply::Done
             }
             FencerToolRequest::Unlevel(target, index) => {
@@ -147,7 +157,7 @@ impl Machine {
                 for peer in &open {
                     out.send(peer, Message::Want);
                 }
-                self.tools.gathering.push(HistoryCollection {
+                self.tools.history_collections.push(HistoryCollection {
                     ticket,
                     until: now.mono.plus(HISTORY_COLLECT_TIMEOUT_MS),
                     open,
@@ -171,7 +181,7 @@ impl Machine {
     }
 
     fn remove_manual_level(&mut self, target: &LevelTarget, index: u32) {
-        self.levels_by_hand
+        self.manual_levels
             .retain(|level| level.target != *target || (index > 0 && level.index != index));
     }
 

@@ -75,7 +75,7 @@ pub(super) struct Step {
     /// The action to run.
     pub(super) action: Action,
     /// Whether a failure of this step fails the level.
-    pub(super) must: bool,
+    pub(super) required: bool,
 }
 
 /// The steps of a level.
@@ -84,10 +84,10 @@ pub(super) fn level_steps(
     devices: &[RscId],
     capability: impl Fn(&RscId) -> Option<Capability>,
 ) -> VecDeque<Step> {
-    let step = |device: &RscId, action, must| Step {
+    let step = |device: &RscId, action, required| Step {
         device: device.clone(),
         action,
-        must,
+        required,
     };
     if action != Action::Reboot || devices.len() < 2 {
         return devices

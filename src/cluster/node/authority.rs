@@ -16,17 +16,17 @@ pub(crate) struct AuthorityInputs {
     pub(crate) held: Option<bool>,
     /// The incarnation of the newest lease, to which results are attributed; `None` before the
     /// first lease.
-    pub(crate) life: Option<u64>,
+    pub(crate) incarnation: Option<u64>,
     /// The Raft leadership.
     pub(crate) leadership: Leadership,
     /// The newest term led by this node in which all older entries are known to be applied locally.
     pub(crate) caught_up: Option<Term>,
     /// How long a daemon that has never held a lease waits before it considers itself partitioned.
-    pub(crate) patience_ms: u64,
+    pub(crate) first_lease_timeout_ms: u64,
     /// Whether this node runs resources.
     pub(crate) runs_resources: bool,
     /// Whether this node is shutting down and cannot request a graceful shutdown from the cluster.
-    pub(crate) leaving_alone: bool,
+    pub(crate) leaving_without_cluster: bool,
     /// Two-node mode: it is unknown which node is down, so local resources keep running and nothing
     /// is scheduled.
     pub(crate) undecided: bool,
@@ -36,15 +36,15 @@ impl AuthorityInputs {
     /// Returns the resulting authority.
     pub(crate) fn authority(&self, now: Mono) -> CommandAuthority {
         let term = self.leadership.term;
-        let cut_off = match self.held {
+        let is_isolated = match self.held {
             Some(held) => !held,
             // Resources left running by an earlier daemon are no longer covered by any lease.
-            None => now.since(self.started) >= self.patience_ms,
+            None => now.since(self.started) >= self.first_lease_timeout_ms,
         };
-        if cut_off && self.undecided && !self.leaving_alone {
+        if is_isolated && self.undecided && !self.leaving_without_cluster {
             return CommandAuthority::None;
         }
-        if self.leaving_alone || cut_off && !seeded(Bug::AloneKeepsRunning) {
+        if self.leaving_without_cluster || is_isolated && !seeded(Bug::AloneKeepsRunning) {
             return if self.runs_resources {
                 CommandAuthority::Alone(term)
             } else {
@@ -62,70 +62,82 @@ impl AuthorityInputs {
 mod tests {
     use super::*;
 
-    fn knowledge() -> AuthorityInputs {
+    fn authority_inputs() -> AuthorityInputs {
         AuthorityInputs {
             started: Mono(1_000),
             held: None,
-            life: None,
+            incarnation: None,
             leadership: Leadership::default(),
             caught_up: None,
-            patience_ms: 2_000,
+            first_lease_timeout_ms: 2_000,
             runs_resources: true,
-            leaving_alone: false,
+            leaving_without_cluster: false,
             undecided: false,
         }
     }
 
     #[test]
     fn partitioned_node_in_two_node_mode_waits_for_proof() {
-        let mut k = knowledge();
-        (k.held, k.undecided) = (Some(false), true);
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
-        k.leaving_alone = true;
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Alone(Term(0)));
+        let mut inputs = authority_inputs();
+        (inputs.held, inputs.undecided) = (Some(false), true);
+        assert_eq!(inputs.authority(Mono(1_100)), CommandAuthority::None);
+        inputs.leaving_without_cluster = true;
+        assert_eq!(
+            inputs.authority(Mono(1_100)),
+            CommandAuthority::Alone(Term(0))
+        );
     }
 
     #[test]
     fn leader_has_no_authority_until_caught_up() {
-        let mut k = knowledge();
-        k.held = Some(true);
-        k.leadership = Leadership {
+        let mut inputs = authority_inputs();
+        inputs.held = Some(true);
+        inputs.leadership = Leadership {
             term: Term(4),
             leader: None,
             mine: true,
         };
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
-        k.caught_up = Some(Term(3));
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::None);
-        k.caught_up = Some(Term(4));
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Leader(Term(4)));
+        assert_eq!(inputs.authority(Mono(1_100)), CommandAuthority::None);
+        inputs.caught_up = Some(Term(3));
+        assert_eq!(inputs.authority(Mono(1_100)), CommandAuthority::None);
+        inputs.caught_up = Some(Term(4));
+        assert_eq!(
+            inputs.authority(Mono(1_100)),
+            CommandAuthority::Leader(Term(4))
+        );
     }
 
     #[test]
     fn a_lost_lease_outweighs_leadership() {
-        let mut k = knowledge();
-        k.leadership = Leadership {
+        let mut inputs = authority_inputs();
+        inputs.leadership = Leadership {
             term: Term(4),
             leader: None,
             mine: true,
         };
-        k.caught_up = Some(Term(4));
-        k.held = Some(false);
-        assert_eq!(k.authority(Mono(1_100)), CommandAuthority::Alone(Term(4)));
+        inputs.caught_up = Some(Term(4));
+        inputs.held = Some(false);
+        assert_eq!(
+            inputs.authority(Mono(1_100)),
+            CommandAuthority::Alone(Term(4))
+        );
     }
 
     #[test]
     fn daemon_without_first_lease_acts_alone_after_timeout() {
-        let k = knowledge();
-        assert_eq!(k.authority(Mono(2_900)), CommandAuthority::None);
-        assert_eq!(k.authority(Mono(3_000)), CommandAuthority::Alone(Term(0)));
+        let inputs = authority_inputs();
+        assert_eq!(inputs.authority(Mono(2_900)), CommandAuthority::None);
+        assert_eq!(
+            inputs.authority(Mono(3_000)),
+            CommandAuthority::Alone(Term(0))
+        );
     }
 
     #[test]
-    fn a_witness_is_never_alone() {
-        let mut k = knowledge();
-        k.runs_resources = false;
-        k.held = Some(false);
-        assert_eq!(k.authority(Mono(9_000)), CommandAuthority::None);
+    fn witness_has_no_authority_without_quorum() {
+        let mut inputs = authority_inputs();
+        inputs.runs_resources = false;
+        inputs.held = Some(false);
+        assert_eq!(inputs.authority(Mono(9_000)), CommandAuthority::None);
     }
 }

@@ -13,7 +13,7 @@ use crate::xml::{Element, xpath::literal};
 pub(super) struct OwnershipClaims<'a> {
     /// The local copy of the CIB, which may be slightly behind.
     pub(super) cib: &'a Cib,
-    pub(super) place: &'a NodeIdentity,
+    pub(super) identity: &'a NodeIdentity,
     pub(super) incarnation: Option<u64>,
     pub(super) rules: Option<&'a StopRules>,
 }
@@ -41,9 +41,12 @@ impl OwnershipClaims<'_> {
             // Release the claim only if this incarnation made it. An earlier one may have been
             // killed in the middle of this start, leaving the resource active.
             Report::Withdrawn { op, key } if op.task == Verb::Start => {
-                let same = |life: u64| {
+                let same = |incarnation: u64| {
                     let key = literal(&key.to_string());
-                    self.release(&op.rsc, &format!("[@pending={key}][@incarnation='{life}']"))
+                    self.release(
+                        &op.rsc,
+                        &format!("[@pending={key}][@incarnation='{incarnation}']"),
+                    )
                 };
                 self.incarnation.map(same).into_iter().collect()
             }
@@ -102,21 +105,21 @@ impl OwnershipClaims<'_> {
     }
 
     fn find_owner(&self, rsc: &RscId) -> Option<ownership::OwnershipEntry<'_>> {
-        ownership::find(self.cib, &self.place.id, rsc.as_str())
+        ownership::find(self.cib, &self.identity.id, rsc.as_str())
     }
 
     fn release(&self, rsc: &RscId, condition: &str) -> Command {
-        ownership::release(&self.place.id, rsc.as_str(), condition)
+        ownership::release(&self.identity.id, rsc.as_str(), condition)
     }
 
     /// Builds a claim. An existing expiry commitment is kept: the node changes it in a separate
     /// write, after its guard has received the new one.
     fn claim(&self, rsc: &RscId) -> Element {
-        let id = self.place.id.as_str();
-        let is_guest = self.place.remote
+        let id = self.identity.id.as_str();
+        let is_guest = self.identity.remote
             && !coordinator::remote_node_names(self.cib).any(|remote| remote == id);
         let owner = ownership::identity_element(id, rsc.as_str())
-            .with("node", self.place.name.as_str())
+            .with("node", self.identity.name.as_str())
             .with_some("incarnation", self.incarnation.map(|it| it.to_string()))
             .with_some("guest", is_guest.then_some("true"));
         let recorded = self

@@ -48,24 +48,24 @@ pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> 
 /// Whether the local CIB shows that this incarnation has joined. Only then does the node's history
 /// describe this incarnation: an earlier one may have been fenced since and its resources recovered
 /// elsewhere.
-pub fn has_joined(cib: &Cib, me: NodeId, life: Option<u64>) -> bool {
-    let Some(life) = life.map(|life| life.to_string()) else {
+pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
+    let Some(incarnation) = incarnation.map(|incarnation| incarnation.to_string()) else {
         return false;
     };
     coordinator::state_of(cib, me).is_some_and(|state| {
-        state.get("incarnation") == Some(life.as_str())
-            && state.get("fenced-incarnation") != Some(life.as_str())
+        state.get("incarnation") == Some(incarnation.as_str())
+            && state.get("fenced-incarnation") != Some(incarnation.as_str())
     })
 }
 
 /// Returns the overlay for a node without quorum. Its resources keep running only if the leader
 /// expects that.
 pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
-    let alone = coordinator::alone(cib, me);
+    let overlay = coordinator::alone(cib, me);
     if devices::runs_without_quorum(cib) && !may_keep {
-        coordinator::stopping(&alone)
+        coordinator::stopping(&overlay)
     } else {
-        alone
+        overlay
     }
 }
 
@@ -116,10 +116,10 @@ pub(crate) fn fencing_result_event(
     let result = match outcome.result {
         Err(_) if seeded(Bug::FenceFailureIsSuccess) => Ok("nobody".into()),
         Ok(()) => Ok(outcome.delegate.unwrap_or_else(|| "a fence device".into())),
-        Err(why @ fencer::Failure::NoDevice(_)) => {
-            Err(FencingFailureReason::NoDevice(why.to_string()))
+        Err(reason @ fencer::Failure::NoDevice(_)) => {
+            Err(FencingFailureReason::NoDevice(reason.to_string()))
         }
-        Err(why) => Err(FencingFailureReason::Failed(why.to_string())),
+        Err(reason) => Err(FencingFailureReason::Failed(reason.to_string())),
     };
     Some(coordinator::Event::Fenced { key, result })
 }
@@ -129,9 +129,9 @@ pub(crate) fn fencing_result_event(
 pub(crate) fn node_action_command(
     term: Term,
     key: TransitionKey,
-    deed: coordinator::NodeLevelAction,
+    request: coordinator::NodeLevelAction,
 ) -> Option<executor::Command> {
-    match deed {
+    match request {
         coordinator::NodeLevelAction::Shutdown => None,
         coordinator::NodeLevelAction::Forget(rsc) => {
             let rsc = rsc.into();
@@ -144,13 +144,15 @@ pub(crate) fn node_action_command(
 }
 
 /// Converts a graph action to an executor command.
-pub(crate) fn executor_command(order: &coordinator::ActionCommand) -> Option<executor::Command> {
-    let action = &order.action;
+pub(crate) fn executor_command(
+    action_command: &coordinator::ActionCommand,
+) -> Option<executor::Command> {
+    let action = &action_command.action;
     if action.task == Verb::Cancel {
         return Some(executor::Command::Cancel {
-            term: order.term,
+            term: action_command.term,
             op: action.cancels()?,
-            key: order.key.clone(),
+            key: action_command.key.clone(),
         });
     }
     // A new coordinator must know which operations may have started. Monitors change nothing.
@@ -158,8 +160,13 @@ pub(crate) fn executor_command(order: &coordinator::ActionCommand) -> Option<exe
         Task::Resource(Verb::Monitor | Verb::Notify) => PendingWriteMode::None,
         _ => PendingWriteMode::Report,
     };
-    executor::OperationCommand::from_action(order.term, order.key.clone(), action, pending)
-        .map(executor::Command::Execute)
+    executor::OperationCommand::from_action(
+        action_command.term,
+        action_command.key.clone(),
+        action,
+        pending,
+    )
+    .map(executor::Command::Execute)
 }
 
 #[cfg(test)]
@@ -171,15 +178,15 @@ mod tests {
         let text = r#"<cib><configuration/><status>
             <node_state id="2" uname="h2" incarnation="7" fenced-incarnation="6"/></status></cib>"#;
         let cib = Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
-        let belongs = |life| has_joined(&cib, NodeId(2), life);
-        assert!(belongs(Some(7)));
+        let joined = |incarnation| has_joined(&cib, NodeId(2), incarnation);
+        assert!(joined(Some(7)));
         assert!(
-            !belongs(Some(8)),
+            !joined(Some(8)),
             "this incarnation has a lease but has not joined"
         );
-        assert!(!belongs(None), "the node has never had a lease");
-        let shot = text.replace("\"6\"", "\"7\"");
-        let cib = Cib::parse(&shot, &crate::xml::Limits::default()).expect("a CIB");
+        assert!(!joined(None), "the node has never had a lease");
+        let fenced = text.replace("\"6\"", "\"7\"");
+        let cib = Cib::parse(&fenced, &crate::xml::Limits::default()).expect("a CIB");
         assert!(
             !super::has_joined(&cib, NodeId(2), Some(7)),
             "this incarnation was fenced"
@@ -194,7 +201,7 @@ mod tests {
             ..LeaseSnapshot::default()
         };
         let own = PeerState::Alive { incarnation: 7 };
-        let told = all_peer_states(NodeId(1), &view);
-        assert_eq!(told, [(NodeId(1), own), (NodeId(2), PeerState::Expired)]);
+        let states = all_peer_states(NodeId(1), &view);
+        assert_eq!(states, [(NodeId(1), own), (NodeId(2), PeerState::Expired)]);
     }
 }

@@ -23,9 +23,13 @@ pub(crate) fn fencer_config_event(
         devices.partition(|device: &Device| device.agent == fencer::WATCHDOG_AGENT);
     let mut watchdogs = watchdog_deadlines(cib, lease_ms);
     if let Some(device) = built_in.first() {
-        let only = device.fixed_targets();
-        let named = |name: &NodeName| only.iter().any(|n| n.eq_ignore_ascii_case(name.as_str()));
-        watchdogs.retain(|name, _| only.is_empty() || named(name));
+        let targets = device.fixed_targets();
+        let listed = |name: &NodeName| {
+            targets
+                .iter()
+                .any(|n| n.eq_ignore_ascii_case(name.as_str()))
+        };
+        watchdogs.retain(|name, _| targets.is_empty() || listed(name));
     }
     let levels = cib
         .section("fencing-topology")
@@ -74,12 +78,12 @@ pub(crate) fn can_be_fenced_by_peer<'a>(
     mut others: impl Iterator<Item = &'a NodeName>,
     input: &policy::Input,
 ) -> bool {
-    let reaches = |device: Device| {
-        let only = device.fixed_targets();
-        let named = only.iter().any(|n| n.eq_ignore_ascii_case(me.as_str()));
-        device.agent != fencer::WATCHDOG_AGENT && (only.is_empty() || named)
+    let can_fence = |device: Device| {
+        let targets = device.fixed_targets();
+        let listed = targets.iter().any(|n| n.eq_ignore_ascii_case(me.as_str()));
+        device.agent != fencer::WATCHDOG_AGENT && (targets.is_empty() || listed)
     };
-    others.any(|other| usable_devices(cib, other, input).any(reaches))
+    others.any(|other| usable_devices(cib, other, input).any(can_fence))
 }
 
 /// Returns, per node, the time after it becomes unresponsive by which its watchdog has certainly
@@ -93,9 +97,9 @@ pub(crate) fn watchdog_deadlines(
 ) -> BTreeMap<NodeName, u64> {
     let names = ["fencing-watchdog-timeout", "stonith-watchdog-timeout"];
     let text = read_cluster_option(cib, &names).unwrap_or_default();
-    let twice = text.trim_start().starts_with('-');
-    let wanted_ms = span::ms_or_zero(Some(&text));
-    if !twice && wanted_ms == 0 {
+    let doubles_timeout = text.trim_start().starts_with('-');
+    let configured_ms = span::ms_or_zero(Some(&text));
+    if !doubles_timeout && configured_ms == 0 {
         return BTreeMap::new();
     }
     let states = cib.status().into_iter();
@@ -104,10 +108,10 @@ pub(crate) fn watchdog_deadlines(
         .filter(|state| state.get("lets-go") != Some("false"))
         .filter_map(|state| {
             let own_ms: u64 = state.get("watchdog-ms")?.parse().ok()?;
-            let wait_ms = if twice {
+            let wait_ms = if doubles_timeout {
                 own_ms * 2
             } else {
-                wanted_ms.max(own_ms)
+                configured_ms.max(own_ms)
             };
             let name = NodeName::from(state.get("uname")?);
             let lease_ms = lease_ms(&name);
@@ -226,15 +230,17 @@ pub fn device_call_event(run: RunId, task: &DeviceTask) -> fencer::Event {
 pub fn device_result_event(call: u64, result: Result<i32, Failure>) -> executor::Event {
     let outcome = match result {
         Ok(rc) => executor::Outcome::done(rc),
-        Err(why @ Failure::TimedOut(_)) => {
-            executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why.to_string())
+        Err(reason @ Failure::TimedOut(_)) => {
+            executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason.to_string())
         }
-        Err(why @ Failure::NoSecret(_)) => executor::Outcome::failed(
+        Err(reason @ Failure::NoSecret(_)) => executor::Outcome::failed(
             ExecStatus::NoSecrets,
             OcfExit::NOT_CONFIGURED,
-            why.to_string(),
+            reason.to_string(),
         ),
-        Err(why) => executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why.to_string()),
+        Err(reason) => {
+            executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason.to_string())
+        }
     };
     executor::Event::Ended(RunId(call), outcome)
 }
@@ -293,11 +299,11 @@ mod tests {
 
     #[test]
     fn device_proves_loss_only_of_its_targets() {
-        let device = |named: &str| {
-            let params = match named {
+        let device = |listed: &str| {
+            let params = match listed {
                 "" => String::new(),
-                named => format!(
-                    r#"<instance_attributes id="i"><nvpair id="l" name="pcmk_host_list" value="{named}"/></instance_attributes>"#
+                listed => format!(
+                    r#"<instance_attributes id="i"><nvpair id="l" name="pcmk_host_list" value="{listed}"/></instance_attributes>"#
                 ),
             };
             cib(

@@ -39,35 +39,35 @@ use takeover::{FencingContext, TakeoverState};
 pub struct Machine {
     settings: Settings,
     members: Vec<Member>,
-    knowledge: AuthorityInputs,
+    authority_inputs: AuthorityInputs,
     authority: CommandAuthority,
     /// The CIB as this node sees it: the replicated one, or the overlay while it acts without
     /// quorum.
     cib: Cib,
     /// Whether `cib` is the overlay.
-    alone: bool,
+    uses_overlay: bool,
     /// The log index up to which `cib` includes replicated changes.
     index: u64,
     /// Number of authority changes that the coordinator has not acknowledged. Its commands are
     /// discarded until this is 0.
-    unheard: u32,
+    unacknowledged_authorities: u32,
     /// The voter sets last sent to the lease module.
     voters: Vec<BTreeSet<NodeId>>,
     lost_at: Option<Mono>,
     killed: bool,
     lease_until: Mono,
     /// The newest term sent to the executor and fencer.
-    term_told: Term,
+    forwarded_term: Term,
     /// The lease-expiry policy last sent to the lease module.
-    pledged: Option<LeaseExpiryPolicy>,
+    published_policy: Option<LeaseExpiryPolicy>,
     /// Maximum lease length in the cluster.
     longest_lease_ms: u64,
     /// Whether a fence device can prove the loss of this node.
     has_device: bool,
     /// Whether the lease module was told that a fence device protects this node.
-    is_fenced: bool,
+    has_fence_protection: bool,
     /// Two-node mode: the peer loss last reported to the coordinator.
-    loss_told: Option<u64>,
+    reported_peer_loss: Option<u64>,
     /// Each node's watchdog reset time, as last sent to the fencer.
     watchdogs: BTreeMap<NodeName, u64>,
     /// Each node's incarnation and SBD disks, as last sent to the fencer.
@@ -87,34 +87,34 @@ impl Machine {
     pub fn new(settings: Settings, now: Mono, cib: Cib, index: u64) -> Self {
         let timing = settings.timing;
         Self {
-            knowledge: AuthorityInputs {
+            authority_inputs: AuthorityInputs {
                 started: now,
                 held: None,
-                life: None,
+                incarnation: None,
                 leadership: Leadership::default(),
                 caught_up: None,
-                patience_ms: timing.lease_ms + 2 * timing.suspect_ms,
+                first_lease_timeout_ms: timing.lease_ms + 2 * timing.suspect_ms,
                 runs_resources: settings.runs_resources,
-                leaving_alone: false,
+                leaving_without_cluster: false,
                 undecided: false,
             },
             settings,
             members: Vec::new(),
             authority: CommandAuthority::None,
             cib,
-            alone: false,
+            uses_overlay: false,
             index,
-            unheard: 0,
+            unacknowledged_authorities: 0,
             voters: Vec::new(),
             lost_at: None,
             killed: false,
             lease_until: Mono(0),
-            term_told: Term(0),
-            pledged: None,
+            forwarded_term: Term(0),
+            published_policy: None,
             longest_lease_ms: timing.lease_ms,
             has_device: false,
-            is_fenced: false,
-            loss_told: None,
+            has_fence_protection: false,
+            reported_peer_loss: None,
             watchdogs: BTreeMap::new(),
             slots: BTreeMap::new(),
             watchdog_ms: 0,
@@ -137,12 +137,12 @@ impl Machine {
 
     /// Whether this node uses its overlay instead of the replicated CIB.
     pub fn is_alone(&self) -> bool {
-        self.alone
+        self.uses_overlay
     }
 
     /// Whether the lease is held; `None` before the first lease.
     pub fn held(&self) -> Option<bool> {
-        self.knowledge.held
+        self.authority_inputs.held
     }
 
     /// Returns the lease expiry known to the guard.
@@ -152,7 +152,7 @@ impl Machine {
 
     /// Returns the newest term sent to the executor and fencer.
     pub fn term_told(&self) -> Term {
-        self.term_told
+        self.forwarded_term
     }
 
     /// Returns the voter sets last sent to the lease module.
@@ -170,10 +170,10 @@ impl Machine {
                 self.on_leadership_changed(now, leadership, voters, effects);
             }
             Event::CaughtUp(term) => {
-                if now.index > self.index && !self.alone {
+                if now.index > self.index && !self.uses_overlay {
                     self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
-                self.knowledge.caught_up = Some(term);
+                self.authority_inputs.caught_up = Some(term);
             }
             Event::TermSeen(term) => self.on_term_seen(term, effects),
             Event::Changed(index, cib) => {
@@ -187,7 +187,7 @@ impl Machine {
                 }
                 // A result may have been written and overwritten, so an action could wait for it
                 // forever.
-                if !self.alone {
+                if !self.uses_overlay {
                     effects.push(Effect::Coordinator(coordinator::Event::Missed));
                 }
             }
@@ -214,7 +214,7 @@ impl Machine {
             Event::LocalResources(local) => self.on_local_resources(local),
             Event::Want(want) => self.on_two_node_request(now, want, effects),
             Event::PeerReturned => self.on_peer_returned(effects),
-            Event::Attributes(id, command) if self.alone => {
+            Event::Attributes(id, command) if self.uses_overlay => {
                 let result = self.write_overlay(now, &command, effects);
                 effects.push(Effect::Attributes(attributes::Event::Written(id, result)));
             }
@@ -256,7 +256,7 @@ impl Machine {
         voters: Vec<BTreeSet<NodeId>>,
         effects: &mut Vec<Effect>,
     ) {
-        let before = std::mem::replace(&mut self.knowledge.leadership, leadership);
+        let before = std::mem::replace(&mut self.authority_inputs.leadership, leadership);
         self.voters.clone_from(&voters);
         effects.push(Effect::Presence(presence::Event::Leadership {
             term: leadership.term,
@@ -272,8 +272,8 @@ impl Machine {
     }
 
     fn on_term_seen(&mut self, term: Term, effects: &mut Vec<Effect>) {
-        if term > self.term_told {
-            self.term_told = term;
+        if term > self.forwarded_term {
+            self.forwarded_term = term;
             if !seeded(Bug::TermNotTold) {
                 effects.push(Effect::Executor(executor::Event::TermSeen(term)));
             }
@@ -285,7 +285,7 @@ impl Machine {
     /// Handles a change of the replicated CIB. A node without quorum reads it once it has rejoined.
     fn on_replicated_cib(&mut self, now: &Now, index: u64, cib: Cib, effects: &mut Vec<Effect>) {
         self.index = index;
-        if !self.alone {
+        if !self.uses_overlay {
             let before = std::mem::replace(&mut self.cib, cib);
             self.on_cib_changed(now, before, effects);
         }
@@ -293,7 +293,7 @@ impl Machine {
 
     fn on_cib_changed(&mut self, now: &Now, before: Cib, effects: &mut Vec<Effect>) {
         let after = self.cib.clone();
-        let configured = match (before.configuration(), after.configuration()) {
+        let config_changed = match (before.configuration(), after.configuration()) {
             (Some(b), Some(a)) => !b.ptr_eq(a),
             (b, a) => b.is_some() != a.is_some(),
         };
@@ -302,7 +302,7 @@ impl Machine {
         }
         let changed = coordinator::Event::CibChanged { before, after };
         effects.push(Effect::Coordinator(changed));
-        if configured {
+        if config_changed {
             effects.push(Effect::Configured(self.cib.clone()));
             self.check_fence_devices(now);
             self.publish_expiry_policy(now, effects);
@@ -310,7 +310,7 @@ impl Machine {
         }
         let watchdogs = devices::watchdog_deadlines(&self.cib, self.remaining_lease_lookup(None));
         let slots = devices::sbd_slots(&self.cib);
-        if configured || watchdogs != self.watchdogs || slots != self.slots {
+        if config_changed || watchdogs != self.watchdogs || slots != self.slots {
             self.watchdogs = watchdogs;
             self.slots = slots;
             self.configure_fencer(now, effects);
@@ -328,7 +328,7 @@ impl Machine {
         let drift_ms = self.settings.timing.drift_ms;
         move |name| {
             let id = self.members.iter().find(|m| m.name == *name).map(|m| m.id);
-            let known = now.and_then(|now| {
+            let remaining = now.and_then(|now| {
                 let (_, ends) = now
                     .presence
                     .lease_ends
@@ -336,7 +336,7 @@ impl Machine {
                     .find(|(n, _)| Some(*n) == id)?;
                 Some(ends.since(now.mono))
             });
-            known.unwrap_or(self.longest_lease_ms) + drift_ms
+            remaining.unwrap_or(self.longest_lease_ms) + drift_ms
         }
     }
 
@@ -379,12 +379,12 @@ impl Machine {
     /// knows that, so other nodes list all members.
     fn update_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
         let alive = |id: NodeId| {
-            let is = |(peer, state, _): &(NodeId, PeerState, u64)| {
+            let is_alive = |(peer, state, _): &(NodeId, PeerState, u64)| {
                 *peer == id && matches!(state, PeerState::Alive { .. })
             };
             id == self.settings.me
-                || !self.knowledge.leadership.mine
-                || now.presence.peers.iter().any(is)
+                || !self.authority_inputs.leadership.mine
+                || now.presence.peers.iter().any(is_alive)
         };
         let members = self.members.iter().filter(|m| alive(m.id));
         let names = members.map(|m| m.name.clone()).collect();
@@ -393,48 +393,48 @@ impl Machine {
 
     /// Recomputes the authority. This is the only place where it changes.
     fn update_authority(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.knowledge.undecided = self.keeps_running_in_two_node(now);
-        let authority = self.knowledge.authority(now.mono);
+        self.authority_inputs.undecided = self.keeps_running_in_two_node(now);
+        let authority = self.authority_inputs.authority(now.mono);
         if authority == self.authority {
             return;
         }
         // Peer states are resent under each authority, so the coordinator must get the authority
         // first.
-        let was = std::mem::replace(&mut self.authority, authority);
-        let alone = matches!(authority, CommandAuthority::Alone(_));
-        if alone && !matches!(was, CommandAuthority::Alone(_)) {
+        let previous = std::mem::replace(&mut self.authority, authority);
+        let is_isolated = matches!(authority, CommandAuthority::Alone(_));
+        if is_isolated && !matches!(previous, CommandAuthority::Alone(_)) {
             effects.push(Effect::Abandon);
-            self.alone = true;
+            self.uses_overlay = true;
             let me = self.settings.me;
-            let belonged = convert::has_joined(&now.cib, me, self.knowledge.life);
-            let may_keep = now.presence.may_keep && belonged;
+            let has_joined = convert::has_joined(&now.cib, me, self.authority_inputs.incarnation);
+            let may_keep = now.presence.may_keep && has_joined;
             self.cib = convert::no_quorum_overlay(&now.cib, me, may_keep);
-            if self.knowledge.leaving_alone {
+            if self.authority_inputs.leaving_without_cluster {
                 self.cib = coordinator::stopping(&self.cib);
             }
             effects.push(Effect::Executor(executor::Event::Alone));
             self.interrupt_starts(now, effects);
-        } else if !alone && self.alone && !seeded(Bug::OverlayKept) {
-            self.alone = false;
+        } else if !is_isolated && self.uses_overlay && !seeded(Bug::OverlayKept) {
+            self.uses_overlay = false;
             self.index = now.index;
             self.cib = now.cib.clone();
             self.publish_expiry_policy(now, effects);
             self.update_takeover_config(now, true, effects);
             self.on_ownership_changed();
         }
-        effects.push(Effect::Overlay(self.alone.then(|| self.cib.clone())));
-        self.unheard += 1;
-        let heard = coordinator::Event::Authority(authority, self.cib.clone());
-        if !(alone && seeded(Bug::AloneUntold)) {
-            effects.push(Effect::Coordinator(heard));
+        effects.push(Effect::Overlay(self.uses_overlay.then(|| self.cib.clone())));
+        self.unacknowledged_authorities += 1;
+        let authority_event = coordinator::Event::Authority(authority, self.cib.clone());
+        if !(is_isolated && seeded(Bug::AloneUntold)) {
+            effects.push(Effect::Coordinator(authority_event));
         }
         effects.push(Effect::Shown(self.cib.clone()));
-        let writes = !matches!(authority, CommandAuthority::None);
-        effects.push(Effect::Attributes(attributes::Event::Writer(writes)));
+        let is_writer = !matches!(authority, CommandAuthority::None);
+        effects.push(Effect::Attributes(attributes::Event::Writer(is_writer)));
         if let CommandAuthority::Leader(_) = authority {
-            for (id, pledge) in &now.presence.pledges {
-                let pledged = coordinator::Event::Pledged(*id, *pledge);
-                effects.push(Effect::Coordinator(pledged));
+            for (id, expiry_policy) in &now.presence.pledges {
+                let policy_event = coordinator::Event::Pledged(*id, *expiry_policy);
+                effects.push(Effect::Coordinator(policy_event));
             }
             for (id, startup) in &now.presence.startups {
                 effects.push(Effect::Coordinator(convert::startup_event(*id, *startup)));
@@ -460,10 +460,10 @@ impl Machine {
     /// Stops the local resources for a shutdown without the cluster. An existing overlay is changed
     /// too, since it might let them keep running.
     fn shut_down_without_cluster(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        self.knowledge.leaving_alone = true;
+        self.authority_inputs.leaving_without_cluster = true;
         // If the cluster becomes reachable again, it must not start anything here.
         effects.push(Effect::TakeOrders(false));
-        if self.alone {
+        if self.uses_overlay {
             let stopping = coordinator::stopping(&self.cib);
             self.on_overlay_changed(now, stopping, effects);
         }
@@ -494,8 +494,10 @@ fn route_fencing_result(
     outcome: fencer::Outcome,
     effects: &mut Vec<Effect>,
 ) {
-    if let Some((number, result, human)) = super::two_node::raft_fencing_result(request, &outcome) {
-        effects.push(Effect::PeerFenced(number, result, human));
+    if let Some((number, result, is_manual)) =
+        super::two_node::raft_fencing_result(request, &outcome)
+    {
+        effects.push(Effect::PeerFenced(number, result, is_manual));
     } else if let Some(event) = convert::fencing_result_event(request, outcome) {
         effects.push(Effect::Coordinator(event));
     }
@@ -509,8 +511,8 @@ fn notify_external_fencing(record: fencer::Record, effects: &mut Vec<Effect>) {
     {
         let by = record.delegate.unwrap_or_else(|| "a fence device".into());
         let target = record.target;
-        let outside = coordinator::Event::FencedOutside { target, by };
-        effects.push(Effect::Coordinator(outside));
+        let event = coordinator::Event::FencedOutside { target, by };
+        effects.push(Effect::Coordinator(event));
     }
 }
 

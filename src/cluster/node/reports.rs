@@ -15,7 +15,7 @@ use crate::terms::{NodeId, NodeName, TransitionKey};
 /// The reports in one write.
 #[derive(Debug, Clone)]
 pub struct ReportBatch {
-    place: NodeIdentity,
+    identity: NodeIdentity,
     reports: Vec<Report>,
     /// The stop rules that supply the expiry commitments of new claims. A remote node has none.
     rules: Option<Arc<StopRules>>,
@@ -29,17 +29,19 @@ impl ReportBatch {
     }
 
     /// Like [`Self::take_next`], for any node, including a remote one.
-    pub fn take_next_for(waiting: &mut VecDeque<Report>, place: &NodeIdentity) -> Option<Self> {
+    pub fn take_next_for(waiting: &mut VecDeque<Report>, identity: &NodeIdentity) -> Option<Self> {
         let mut reports = Vec::new();
-        let mut told = BTreeSet::new();
-        while let Some(report) = waiting.pop_front_if(|next| !would_hide_result(next, &told)) {
+        let mut with_results = BTreeSet::new();
+        while let Some(report) =
+            waiting.pop_front_if(|next| !would_hide_result(next, &with_results))
+        {
             if let Report::Result(execution) = &report {
-                told.insert(execution.op.rsc.clone());
+                with_results.insert(execution.op.rsc.clone());
             }
             reports.push(report);
         }
         (!reports.is_empty()).then(|| Self {
-            place: place.clone(),
+            identity: identity.clone(),
             reports,
             rules: None,
         })
@@ -48,34 +50,36 @@ impl ReportBatch {
     /// Returns the write for this batch, or `None` if no report affects the CIB. The write is
     /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
     /// that has since been fenced or reprobed. // rules/safety S10
-    pub fn command(&self, cib: &Cib, life: Option<u64>) -> Option<Command> {
+    pub fn command(&self, cib: &Cib, incarnation: Option<u64>) -> Option<Command> {
         let rules = FailCountOffsets::of(cib);
-        let place = &self.place;
+        let identity = &self.identity;
         let commands = self.reports.iter().filter_map(|report| {
             Some(match report {
-                Report::Pending(execution) => record::pending(place, &to_history_record(execution)),
+                Report::Pending(execution) => {
+                    record::pending(identity, &to_history_record(execution))
+                }
                 Report::Result(execution) => {
-                    record::result(place, &to_history_record(execution), rules)
+                    record::result(identity, &to_history_record(execution), rules)
                 }
                 // A recurring operation cancelled implicitly by a stop or promotion keeps its
                 // entry: no action requested the cancellation.
                 Report::Cancelled { by: None, .. } => return None,
                 Report::Cancelled {
                     op, call_id, key, ..
-                } => record::cancelled(place, op, *call_id, key.as_ref()),
-                Report::Withdrawn { op, key } => record::withdrawn(place, op, key),
-                Report::Forgotten { rsc, .. } => record::forgotten(place, rsc),
+                } => record::cancelled(identity, op, *call_id, key.as_ref()),
+                Report::Withdrawn { op, key } => record::withdrawn(identity, op, key),
+                Report::Forgotten { rsc, .. } => record::forgotten(identity, rsc),
                 Report::Known(all) => {
                     let all: Vec<_> = all.iter().map(to_history_record).collect();
-                    record::known(place, &all)
+                    record::known(identity, &all)
                 }
                 Report::NotDone { .. } => return None,
             })
         });
         let claims = OwnershipClaims {
             cib,
-            place,
-            incarnation: life,
+            identity,
+            incarnation,
             rules: self.rules.as_deref(),
         };
         let claims = self
@@ -86,8 +90,8 @@ impl ReportBatch {
         if commands.is_empty() {
             return None;
         }
-        if let Some(life) = life {
-            commands.insert(0, record::in_life(place, life));
+        if let Some(incarnation) = incarnation {
+            commands.insert(0, record::in_life(identity, incarnation));
         }
         Some(Command::transaction(commands))
     }
@@ -119,8 +123,8 @@ pub type ReportIncarnation = (u64, Option<u64>);
 /// discarded, since a new one is probed again.
 #[derive(Debug)]
 pub struct ReportQueue {
-    place: NodeIdentity,
-    life: ReportIncarnation,
+    identity: NodeIdentity,
+    incarnation: ReportIncarnation,
     reports: VecDeque<Report>,
     /// The node's current stop rules; none below cluster level 3.
     pub rules: Option<Arc<StopRules>>,
@@ -129,8 +133,8 @@ pub struct ReportQueue {
 impl ReportQueue {
     pub fn new(me: NodeId, name: &NodeName) -> Self {
         Self {
-            place: NodeIdentity::new(me, name.clone()),
-            life: (0, None),
+            identity: NodeIdentity::new(me, name.clone()),
+            incarnation: (0, None),
             reports: VecDeque::new(),
             rules: None,
         }
@@ -138,7 +142,7 @@ impl ReportQueue {
 
     /// Returns the incarnation of the current or most recent reports.
     pub fn incarnation(&self) -> ReportIncarnation {
-        self.life
+        self.incarnation
     }
 
     pub fn is_empty(&self) -> bool {
@@ -147,12 +151,12 @@ impl ReportQueue {
 
     /// Queues reports and discards those of another incarnation. Returns the resulting executor
     /// events.
-    pub fn enqueue(&mut self, life: ReportIncarnation, reports: Vec<Report>) -> Vec<Event> {
-        let lost = match life == self.life {
+    pub fn enqueue(&mut self, incarnation: ReportIncarnation, reports: Vec<Report>) -> Vec<Event> {
+        let lost = match incarnation == self.incarnation {
             true => Vec::new(),
             false => self.discard_all(),
         };
-        self.life = life;
+        self.incarnation = incarnation;
         self.reports.extend(reports);
         lost
     }
@@ -160,7 +164,7 @@ impl ReportQueue {
     /// Discards all queued reports.
     pub fn discard_all(&mut self) -> Vec<Event> {
         let mut lost = Vec::new();
-        while let Some(batch) = ReportBatch::take_next_for(&mut self.reports, &self.place) {
+        while let Some(batch) = ReportBatch::take_next_for(&mut self.reports, &self.identity) {
             lost.extend(batch.confirmations(false));
         }
         lost
@@ -169,9 +173,9 @@ impl ReportQueue {
     /// Returns the next batch and its write, or `None` if no queued report affects the CIB.
     pub fn next_batch(&mut self, cib: &Cib) -> Option<(ReportBatch, Command)> {
         loop {
-            let mut batch = ReportBatch::take_next_for(&mut self.reports, &self.place)?;
+            let mut batch = ReportBatch::take_next_for(&mut self.reports, &self.identity)?;
             batch.rules.clone_from(&self.rules);
-            if let Some(command) = batch.command(cib, self.life.1) {
+            if let Some(command) = batch.command(cib, self.incarnation.1) {
                 return Some((batch, command));
             }
         }
@@ -179,12 +183,14 @@ impl ReportQueue {
 }
 
 /// Whether a report would hide a result of one of these resources if they were written together.
-fn would_hide_result(report: &Report, told: &BTreeSet<crate::terms::RscId>) -> bool {
+fn would_hide_result(report: &Report, with_results: &BTreeSet<crate::terms::RscId>) -> bool {
     match report {
-        Report::Pending(e) | Report::Result(e) => told.contains(&e.op.rsc),
-        Report::Cancelled { op, .. } | Report::Withdrawn { op, .. } => told.contains(&op.rsc),
-        Report::Forgotten { rsc, .. } => told.contains(rsc),
-        Report::Known(_) => !told.is_empty(),
+        Report::Pending(e) | Report::Result(e) => with_results.contains(&e.op.rsc),
+        Report::Cancelled { op, .. } | Report::Withdrawn { op, .. } => {
+            with_results.contains(&op.rsc)
+        }
+        Report::Forgotten { rsc, .. } => with_results.contains(rsc),
+        Report::Known(_) => !with_results.is_empty(),
         Report::NotDone { .. } => false,
     }
 }
@@ -204,7 +210,7 @@ pub fn completed_actions(reports: &[Report]) -> impl Iterator<Item = &Transition
 /// Returns the actions that will not be executed, with the reasons.
 pub fn rejected_actions(reports: &[Report]) -> impl Iterator<Item = (&TransitionKey, &str)> {
     reports.iter().filter_map(|report| match report {
-        Report::NotDone { key, why } => Some((key, why.as_str())),
+        Report::NotDone { key, why: reason } => Some((key, reason.as_str())),
         _ => None,
     })
 }

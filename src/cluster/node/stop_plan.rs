@@ -71,7 +71,7 @@ pub(super) struct StopPlanner {
 impl StopPlanner {
     /// Recomputes the plan; true if it changed.
     pub(super) fn recompute(&mut self, cib: &Cib, node_id: &str) -> bool {
-        let wanted = self.rules.commitments(&self.local);
+        let desired = self.rules.commitments(&self.local);
         let mut recorded: BTreeMap<RscId, ExpiryCommitment> = BTreeMap::new();
         let mut incoming = BTreeSet::new();
         for owner in ownership::owners_on(cib, node_id) {
@@ -94,11 +94,11 @@ impl StopPlanner {
                 .or_else(|| self.rules.initial_commitment(id.as_str()));
             let all = [
                 relied_on,
-                wanted.get(id).copied(),
+                desired.get(id).copied(),
                 self.unconfirmed.get(id).copied(),
             ];
-            let step = |undertaking| StopStep {
-                undertaking,
+            let step = |commitment| StopStep {
+                undertaking: commitment,
                 after: rule.after.iter().cloned().collect(),
                 demote_ms: rule.demote_ms,
                 stop_ms: rule.stop_ms,
@@ -112,12 +112,12 @@ impl StopPlanner {
             plan.extend(strictest.map(|it| (id.clone(), step(it))));
         }
         // Resources that were removed from the configuration keep their last commitment.
-        for (id, undertaking) in recorded {
+        for (id, commitment) in recorded {
             let step = StopStep {
-                undertaking,
+                undertaking: commitment,
                 after: Vec::new(),
-                demote_ms: undertaking.budget_ms,
-                stop_ms: undertaking.budget_ms,
+                demote_ms: commitment.budget_ms,
+                stop_ms: commitment.budget_ms,
                 is_incoming: false,
                 is_provisional: !self.has_caught_up,
             };
@@ -136,7 +136,7 @@ impl StopPlanner {
         if self.is_writing {
             return Vec::new();
         }
-        let wanted = self.rules.commitments(&self.local);
+        let desired = self.rules.commitments(&self.local);
         let earlier = std::mem::take(&mut self.unconfirmed);
         let mut commands = Vec::new();
         for owner in ownership::owners_on(cib, node_id) {
@@ -147,15 +147,15 @@ impl StopPlanner {
             if is_expected && owner.is_incoming() && !owner.resets_on_loss() {
                 commands.push(owner.commit_to_reset_command());
             }
-            let Some(wanted) = wanted.get(&id).copied().filter(|_| is_guarded) else {
+            let Some(desired) = desired.get(&id).copied().filter(|_| is_guarded) else {
                 continue;
             };
             let earlier = earlier.get(&id).copied();
-            if owner.commitment() != Some(wanted) || earlier.is_some() {
+            if owner.commitment() != Some(desired) || earlier.is_some() {
                 self.unconfirmed
-                    .insert(id, earlier.map_or(wanted, |it| it.strictest(wanted)));
+                    .insert(id, earlier.map_or(desired, |it| it.strictest(desired)));
                 let key = ownership::identity_element(node_id, owner.resource());
-                commands.push(ownership::update(wanted.write_to(key)));
+                commands.push(ownership::update(desired.write_to(key)));
             }
         }
         self.is_writing = !commands.is_empty();
@@ -174,17 +174,18 @@ impl StopPlanner {
     /// Returns the local resources whose expiry commitment matches a predicate.
     pub(super) fn local_resources_where(
         &self,
-        meets: impl Fn(ExpiryCommitment) -> bool,
+        matches: impl Fn(ExpiryCommitment) -> bool,
     ) -> Vec<RscId> {
         let step = |id: &RscId| self.plan.get(&RscId::from(id.base()));
-        let meets = |id: &&RscId| step(id).is_some_and(|step| meets(step.undertaking));
-        self.local.keys().filter(meets).cloned().collect()
+        let matches = |id: &&RscId| step(id).is_some_and(|step| matches(step.undertaking));
+        self.local.keys().filter(matches).cloned().collect()
     }
 
     /// The resources that the node must stop or demote when its lease ends.
     pub(super) fn lease_bound_resources(&self) -> Vec<RscId> {
-        let bound = |step: &StopStep| step.undertaking.on_loss <= LeaseExpiryAction::Demote;
-        let steps = self.plan.iter().filter(|(_, step)| bound(step));
+        let is_lease_bound =
+            |step: &StopStep| step.undertaking.on_loss <= LeaseExpiryAction::Demote;
+        let steps = self.plan.iter().filter(|(_, step)| is_lease_bound(step));
         steps.map(|(id, _)| id.clone()).collect()
     }
 }

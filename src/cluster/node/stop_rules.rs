@@ -155,18 +155,18 @@ impl StopRules {
             .filter(|id| contained.contains_key(id.as_str()));
         let addresses = addresses.filter(is_address).count();
         let mut done_by: BTreeMap<&RscId, u64> = BTreeMap::new();
-        let mut undertakings = BTreeMap::new();
+        let mut commitments = BTreeMap::new();
         for id in &self.order {
             let rule = &self.rules[id];
             let before = rule.after.iter().filter_map(|other| done_by.get(other));
             let mut end = before.copied().max().unwrap_or(0);
             if let Some(is_contained) = contained.get(id.as_str()) {
                 end += rule.own_budget_ms(*is_contained);
-                undertakings.insert(id.clone(), self.commitment(rule, end, addresses));
+                commitments.insert(id.clone(), self.commitment(rule, end, addresses));
             }
             done_by.insert(id, end);
         }
-        undertakings
+        commitments
     }
 
     fn commitment(&self, rule: &StopRule, done_by_ms: u64, addresses: usize) -> ExpiryCommitment {
@@ -174,13 +174,13 @@ impl StopRules {
         let short_lease_ms = self.short_lease_ms.filter(|_| is_short);
         // Under the short lease all addresses are removed at once.
         let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_REMOVAL_MS.0);
-        let crowd_ms = match rule.containment {
+        let per_address_ms = match rule.containment {
             Containment::Address => ADDRESS_REMOVAL_MS.1 * addresses as u64,
             _ => 0,
         };
         ExpiryCommitment {
             on_loss: rule.on_loss,
-            budget_ms: done_by_ms + crowd_ms + KILL_RESERVE_MS,
+            budget_ms: done_by_ms + per_address_ms + KILL_RESERVE_MS,
             short_lease_ms,
         }
     }
@@ -290,14 +290,16 @@ fn ordering_pairs(constraints: &Constraints) -> impl Iterator<Item = &constraint
 
 /// Adds the orderings between stops and demotions, whether configured or implied by a group.
 fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<RscId, StopRule>) {
-    let going_down = |end: OrderEnd| match end {
+    let stopping_resource = |end: OrderEnd| match end {
         OrderEnd::Task(rsc, task) if matches!(task.folded(), Task::STOP | Task::DEMOTE) => {
             Some(rsc)
         }
         _ => None,
     };
     for pair in ordering_pairs(constraints) {
-        let (Some(first), Some(then)) = (going_down(pair.first), going_down(pair.then)) else {
+        let (Some(first), Some(then)) =
+            (stopping_resource(pair.first), stopping_resource(pair.then))
+        else {
             continue;
         };
         let (first, then) = (
@@ -342,7 +344,7 @@ fn mark_independent_addresses(
     for colocation in constraints.colocations.iter() {
         tie(colocation.dependent, colocation.primary);
     }
-    let mut gated = BTreeSet::new();
+    let mut otherwise_ordered = BTreeSet::new();
     for pair in ordering_pairs(constraints) {
         match (pair.first, pair.then) {
             (OrderEnd::Task(first, task), OrderEnd::Task(then, _)) => match task.folded() {
@@ -351,19 +353,22 @@ fn mark_independent_addresses(
                 _ => {}
             },
             (OrderEnd::Task(rsc, _), _) | (_, OrderEnd::Task(rsc, _)) => {
-                gated.extend(collect_primitives(facts, rsc));
+                otherwise_ordered.extend(collect_primitives(facts, rsc));
             }
             _ => {}
         }
     }
     loop {
         let is_tied = |id: &RscId| rules.get(id).is_none_or(|rule| !rule.is_independent);
-        let spoilt = ties.extract_if(.., |tie| tie.iter().any(is_tied));
-        let spoilt: Vec<RscId> = spoilt.flatten().chain(std::mem::take(&mut gated)).collect();
-        if spoilt.is_empty() {
+        let dependent_ids = ties.extract_if(.., |tie| tie.iter().any(is_tied));
+        let dependent_ids: Vec<RscId> = dependent_ids
+            .flatten()
+            .chain(std::mem::take(&mut otherwise_ordered))
+            .collect();
+        if dependent_ids.is_empty() {
             return;
         }
-        for id in spoilt {
+        for id in dependent_ids {
             rules
                 .entry(id)
                 .and_modify(|rule| rule.is_independent = false);
@@ -384,18 +389,18 @@ fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
             followers.entry(other.clone()).or_default().push(id.clone());
         }
     }
-    let mut order: Vec<RscId> = open
+    let mut action_command: Vec<RscId> = open
         .extract_if(.., |_, n| *n == 0)
         .map(|(id, _)| id)
         .collect();
     let mut next = 0;
-    while let Some(id) = order.get(next) {
+    while let Some(id) = action_command.get(next) {
         next += 1;
         for follower in followers.remove(id).unwrap_or_default() {
             open.entry(follower.clone()).and_modify(|n| *n -= 1);
             if open.get(&follower) == Some(&0) {
                 open.remove(&follower);
-                order.push(follower);
+                action_command.push(follower);
             }
         }
     }
@@ -404,8 +409,8 @@ fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
             rule.after.retain(|other| !open.contains_key(other));
         }
     }
-    order.extend(open.into_keys());
-    order
+    action_command.extend(open.into_keys());
+    action_command
 }
 
 #[cfg(test)]

@@ -29,19 +29,19 @@ pub(crate) fn build_fence_request(
     input: &policy::Input,
     peer: NodeId,
     name: &NodeName,
-    (number, led): (u64, bool),
+    (number, peer_was_leader): (u64, bool),
 ) -> fencer::Request {
     let lost = coordinator::without(cib, peer);
     let graph = policy::schedule(lost.root(), input).graph;
-    let wanted = graph
+    let fence_action = graph
         .synapses
         .iter()
         .map(|synapse| &synapse.action)
         .find(|a| a.task == Task::Fence && a.node.as_ref().is_some_and(|n| n.name == *name));
-    let meta = |name| wanted.and_then(|action| action.meta(name));
-    let action = wanted.and_then(|action| action.fencing_op());
+    let meta = |name| fence_action.and_then(|action| action.meta(name));
+    let action = fence_action.and_then(|action| action.fencing_op());
     let delay_ms = match crate::terms::span::ms_or_zero(meta("priority_fencing_delay")) {
-        0 if led && !has_fence_race_delays(cib) => HEAD_START_MS,
+        0 if peer_was_leader && !has_fence_race_delays(cib) => HEAD_START_MS,
         ms => ms,
     };
     fencer::Request {
@@ -66,7 +66,7 @@ pub(crate) fn build_fence_request(
 /// Whether the configuration sets delays that decide a fence race. // rules/cluster §16.4
 fn has_fence_race_delays(cib: &Cib) -> bool {
     let by_priority = devices::read_cluster_option(cib, &["priority-fencing-delay"]);
-    let named = |pair: &Element| {
+    let is_delay_param = |pair: &Element| {
         let name = pair.get("name").unwrap_or_default();
         matches!(name, "pcmk_delay_base" | "pcmk_delay_max")
     };
@@ -77,7 +77,7 @@ fn has_fence_race_delays(cib: &Cib) -> bool {
             .flat_map(Element::descendants)
             .filter(|e| e.is("primitive") && e.get("class") == Some("stonith"))
             .flat_map(Element::descendants)
-            .any(|e| e.is("nvpair") && named(e))
+            .any(|e| e.is("nvpair") && is_delay_param(e))
 }
 
 /// Returns the result of fencing that Raft requested: the request number, the delegate or error,
@@ -88,12 +88,12 @@ pub fn raft_fencing_result(
 ) -> Option<(u64, Result<String, String>, bool)> {
     let number = request.tag.strip_prefix(RAFT_FENCING_CLIENT)?;
     let number = number.strip_prefix('-')?.parse().ok()?;
-    let by = outcome.delegate.as_deref();
+    let delegate = outcome.delegate.as_deref();
     let result = match &outcome.result {
-        Ok(()) => Ok(by.unwrap_or("a fence device").to_owned()),
-        Err(why) => Err(why.to_string()),
+        Ok(()) => Ok(delegate.unwrap_or("a fence device").to_owned()),
+        Err(reason) => Err(reason.to_string()),
     };
-    Some((number, result, by == Some(fencer::A_HUMAN)))
+    Some((number, result, delegate == Some(fencer::A_HUMAN)))
 }
 
 /// Whether a node keeps its resources running without a lease: while it is unknown which of the two
@@ -130,27 +130,30 @@ mod tests {
         Cib::parse(text, &Limits::default()).expect("valid XML")
     }
 
-    fn asked(cib: &Cib, led: bool) -> fencer::Request {
+    fn request_for(cib: &Cib, peer_was_leader: bool) -> fencer::Request {
         build_fence_request(
             cib,
             &policy::Input::at(1_700_000_000),
             NodeId(2),
             &"h2".into(),
-            (7, led),
+            (7, peer_was_leader),
         )
     }
 
     #[test]
     fn former_leader_fences_first_unless_delays_are_configured() {
         let plain = cib("", "");
-        assert_eq!(asked(&plain, false).delay, fencer::PriorityDelay::None);
-        let later = asked(&plain, true);
+        assert_eq!(
+            request_for(&plain, false).delay,
+            fencer::PriorityDelay::None
+        );
+        let later = request_for(&plain, true);
         assert_eq!(later.delay, fencer::PriorityDelay::Add(HEAD_START_MS));
         assert_eq!(later.tag, "two-node-7");
         let by_device = "<instance_attributes id=\"i\"><nvpair id=\"d\" name=\"pcmk_delay_base\" value=\"2s\"/>\
                          </instance_attributes>";
         assert_eq!(
-            asked(&cib("", by_device), true).delay,
+            request_for(&cib("", by_device), true).delay,
             fencer::PriorityDelay::None
         );
     }
@@ -159,7 +162,7 @@ mod tests {
     fn peer_fencing_uses_configured_action_and_timeout() {
         let off = "<nvpair id=\"a\" name=\"stonith-action\" value=\"off\"/>\
                    <nvpair id=\"t\" name=\"stonith-timeout\" value=\"33s\"/>";
-        let request = asked(&cib(off, ""), false);
+        let request = request_for(&cib(off, ""), false);
         assert_eq!(request.action, fencer::Action::Off);
         assert_eq!(request.timeout_ms, 33_000);
     }

@@ -9,11 +9,11 @@ use super::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PlanReason {
     /// A timer expired.
-    TimePassed,
+    TimerExpired,
     /// The previous transition completed, and nothing else changed.
     Complete,
     /// The cluster state changed.
-    News,
+    StateChanged,
 }
 
 /// Number of identical repeats at which backoff begins. The first repeat may be due to a change
@@ -25,25 +25,25 @@ const BACKOFF_RANGE_MS: (u64, u64) = (10_000, 900_000);
 /// Counts consecutive repeats of the latest plan.
 #[derive(Debug, Default)]
 pub(super) struct RepeatTracker {
-    deeds: Vec<String>,
-    times: u32,
+    actions: Vec<String>,
+    count: u32,
 }
 
 impl RepeatTracker {
     /// Records a plan and its reason. Returns the backoff in milliseconds if the plan must wait.
-    pub(super) fn record_plan(&mut self, graph: &Graph, why: PlanReason) -> Option<u64> {
-        let deeds: Vec<String> = action_labels(graph);
-        let same = deeds == self.deeds;
-        self.deeds = deeds;
-        match why {
-            PlanReason::Complete if same => self.times += 1,
+    pub(super) fn record_plan(&mut self, graph: &Graph, reason: PlanReason) -> Option<u64> {
+        let actions: Vec<String> = action_labels(graph);
+        let same = actions == self.actions;
+        self.actions = actions;
+        match reason {
+            PlanReason::Complete if same => self.count += 1,
             // The backoff has elapsed.
-            PlanReason::TimePassed if same => return None,
-            _ => self.times = 0,
+            PlanReason::TimerExpired if same => return None,
+            _ => self.count = 0,
         }
-        let more = self.times.checked_sub(REPEATS_BEFORE_BACKOFF)?;
+        let doublings = self.count.checked_sub(REPEATS_BEFORE_BACKOFF)?;
         let (first, longest) = BACKOFF_RANGE_MS;
-        Some(first.saturating_mul(1 << more.min(20)).min(longest))
+        Some(first.saturating_mul(1 << doublings.min(20)).min(longest))
     }
 
     /// Resets the counter once no actions are scheduled.
@@ -53,10 +53,10 @@ impl RepeatTracker {
 
     /// Returns the actions that keep repeating without effect.
     pub(super) fn repeating_actions(&self) -> &[String] {
-        if self.times < REPEATS_BEFORE_BACKOFF {
+        if self.count < REPEATS_BEFORE_BACKOFF {
             return &[];
         }
-        &self.deeds
+        &self.actions
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn repeated_plan_backs_off_exponentially() {
         let (mut repeats, plan) = (RepeatTracker::default(), graph(&["a_start_0"]));
-        assert_eq!(repeats.record_plan(&plan, PlanReason::News), None);
+        assert_eq!(repeats.record_plan(&plan, PlanReason::StateChanged), None);
         assert_eq!(repeats.record_plan(&plan, PlanReason::Complete), None);
         assert_eq!(repeats.record_plan(&plan, PlanReason::Complete), None);
         assert!(repeats.repeating_actions().is_empty());
@@ -98,7 +98,7 @@ mod tests {
         );
         assert_eq!(repeats.repeating_actions(), ["a_start_0"]);
         assert_eq!(
-            repeats.record_plan(&plan, PlanReason::TimePassed),
+            repeats.record_plan(&plan, PlanReason::TimerExpired),
             None,
             "the backoff has elapsed"
         );
@@ -114,7 +114,7 @@ mod tests {
             Some(900_000)
         );
         assert_eq!(
-            repeats.record_plan(&plan, PlanReason::News),
+            repeats.record_plan(&plan, PlanReason::StateChanged),
             None,
             "a state change resets the backoff"
         );

@@ -21,14 +21,14 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
 
 /// Returns how long to wait for an action's result, in milliseconds.
 pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
-    let own = match action.kind {
+    let action_ms = match action.kind {
         ActionKind::Pseudo => 0,
         // Fencing delays and all topology levels come on top; the fencer enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
         ActionKind::Resource => timeout_ms(action) + parse_duration_ms(action.meta("start_delay")),
     };
-    own + cluster_delay_ms
+    action_ms + cluster_delay_ms
 }
 
 /// Returns the agent timeout. Pacemaker's default is 20 s.
@@ -54,18 +54,18 @@ fn transaction(mut commands: Vec<Command>) -> Command {
 
 /// Records whether a remote node is in maintenance, for the next plan to compare with.
 /// // rules/cluster §8.3
-fn maintenance_command(one: &crate::graph::NodeMaintenance) -> Command {
+fn maintenance_command(node: &crate::graph::NodeMaintenance) -> Command {
     let state = crate::xml::Element::new("node_state")
-        .with("id", &one.node)
-        .with("uname", &one.node)
+        .with("id", &node.node)
+        .with("uname", &node.node)
         .with("remote_node", "true")
-        .with("node_in_maintenance", if one.on { "1" } else { "0" });
+        .with("node_in_maintenance", if node.on { "1" } else { "0" });
     Command::modify("status", state).or_create()
 }
 
 impl CoordinatorMachine {
     pub(super) fn start_action(&mut self, now: Mono, action: Action, effects: &mut Vec<Effect>) {
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             return;
         };
         let number = t.number;
@@ -83,9 +83,11 @@ impl CoordinatorMachine {
             }
             ActionKind::Pseudo => {
                 let guest = action.node.as_ref().map(|node| &node.name);
-                let gone = guest.filter(|_| action.task == Task::Fence);
-                let gone = gone.filter(|name| join::is_remote(&self.cib, name));
-                let commands = gone.map(join::guest_down_commands).unwrap_or_default();
+                let fenced_guest = guest.filter(|_| action.task == Task::Fence);
+                let fenced_guest = fenced_guest.filter(|name| join::is_remote(&self.cib, name));
+                let commands = fenced_guest
+                    .map(join::guest_down_commands)
+                    .unwrap_or_default();
                 self.write_and_confirm(&action, commands, effects);
             }
             // Graphs list `delete` as a resource action, but agents cannot delete history.
@@ -121,8 +123,8 @@ impl CoordinatorMachine {
             "this node is to be fenced: handing over leadership first".into(),
         ));
         effects.push(Effect::HandOver);
-        if let State::Walking(t) = &mut self.state {
-            t.walk.fail(action.id);
+        if let State::Executing(t) = &mut self.state {
+            t.execution.fail(action.id);
         }
         self.abort(Abort::stop("Leadership handover"), "", effects);
         self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
@@ -130,14 +132,14 @@ impl CoordinatorMachine {
 
     /// Returns the writes that follow successful fencing of a member, besides marking it offline:
     /// ownership releases, and the boot id that keeps a fabric-fenced node out until it reboots.
-    fn post_fencing_commands(&self, id: NodeId, by: &str) -> Vec<Command> {
+    fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
         let node_id = id.to_string();
-        if by == join::WATCHDOG_DELEGATE {
+        if delegate == join::WATCHDOG_DELEGATE {
             return ownership::releases_proven_by_watchdog(&self.cib, &node_id);
         }
         let mut commands = vec![ownership::release_all(&node_id)];
         let state = join::state_of(&self.cib, id);
-        let boot = match by == join::OPERATOR_DELEGATE {
+        let boot = match delegate == join::OPERATOR_DELEGATE {
             true => state
                 .filter(|state| state.has(FENCED_BOOT_ID_ATTRIBUTE))
                 .map(|_| ""),
@@ -157,18 +159,18 @@ impl CoordinatorMachine {
 
     fn send_to_executor(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
         if let Some(remote) = remote::possibly_active_remote(&self.cib, &action) {
-            let there = action.node.as_ref().map(|n| n.name.to_string());
+            let node_name = action.node.as_ref().map(|n| n.name.to_string());
             effects.push(Effect::Say(format!(
                 "skipped {} on {}: the resource may be active on remote node {remote}, whose loss \
                  is not proven; configure fencing, or power the node off and confirm with \
                  `stonith_admin --confirm {remote}`",
                 action.key,
-                there.unwrap_or_default(),
+                node_name.unwrap_or_default(),
             )));
             // Do not replan: the result would be the same. Any change that unblocks the action
             // triggers a plan itself.
-            if let State::Walking(t) = &mut self.state {
-                t.walk.fail(action.id);
+            if let State::Executing(t) = &mut self.state {
+                t.execution.fail(action.id);
             }
             return;
         }
@@ -183,8 +185,8 @@ impl CoordinatorMachine {
             );
             return;
         };
-        let alone = matches!(self.authority, CommandAuthority::Alone(_));
-        if alone && node != self.settings.me {
+        let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
+        if is_isolated && node != self.settings.me {
             self.fail_action(
                 action.id,
                 "no quorum: cannot send commands to other nodes",
@@ -204,12 +206,12 @@ impl CoordinatorMachine {
         ));
     }
 
-    fn fail_action(&mut self, id: ActionId, why: &str, effects: &mut Vec<Effect>) {
-        if let State::Walking(t) = &mut self.state {
-            t.walk.fail(id);
+    fn fail_action(&mut self, id: ActionId, reason: &str, effects: &mut Vec<Effect>) {
+        if let State::Executing(t) = &mut self.state {
+            t.execution.fail(id);
         }
         if !matches!(self.authority, CommandAuthority::Alone(_)) {
-            self.abort(Abort::restart("Action lost"), why, effects);
+            self.abort(Abort::restart("Action lost"), reason, effects);
         }
     }
 
@@ -221,24 +223,24 @@ impl CoordinatorMachine {
                     self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
                     return;
                 }
-                let shot = FencingTarget {
-                    life: self.latest_incarnation_of(&target),
-                    entry: self.incarnation_of(&target),
+                let fencing_target = FencingTarget {
+                    latest_incarnation: self.latest_incarnation_of(&target),
+                    recorded_incarnation: self.incarnation_of(&target),
                 };
-                let State::Walking(t) = &mut self.state else {
+                let State::Executing(t) = &mut self.state else {
                     return;
                 };
-                t.shots.insert(action.id, shot);
-                let timeout_ms = t.walk.graph.fencing_timeout.ms;
-                let what = action.fencing_op().unwrap_or(FenceAction::Reboot);
+                t.fencing_targets.insert(action.id, fencing_target);
+                let timeout_ms = t.execution.graph.fencing_timeout.ms;
+                let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
                 effects.push(Effect::Say(format!(
-                    "requesting fencing of node {target} ({what})"
+                    "requesting fencing of node {target} ({fence_action})"
                 )));
                 effects.push(Effect::Fence {
                     key,
                     term: self.term(),
                     target,
-                    action: what,
+                    action: fence_action,
                     timeout_ms,
                     delay_ms: parse_duration_ms(action.meta("priority_fencing_delay")),
                 });
@@ -259,18 +261,18 @@ impl CoordinatorMachine {
                     .as_ref()
                     .map(|r| r.id.to_string())
                     .unwrap_or_default();
-                let at = executor_node(action).and_then(|name| self.id_of(name));
-                let alone = matches!(self.authority, CommandAuthority::Alone(_));
-                if alone && at != Some(self.settings.me) {
-                    let why = format!("no quorum: cannot delete the history of {rsc} on {name}");
-                    self.fail_action(action.id, &why, effects);
+                let executor = executor_node(action).and_then(|name| self.id_of(name));
+                let is_isolated = matches!(self.authority, CommandAuthority::Alone(_));
+                if is_isolated && executor != Some(self.settings.me) {
+                    let reason = format!("no quorum: cannot delete the history of {rsc} on {name}");
+                    self.fail_action(action.id, &reason, effects);
                     return;
                 }
-                if let (false, Some(id)) = (action.by_cib, at) {
-                    let deed = NodeLevelAction::Forget(rsc.clone());
+                if let (false, Some(id)) = (action.by_cib, executor) {
+                    let request = NodeLevelAction::Forget(rsc.clone());
                     effects.push(match action.router {
-                        Some(_) => Effect::Through(id, name, key, deed),
-                        None => Effect::Tell(id, key, deed),
+                        Some(_) => Effect::Through(id, name, key, request),
+                        None => Effect::Tell(id, key, request),
                     });
                 }
                 let uuid = action
@@ -295,7 +297,7 @@ impl CoordinatorMachine {
         commands: Vec<Command>,
         effects: &mut Vec<Effect>,
     ) {
-        let State::Walking(t) = &self.state else {
+        let State::Executing(t) = &self.state else {
             return;
         };
         let purpose = WritePurpose::Confirms(action.id, t.number);
@@ -329,8 +331,8 @@ impl CoordinatorMachine {
         );
         // The coordinator's own node shuts down last. // rules/cluster §12.3
         if id == self.settings.me {
-            if let State::Walking(t) = &mut self.state {
-                t.leave_last = Some(key);
+            if let State::Executing(t) = &mut self.state {
+                t.deferred_shutdown = Some(key);
             }
         } else {
             effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown));
@@ -342,18 +344,18 @@ impl CoordinatorMachine {
     pub(super) fn on_external_fencing(
         &mut self,
         target: &NodeName,
-        by: &str,
+        delegate: &str,
         effects: &mut Vec<Effect>,
     ) {
         let (id, remote) = (self.id_of(target), join::is_remote(&self.cib, target));
-        let known = id
+        let is_already_fenced = id
             .and_then(|id| join::state_of(&self.cib, id))
             .is_some_and(join::is_known_dead);
-        let nobody = id.is_none() && !remote;
-        if !matches!(self.authority, CommandAuthority::Leader(_)) || nobody {
+        let is_unknown_node = id.is_none() && !remote;
+        if !matches!(self.authority, CommandAuthority::Leader(_)) || is_unknown_node {
             return;
         }
-        if let Some(id) = id.filter(|_| known) {
+        if let Some(id) = id.filter(|_| is_already_fenced) {
             // The node is already recorded as fenced. That proof may have been a watchdog reset,
             // which does not release resources that keep running on lease expiry, or fabric
             // fencing, which locks the node out until it reboots.
@@ -365,24 +367,25 @@ impl CoordinatorMachine {
             let owns = ownership::owners_on(&self.cib, &id.to_string())
                 .next()
                 .is_some();
-            let commands = self.post_fencing_commands(id, by);
+            let commands = self.post_fencing_commands(id, delegate);
             if (owns || is_locked_out) && !commands.is_empty() {
                 self.write(WritePurpose::Other, transaction(commands), effects);
             }
             return;
         }
-        effects.push(Effect::Say(format!("{target} is fenced by {by}")));
+        effects.push(Effect::Say(format!("{target} is fenced by {delegate}")));
         let commands = match id {
             Some(id) => {
-                let life = self.incarnation_of(target);
-                if let Some(life) = life {
-                    self.mark_incarnation_dead(id, life, effects);
+                let incarnation = self.incarnation_of(target);
+                if let Some(incarnation) = incarnation {
+                    self.mark_incarnation_dead(id, incarnation, effects);
                 }
-                let mut commands = join::fenced_commands(&id.to_string(), target, life, by);
-                commands.extend(self.post_fencing_commands(id, by));
+                let mut commands =
+                    join::fenced_commands(&id.to_string(), target, incarnation, delegate);
+                commands.extend(self.post_fencing_commands(id, delegate));
                 commands
             }
-            None => join::remote_fenced_commands(target, by, self.now_s),
+            None => join::remote_fenced_commands(target, delegate, self.now_s),
         };
         self.write(WritePurpose::Other, transaction(commands), effects);
         self.abort(
@@ -402,34 +405,40 @@ impl CoordinatorMachine {
         let Some(id) = self.current_action_id(key) else {
             return;
         };
-        let State::Walking(t) = &self.state else {
+        let State::Executing(t) = &self.state else {
             return;
         };
-        if !t.walk.is_in_flight(id) {
+        if !t.execution.is_in_flight(id) {
             return;
         }
-        let Some(action) = t.walk.action(id).cloned() else {
+        let Some(action) = t.execution.action(id).cloned() else {
             return;
         };
         let Some(node) = action.node.clone() else {
             return;
         };
-        let shot = t.shots.get(&id).copied().unwrap_or_default();
-        let entry = self.incarnation_of(&node.name);
+        let fencing_target = t.fencing_targets.get(&id).copied().unwrap_or_default();
+        let recorded_incarnation = self.incarnation_of(&node.name);
         match result {
             // The node rejoined, and it is unknown whether that was before or after the fencing.
             // The targeted incarnation's history was cleared when the new one joined. If the new
             // incarnation is dead, it becomes unresponsive and is fenced separately.
-            Ok(by) if entry != shot.entry && entry != shot.life => {
+            Ok(delegate)
+                if recorded_incarnation != fencing_target.recorded_incarnation
+                    && recorded_incarnation != fencing_target.latest_incarnation =>
+            {
                 let name = &node.name;
                 effects.push(Effect::Say(format!(
-                    "{name} was fenced by {by} and has rejoined with a new incarnation"
+                    "{name} was fenced by {delegate} and has rejoined with a new incarnation"
                 )));
                 self.fencing_failures.remove(name);
                 self.confirm(id);
             }
-            Ok(by) => {
-                effects.push(Effect::Say(format!("{} is fenced by {by}", node.name)));
+            Ok(delegate) => {
+                effects.push(Effect::Say(format!(
+                    "{} is fenced by {delegate}",
+                    node.name
+                )));
                 self.fencing_failures.remove(&node.name);
                 if action.fencing_op() == Some(FenceAction::On) {
                     let remote = self.id_of(&node.name).is_none();
@@ -437,23 +446,28 @@ impl CoordinatorMachine {
                     self.write_and_confirm(&action, commands, effects);
                     return;
                 }
-                if let (Some(id), Some(life)) = (self.id_of(&node.name), shot.life)
+                if let (Some(id), Some(incarnation)) =
+                    (self.id_of(&node.name), fencing_target.latest_incarnation)
                     && !seeded(Bug::CondemnForgotten)
                 {
-                    self.mark_incarnation_dead(id, life, effects);
+                    self.mark_incarnation_dead(id, incarnation, effects);
                 }
                 let commands = match self.id_of(&node.name) {
                     Some(id) => {
-                        let mut commands =
-                            join::fenced_commands(&node.uuid, &node.name, shot.life, &by);
-                        commands.extend(self.post_fencing_commands(id, &by));
+                        let mut commands = join::fenced_commands(
+                            &node.uuid,
+                            &node.name,
+                            fencing_target.latest_incarnation,
+                            &delegate,
+                        );
+                        commands.extend(self.post_fencing_commands(id, &delegate));
                         commands
                     }
-                    None => join::remote_fenced_commands(&node.name, &by, self.now_s),
+                    None => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
                 };
                 self.write_and_confirm(&action, commands, effects);
             }
-            Err(lost) => {
+            Err(failure) => {
                 let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);
                 *attempts += 1;
                 let attempts = *attempts;
@@ -461,21 +475,24 @@ impl CoordinatorMachine {
                     .cluster_option(&["fencing-max-attempts", "stonith-max-attempts"])
                     .and_then(|v| v.parse().ok())
                     .unwrap_or(10);
-                let enough = attempts >= limit;
-                if enough && matches!(lost, FencingFailureReason::Failed(_)) {
+                let attempts_exhausted = attempts >= limit;
+                if attempts_exhausted && matches!(failure, FencingFailureReason::Failed(_)) {
                     // A device that is busy or unreachable may work again without any event here.
                     let (first, longest) = FENCING_BACKOFF_RANGE_MS;
                     let at = now.plus((first << (attempts - limit).min(8)).min(longest));
                     self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
                 }
-                let (why, stop) = match &lost {
-                    FencingFailureReason::NoDevice(why) => (why.clone(), true),
-                    FencingFailureReason::Failed(why) => (why.clone(), enough),
+                let (reason, stop) = match &failure {
+                    FencingFailureReason::NoDevice(reason) => (reason.clone(), true),
+                    FencingFailureReason::Failed(reason) => (reason.clone(), attempts_exhausted),
                 };
-                if let State::Walking(t) = &mut self.state {
-                    t.walk.fail(id);
+                if let State::Executing(t) = &mut self.state {
+                    t.execution.fail(id);
                 }
-                effects.push(Effect::Say(format!("fencing {} failed: {why}", node.name)));
+                effects.push(Effect::Say(format!(
+                    "fencing {} failed: {reason}",
+                    node.name
+                )));
                 let abort = if stop {
                     Abort::stop("Stonith failed")
                 } else {

@@ -11,12 +11,12 @@ use crate::terms::{AgentName, ExecStatus, OcfExit};
 /// displayed failure.
 pub(super) fn clear_failcount_command(action: &Action) -> Option<Command> {
     let (node, rsc) = (action.node.as_ref()?, action.rsc.as_ref()?);
-    let place = NodeIdentity::new(&node.uuid, node.name.clone());
+    let identity = NodeIdentity::new(&node.uuid, node.name.clone());
     let op = action
         .meta("operation")
         .map(|task| (Verb::from(task), action.interval_ms()));
     let op = op.as_ref().map(|(task, interval_ms)| (task, *interval_ms));
-    Some(record::failures_cleared(&place, &rsc.id, op))
+    Some(record::failures_cleared(&identity, &rsc.id, op))
 }
 
 /// Returns the history entry for an action whose result never arrived. // rules/cluster §9.3

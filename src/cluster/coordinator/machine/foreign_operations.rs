@@ -28,17 +28,17 @@ impl CoordinatorMachine {
     /// Handles a change to a resource's history on a node. Returns true if it reveals a new pending
     /// operation of another coordinator. The history is read from the CIB because only the net
     /// result of several simultaneous changes is visible.
-    pub(super) fn note_foreign(&mut self, node: &str, rsc: &str) -> bool {
+    pub(super) fn update_foreign_operation(&mut self, node: &str, rsc: &str) -> bool {
         let states = self.cib.status();
         let state = states.and_then(|all| all.child_by_id("node_state", node));
         let history = state
             .and_then(resources_of)
             .and_then(|all| all.child_by_id("lrm_resource", rsc));
-        let at = (node.to_owned(), rsc.to_owned());
+        let key = (node.to_owned(), rsc.to_owned());
         if history.is_some_and(|history| self.is_foreign(history)) {
-            return self.foreign.insert(at);
+            return self.foreign.insert(key);
         }
-        self.foreign.remove(&at);
+        self.foreign.remove(&key);
         false
     }
 
@@ -47,8 +47,8 @@ impl CoordinatorMachine {
         let id = history.id().unwrap_or_default();
         let pending = |op| cib_diff::read_pending(id, op);
         history.children().filter_map(pending).any(|entry| {
-            let moves = entry.op.interval_ms == 0 && changes_state(&entry.op.task);
-            moves && entry.key.uuid != self.uuid
+            let is_state_change = entry.op.interval_ms == 0 && changes_state(&entry.op.task);
+            is_state_change && entry.key.uuid != self.uuid
         })
     }
 
@@ -60,19 +60,20 @@ impl CoordinatorMachine {
             && changes_state(&op.task)
         {
             let at = (node.uuid.to_string(), op.rsc.to_string());
-            self.given_up.insert(at, (op, key.clone()));
+            self.abandoned.insert(at, (op, key.clone()));
         }
     }
 
     /// Stops tracking an abandoned command whose outcome is now known.
     pub(super) fn resolve_abandoned(&mut self, key: &TransitionKey) {
-        self.given_up.retain(|_, (_, given_up)| given_up != key);
+        self.abandoned.retain(|_, (_, abandoned)| abandoned != key);
     }
 
     /// Drops a node's abandoned commands: a new incarnation never executes those of the previous
     /// one.
     pub(super) fn drop_abandoned(&mut self, id: NodeId) {
-        self.given_up.retain(|(node, _), _| *node != id.to_string());
+        self.abandoned
+            .retain(|(node, _), _| *node != id.to_string());
     }
 
     /// Rescans after the history of a node, or of some of its resources, was removed.
@@ -86,14 +87,14 @@ impl CoordinatorMachine {
     /// not waited for. Responsive nodes have been queried about their recorded operations, and
     /// remote nodes are queried by their connection host.
     pub(super) fn held_resources(&self) -> BTreeSet<String> {
-        let nothing = self.foreign.is_empty() && self.given_up.is_empty();
-        if nothing || !matches!(self.authority, CommandAuthority::Leader(_)) {
+        let none_in_flight = self.foreign.is_empty() && self.abandoned.is_empty();
+        if none_in_flight || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return BTreeSet::new();
         }
-        let going = self.foreign.iter().chain(self.given_up.keys());
-        let going = going.filter(|(node, _)| self.is_node_alive(node));
-        let going = going.map(|(_, rsc)| RscId::from(rsc.as_str()).base().to_owned());
-        with_ordered_dependents(self.cib.configuration(), going.collect())
+        let in_flight = self.foreign.iter().chain(self.abandoned.keys());
+        let in_flight = in_flight.filter(|(node, _)| self.is_node_alive(node));
+        let in_flight = in_flight.map(|(_, rsc)| RscId::from(rsc.as_str()).base().to_owned());
+        with_ordered_dependents(self.cib.configuration(), in_flight.collect())
     }
 
     /// Whether the node with this id, or its connection host, is alive.
@@ -132,7 +133,7 @@ fn changes_state(verb: &Verb) -> bool {
 /// Returns these resources and all resources ordered after them, directly or transitively.
 fn with_ordered_dependents(
     configuration: Option<&Element>,
-    going: BTreeSet<String>,
+    in_flight: BTreeSet<String>,
 ) -> BTreeSet<String> {
     let mut follows: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut edge = |first: &str, then: &str| {
@@ -145,11 +146,11 @@ fn with_ordered_dependents(
                 .children()
                 .for_each(|rsc| add_containment_edges(rsc, &mut edge)),
             "constraints" => {
-                for order in section.children().filter(|e| e.is("rsc_order")) {
-                    if let (Some(first), Some(then)) = (order.get("first"), order.get("then")) {
+                for command in section.children().filter(|e| e.is("rsc_order")) {
+                    if let (Some(first), Some(then)) = (command.get("first"), command.get("then")) {
                         edge(first, then);
                     }
-                    add_set_edges(order, &mut edge);
+                    add_set_edges(command, &mut edge);
                 }
             }
             "tags" => {
@@ -163,8 +164,8 @@ fn with_ordered_dependents(
             _ => {}
         }
     }
-    let mut todo: Vec<String> = going.iter().cloned().collect();
-    let mut found = going;
+    let mut todo: Vec<String> = in_flight.iter().cloned().collect();
+    let mut found = in_flight;
     while let Some(rsc) = todo.pop() {
         for next in follows.get(&rsc).into_iter().flatten() {
             if found.insert(next.clone()) {
@@ -192,8 +193,8 @@ fn add_containment_edges(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
 }
 
 /// Adds an edge between each pair of consecutive resources in the constraint's sets.
-fn add_set_edges(order: &Element, edge: &mut impl FnMut(&str, &str)) {
-    let named = order.descendants().filter(|e| e.is("resource_ref"));
+fn add_set_edges(command: &Element, edge: &mut impl FnMut(&str, &str)) {
+    let named = command.descendants().filter(|e| e.is("resource_ref"));
     let ids: Vec<&str> = named.filter_map(Element::id).collect();
     for pair in ids.windows(2) {
         edge(pair[0], pair[1]);
@@ -215,14 +216,14 @@ mod tests {
             <resource_set id="s2"><resource_ref id="tagged"/></resource_set></rsc_order></constraints>
             <tags><tag id="tagged"><obj_ref id="web-clone"/></tag></tags></configuration>"#;
         let configuration = parse(text, &Limits::CIB).expect("XML");
-        let of = |rsc: &str| {
+        let dependents = |rsc: &str| {
             let found =
                 with_ordered_dependents(Some(&configuration), BTreeSet::from([rsc.to_owned()]));
             found.into_iter().collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(of("disk"), "db disk tagged w1 w2 web web-clone");
-        assert_eq!(of("db"), "db tagged w1 w2 web web-clone");
-        assert_eq!(of("alone"), "alone");
-        assert_eq!(of("w2"), "tagged w1 w2 web web-clone");
+        assert_eq!(dependents("disk"), "db disk tagged w1 w2 web web-clone");
+        assert_eq!(dependents("db"), "db tagged w1 w2 web web-clone");
+        assert_eq!(dependents("alone"), "alone");
+        assert_eq!(dependents("w2"), "tagged w1 w2 web web-clone");
     }
 }

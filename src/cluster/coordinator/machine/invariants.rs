@@ -11,11 +11,11 @@ impl CoordinatorMachine {
         );
         for effect in effects {
             match effect {
-                Effect::Order(node, order) => {
+                Effect::Order(node, command) => {
                     let is_own = *node == self.settings.me;
                     assert!(
-                        self.authority == CommandAuthority::Leader(order.term)
-                            || self.authority == CommandAuthority::Alone(order.term) && is_own,
+                        self.authority == CommandAuthority::Leader(command.term)
+                            || self.authority == CommandAuthority::Alone(command.term) && is_own,
                         "commands carry the current term, and only a leader commands other nodes"
                     );
                 }

@@ -14,8 +14,8 @@ impl CoordinatorMachine {
     /// Restores `dc-uuid` and `have-quorum`, which a replaced CIB may drop or change. Without
     /// quorum no resource would start.
     pub(super) fn ensure_quorum(&mut self, effects: &mut Vec<Effect>) {
-        let under_way = self.writes.values().any(|p| *p == WritePurpose::Quorum);
-        if under_way || !matches!(self.authority, CommandAuthority::Leader(_)) {
+        let in_progress = self.writes.values().any(|p| *p == WritePurpose::Quorum);
+        if in_progress || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         let me = self.settings.me.to_string();
@@ -45,14 +45,14 @@ impl CoordinatorMachine {
 
     fn ensure_nodes_where(
         &mut self,
-        which: impl Fn(&BTreeMap<NodeId, PeerLiveness>, NodeId) -> bool,
+        is_selected: impl Fn(&BTreeMap<NodeId, PeerLiveness>, NodeId) -> bool,
         effects: &mut Vec<Effect>,
     ) {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         for (id, name) in self.members.clone() {
-            if which(&self.peers, id)
+            if is_selected(&self.peers, id)
                 && let Some(command) =
                     join::node_entry_command(self.cib.section("nodes"), id, &name)
             {
@@ -66,15 +66,16 @@ impl CoordinatorMachine {
     /// starts, although its daemon may not be started until much later.
     pub(super) fn record_new_members(
         &mut self,
-        known: &BTreeMap<NodeId, NodeName>,
+        previous_members: &BTreeMap<NodeId, NodeName>,
         effects: &mut Vec<Effect>,
     ) {
         // Without a previous member list, no join has been observed.
-        if known.is_empty() || !matches!(self.authority, CommandAuthority::Leader(_)) {
+        if previous_members.is_empty() || !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
         for (id, name) in self.members.clone() {
-            let is_new = !known.contains_key(&id) && join::state_of(&self.cib, id).is_none();
+            let is_new =
+                !previous_members.contains_key(&id) && join::state_of(&self.cib, id).is_none();
             if is_new && id != self.settings.me {
                 let command = join::never_started_command(id, &name);
                 self.write(WritePurpose::Membership(id), command, effects);
@@ -87,7 +88,7 @@ impl CoordinatorMachine {
         let before = self.peers.insert(id, peer);
         match peer {
             PeerLiveness::Alive { incarnation } => {
-                if self.lives.insert(id, incarnation) != Some(incarnation) {
+                if self.incarnations.insert(id, incarnation) != Some(incarnation) {
                     self.drop_abandoned(id);
                     self.ensure_live_nodes(effects);
                 }
@@ -131,8 +132,8 @@ impl CoordinatorMachine {
         match peer {
             PeerLiveness::Alive { .. } if before == Some(peer) => {}
             PeerLiveness::Alive { incarnation } => {
-                let life = state.and_then(|s| s.get("incarnation"));
-                if life.is_none_or(|life| life == incarnation.to_string()) {
+                let recorded = state.and_then(|s| s.get("incarnation"));
+                if recorded.is_none_or(|recorded| recorded == incarnation.to_string()) {
                     self.query_pending_operations(id, effects);
                 } else {
                     // Commands target one incarnation, so the new one does not know them.
@@ -188,36 +189,36 @@ impl CoordinatorMachine {
     /// Until the node is proven dead it may still execute them. Actions that activate a resource
     /// are therefore recorded as pending, so that the resource does not start elsewhere without
     /// proof.
-    fn fail_actions_on_node(&mut self, id: NodeId, may_go_on: bool, effects: &mut Vec<Effect>) {
+    fn fail_actions_on_node(&mut self, id: NodeId, may_still_run: bool, effects: &mut Vec<Effect>) {
         let name = self.name_of(id);
-        let there = |a: &Action| dispatch::executor_node(a).is_some_and(|place| *place == name);
-        self.fail_actions_where(there, &name, may_go_on, effects);
+        let is_affected = |a: &Action| dispatch::executor_node(a).is_some_and(|node| *node == name);
+        self.fail_actions_where(is_affected, &name, may_still_run, effects);
     }
 
     /// Fails the in-flight actions on a remote node whose connection was lost. They return no
     /// result but may keep running.
     pub(super) fn fail_actions_on_remote(&mut self, remote: &NodeName, effects: &mut Vec<Effect>) {
-        let there = |a: &Action| {
+        let is_affected = |a: &Action| {
             a.router.is_some() && a.node.as_ref().is_some_and(|node| node.name == *remote)
         };
-        self.fail_actions_where(there, remote, true, effects);
+        self.fail_actions_where(is_affected, remote, true, effects);
     }
 
     fn fail_actions_where(
         &mut self,
-        there: impl Fn(&Action) -> bool,
+        is_affected: impl Fn(&Action) -> bool,
         name: &NodeName,
-        may_go_on: bool,
+        may_still_run: bool,
         effects: &mut Vec<Effect>,
     ) {
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             return;
         };
         let lost: Vec<Action> = t
-            .walk
+            .execution
             .in_flight()
             .filter(|a| a.kind == ActionKind::Resource)
-            .filter(|a| there(a))
+            .filter(|a| is_affected(a))
             .cloned()
             .collect();
         if lost.is_empty() {
@@ -225,9 +226,9 @@ impl CoordinatorMachine {
         }
         let number = t.number;
         for action in &lost {
-            t.walk.fail(action.id);
+            t.execution.fail(action.id);
         }
-        for action in lost.iter().filter(|_| may_go_on) {
+        for action in lost.iter().filter(|_| may_still_run) {
             let key = TransitionKey {
                 action: i64::from(action.id.0),
                 transition: number,
@@ -246,13 +247,13 @@ impl CoordinatorMachine {
     /// sent in this term are still outstanding, so their nodes are queried for the outcome instead
     /// of abandoning them.
     pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
-        if let State::Walking(t) = &self.state {
-            let orders = t
-                .walk
+        if let State::Executing(t) = &self.state {
+            let commands = t
+                .execution
                 .in_flight()
                 .filter(|a| a.kind == ActionKind::Resource);
-            let forgets = |a: &&Action| a.task == Verb::Cancel || a.task == Verb::Delete;
-            for action in orders.filter(|a| !forgets(a)) {
+            let removes_history = |a: &&Action| a.task == Verb::Cancel || a.task == Verb::Delete;
+            for action in commands.filter(|a| !removes_history(a)) {
                 let node = dispatch::executor_node(action).and_then(|name| self.id_of(name));
                 let (Some(node), Some(op)) = (node, action.op()) else {
                     continue;
@@ -263,12 +264,12 @@ impl CoordinatorMachine {
                     target_rc: action.target_rc(),
                     uuid: self.uuid.clone(),
                 };
-                let deed = NodeLevelAction::Account(op);
+                let request = NodeLevelAction::Account(op);
                 effects.push(match (&action.router, &action.node) {
                     (Some(_), Some(remote)) => {
-                        Effect::Through(node, remote.name.clone(), key, deed)
+                        Effect::Through(node, remote.name.clone(), key, request)
                     }
-                    _ => Effect::Tell(node, key, deed),
+                    _ => Effect::Tell(node, key, request),
                 });
             }
         }
@@ -281,11 +282,11 @@ impl CoordinatorMachine {
     /// coordinator that ordered them is gone or abandoned them, and the command may never have
     /// arrived.
     pub(super) fn query_pending_operations(&self, id: NodeId, effects: &mut Vec<Effect>) {
-        let given_up = self
-            .given_up
+        let abandoned = self
+            .abandoned
             .iter()
             .filter(|((node, _), _)| *node == id.to_string());
-        for (op, key) in given_up.map(|(_, order)| order) {
+        for (op, key) in abandoned.map(|(_, command)| command) {
             effects.push(Effect::Tell(
                 id,
                 key.clone(),
@@ -299,11 +300,11 @@ impl CoordinatorMachine {
         for rsc in resources {
             let pending = |op| cib_diff::read_pending(rsc.id()?, op);
             for entry in rsc.children().filter_map(pending) {
-                if self.given_up.values().any(|(_, key)| *key == entry.key) {
+                if self.abandoned.values().any(|(_, key)| *key == entry.key) {
                     continue;
                 }
                 let waited_for = match (&self.state, self.current_action_id(&entry.key)) {
-                    (State::Walking(t), Some(action)) => t.walk.is_in_flight(action),
+                    (State::Executing(t), Some(action)) => t.execution.is_in_flight(action),
                     _ => false,
                 };
                 if !waited_for {
@@ -328,8 +329,8 @@ impl CoordinatorMachine {
         if let Ok(id) = node.parse().map(NodeId)
             && let Some(PeerLiveness::Alive { .. }) = self.peers.get(&id)
         {
-            let deed = NodeLevelAction::Account(entry.op.clone());
-            effects.push(Effect::Tell(id, entry.key.clone(), deed));
+            let request = NodeLevelAction::Account(entry.op.clone());
+            effects.push(Effect::Tell(id, entry.key.clone(), request));
         }
     }
 
@@ -342,53 +343,54 @@ impl CoordinatorMachine {
         if self.awaits_all_peers() {
             return;
         }
-        let late = self.startup_grace_deadline().is_none_or(|end| now >= end);
-        let by_options = self.loss_proof();
+        let grace_elapsed = self.startup_grace_deadline().is_none_or(|end| now >= end);
+        let cluster_proof = self.loss_proof();
         for (id, name) in self.members.clone() {
             let Some(peer) = self.peers.get(&id).copied() else {
                 continue;
             };
             if let PeerLiveness::Alive { incarnation } = peer
-                && (self.ended.get(&id) == Some(&incarnation) || self.awaits_reboot(id))
+                && (self.fenced_incarnations.get(&id) == Some(&incarnation)
+                    || self.awaits_reboot(id))
             {
                 continue;
             }
             let state = join::state_of(&self.cib, id);
-            let pledge = self.expiry_policy_of(id);
-            let proof = join::node_loss_proof(by_options, pledge);
-            let wanted = join::desired_membership(peer, state, proof, late);
-            let under_way = self
+            let expiry_policy = self.expiry_policy_of(id);
+            let proof = join::node_loss_proof(cluster_proof, expiry_policy);
+            let desired = join::desired_membership(peer, state, proof, grace_elapsed);
+            let in_progress = self
                 .writes
                 .values()
                 .any(|p| *p == WritePurpose::Membership(id));
-            if under_way {
+            if in_progress {
                 continue;
             }
-            if join::matches_desired(wanted, state, pledge) {
-                if let (PeerLiveness::Alive { .. }, DesiredMembership::Here(_)) = (peer, wanted)
+            if join::matches_desired(desired, state, expiry_policy) {
+                if let (PeerLiveness::Alive { .. }, DesiredMembership::Online(_)) = (peer, desired)
                     && let Some(command) = self.missing_boot_id_command(id)
                 {
                     self.write(WritePurpose::Membership(id), command, effects);
                 }
                 continue;
             }
-            let text = match wanted {
-                DesiredMembership::Here(_) => "Node join",
+            let text = match desired {
+                DesiredMembership::Online(_) => "Node join",
                 _ => "Node failure",
             };
-            let already = join::matches_desired(wanted, state, None);
+            let is_recorded = join::matches_desired(desired, state, None);
             let proven = match (proof, peer) {
                 (LossProof::Lease, PeerLiveness::Expired)
-                    if pledge.is_some_and(|p| p.watchdog_ms > 0) =>
+                    if expiry_policy.is_some_and(|p| p.watchdog_ms > 0) =>
                 {
                     Some(join::WATCHDOG_DELEGATE)
                 }
                 (LossProof::Lease, PeerLiveness::Expired) => Some("lease"),
                 _ => None,
             };
-            match (wanted, proven) {
-                _ if already => {}
-                (DesiredMembership::Here(_), _) => {
+            match (desired, proven) {
+                _ if is_recorded => {}
+                (DesiredMembership::Online(_), _) => {
                     effects.push(Effect::Say(format!("{name} joins")))
                 }
                 _ if state.is_some_and(join::has_requested_shutdown) => {
@@ -401,12 +403,18 @@ impl CoordinatorMachine {
                 }
                 _ => effects.push(Effect::Say(format!("{name} is lost"))),
             }
-            let known = (pledge, proven);
-            let keeps = self.keeps_attributes(id) && !seeded(Bug::AttributesDropped);
-            if let Some(mut commands) =
-                join::membership_commands(&self.cib, id, &name, wanted, known, keeps, self.now_s)
-            {
-                if matches!(wanted, DesiredMembership::Here(_)) && !already {
+            let evidence = (expiry_policy, proven);
+            let keeps_attributes = self.keeps_attributes(id) && !seeded(Bug::AttributesDropped);
+            if let Some(mut commands) = join::membership_commands(
+                &self.cib,
+                id,
+                &name,
+                desired,
+                evidence,
+                keeps_attributes,
+                self.now_s,
+            ) {
+                if matches!(desired, DesiredMembership::Online(_)) && !is_recorded {
                     commands.extend(self.join_commands(id));
                 }
                 if proven == Some(join::WATCHDOG_DELEGATE) {
@@ -421,7 +429,7 @@ impl CoordinatorMachine {
                     effects,
                 );
             }
-            if !already {
+            if !is_recorded {
                 self.abort(Abort::restart(text), name.as_str(), effects);
             }
         }
@@ -435,8 +443,10 @@ impl CoordinatorMachine {
 
     /// Returns the latest incarnation seen of a node, falling back to its `node_state`.
     pub(super) fn latest_incarnation_of(&self, name: &NodeName) -> Option<u64> {
-        let heard = self.id_of(name).and_then(|id| self.lives.get(&id).copied());
-        heard.or_else(|| self.incarnation_of(name))
+        let observed = self
+            .id_of(name)
+            .and_then(|id| self.incarnations.get(&id).copied());
+        observed.or_else(|| self.incarnation_of(name))
     }
 
     /// Marks an incarnation as dead. Its delayed messages are ignored from now on, even before the
@@ -444,13 +454,17 @@ impl CoordinatorMachine {
     pub(super) fn mark_incarnation_dead(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         effects: &mut Vec<Effect>,
     ) {
-        self.ended.insert(id, life);
-        effects.push(Effect::Condemn(id, life));
+        self.fenced_incarnations.insert(id, incarnation);
+        effects.push(Effect::Condemn(id, incarnation));
         // Drop undelivered commands now, because the node's lease may last much longer.
-        if self.lives.get(&id).is_none_or(|newest| *newest == life) {
+        if self
+            .incarnations
+            .get(&id)
+            .is_none_or(|newest| *newest == incarnation)
+        {
             effects.push(Effect::Life(id, None));
         }
     }
@@ -469,8 +483,8 @@ impl CoordinatorMachine {
                 continue;
             };
             let state = join::state_of(&self.cib, *id);
-            let dead = state.and_then(|s| s.get("fenced-incarnation"));
-            if dead.is_some_and(|dead| dead == incarnation.to_string()) {
+            let fenced_incarnation = state.and_then(|s| s.get("fenced-incarnation"));
+            if fenced_incarnation.is_some_and(|fenced| fenced == incarnation.to_string()) {
                 effects.push(Effect::Condemn(*id, incarnation));
             }
         }
@@ -479,8 +493,8 @@ impl CoordinatorMachine {
     /// Returns a node's lease-expiry policy as reported to this leader, or else as recorded by an
     /// earlier one.
     pub(super) fn expiry_policy_of(&self, id: NodeId) -> Option<LeaseExpiryPolicy> {
-        let heard = self.pledges.get(&id).copied();
-        heard.or_else(|| join::state_of(&self.cib, id).and_then(join::recorded_expiry_policy))
+        let reported = self.expiry_policies.get(&id).copied();
+        reported.or_else(|| join::state_of(&self.cib, id).and_then(join::recorded_expiry_policy))
     }
 
     /// Keeps the `have-watchdog` option, which the policy engine reads, in sync with what the nodes
@@ -489,17 +503,17 @@ impl CoordinatorMachine {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
-        let pledges: Vec<Option<LeaseExpiryPolicy>> = self
+        let expiry_policies: Vec<Option<LeaseExpiryPolicy>> = self
             .members
             .keys()
             .map(|id| self.expiry_policy_of(*id))
             .collect();
-        let any = pledges.iter().flatten().any(|p| p.watchdog_ms > 0);
-        let all_known = pledges.iter().all(Option::is_some);
-        let said = self.cluster_option(&["have-watchdog"]);
-        let is_true = crate::terms::text::is_true(said.as_deref());
-        if any == is_true
-            || (!any && !all_known)
+        let any_watchdog = expiry_policies.iter().flatten().any(|p| p.watchdog_ms > 0);
+        let all_known = expiry_policies.iter().all(Option::is_some);
+        let current_value = self.cluster_option(&["have-watchdog"]);
+        let is_true = crate::terms::text::is_true(current_value.as_deref());
+        if any_watchdog == is_true
+            || (!any_watchdog && !all_known)
             || self.writes.values().any(|p| *p == WritePurpose::Watchdog)
         {
             return;
@@ -508,7 +522,7 @@ impl CoordinatorMachine {
         let pair = crate::xml::Element::new("nvpair")
             .with("id", pair)
             .with("name", "have-watchdog")
-            .with("value", any.to_string());
+            .with("value", any_watchdog.to_string());
         let set = crate::xml::Element::new("cluster_property_set")
             .with("id", set)
             .with_child(pair);
@@ -555,8 +569,8 @@ impl CoordinatorMachine {
     /// Returns the end of the startup grace period. Until then, a node that has never been seen is
     /// not considered lost.
     pub(super) fn startup_grace_deadline(&self) -> Option<Mono> {
-        let asked = options::duration_ms(&self.cib, "dc-deadtime").unwrap_or(0);
-        let grace_ms = self.settings.startup_grace_ms.max(asked);
+        let deadtime_ms = options::duration_ms(&self.cib, "dc-deadtime").unwrap_or(0);
+        let grace_ms = self.settings.startup_grace_ms.max(deadtime_ms);
         self.started.map(|started| started.plus(grace_ms))
     }
 

@@ -80,13 +80,13 @@ impl<'a> OwnershipCheck<'a> {
 
     /// Whether the entry expires automatically after its node's lease and its stop budget.
     pub(super) fn expires(&self, owner: OwnershipEntry<'_>) -> bool {
-        let is_silent = self
+        let is_unresponsive = self
             .peer(owner)
             .is_some_and(|peer| !matches!(peer, PeerLiveness::Alive { .. }));
         let state = self
             .cib
             .and_then(|cib| join::state_by_id(cib, owner.node_id()));
-        is_silent
+        is_unresponsive
             && owner.pending_commitment().is_some()
             && state.is_some_and(join::is_bound_by_lease)
     }
@@ -108,31 +108,31 @@ fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {
 impl CoordinatorMachine {
     /// The CIB in which the check looks up owners; see [`OwnershipCheck::cib`].
     pub(super) fn ownership_cib(&self) -> Option<Cib> {
-        let leads = matches!(self.authority, CommandAuthority::Leader(_));
-        let applies = self.checks_ownership && leads && !seeded(Bug::OwnershipIgnored);
+        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
+        let applies = self.checks_ownership && is_leader && !seeded(Bug::OwnershipIgnored);
         applies.then(|| self.cib.clone())
     }
 
     /// Reports actions that the ownership record still blocks at the end of a transition. If the
     /// owner is online, its history disagrees with the record, so it is probed again, once.
     pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
-        let (State::Walking(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
+        let (State::Executing(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
             return;
         };
-        let gate = OwnershipCheck {
+        let check = OwnershipCheck {
             cib: Some(&cib),
             peers: &self.peers,
         };
         let mut probes = Vec::new();
-        for action in t.walk.ready_actions() {
-            for owner in gate.blockers(action) {
+        for action in t.execution.ready_actions() {
+            for owner in check.blockers(action) {
                 self.is_blocked = true;
                 let (resource, node) = (owner.resource(), owner.node());
-                let is_online = matches!(gate.peer(owner), Some(PeerLiveness::Alive { .. }));
+                let is_online = matches!(check.peer(owner), Some(PeerLiveness::Alive { .. }));
                 let entry = (owner.node_id().to_owned(), resource.to_owned());
                 if is_online && !owner.stop_failed() && self.probed_again.insert(entry) {
-                    let place = NodeIdentity::new(owner.node_id(), node);
-                    probes.push(record::forgotten(&place, &resource.into()));
+                    let identity = NodeIdentity::new(owner.node_id(), node);
+                    probes.push(record::forgotten(&identity, &resource.into()));
                     continue;
                 }
                 let remedy = match is_online {

@@ -23,8 +23,8 @@ impl TimeWithoutLease {
 
     /// Whether an entry's stop budget has passed since the end of the short lease.
     pub(crate) fn short_lease_exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
-        let undertaking = owner.pending_commitment();
-        let due = undertaking.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
+        let commitment = owner.pending_commitment();
+        let due = commitment.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
         due.zip(self.unrenewed_ms)
             .is_some_and(|(due, unrenewed)| unrenewed >= due)
     }
@@ -37,22 +37,22 @@ impl CoordinatorMachine {
         lapse: TimeWithoutLease,
         effects: &mut Vec<Effect>,
     ) {
-        let is_silent = self
+        let is_unresponsive = self
             .peers
             .get(&id)
             .is_some_and(|peer| !matches!(peer, PeerLiveness::Alive { .. }));
         let is_bound = join::state_of(&self.cib, id).is_some_and(join::is_bound_by_lease)
             && self
                 .expiry_policy_of(id)
-                .is_some_and(|pledge| pledge.lets_go);
-        let under_way = self
+                .is_some_and(|policy| policy.lets_go);
+        let in_progress = self
             .writes
             .values()
             .any(|it| *it == WritePurpose::Release(id));
         if !matches!(self.authority, CommandAuthority::Leader(_))
-            || !is_silent
+            || !is_unresponsive
             || !is_bound
-            || under_way
+            || in_progress
         {
             return;
         }
@@ -76,9 +76,9 @@ impl CoordinatorMachine {
             if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id) {
                 return;
             }
-            let place = NodeIdentity::new(id, name.clone());
+            let identity = NodeIdentity::new(id, name.clone());
             for owner in &due {
-                commands.push(record::forgotten(&place, &owner.resource().into()));
+                commands.push(record::forgotten(&identity, &owner.resource().into()));
                 self.evicted.insert((id, owner.resource().to_owned()));
             }
         }
@@ -100,15 +100,15 @@ impl CoordinatorMachine {
     fn has_outstanding_commands(&self, id: NodeId) -> bool {
         let name = self.name_of(id);
         let in_flight = match &self.state {
-            State::Walking(t) => t
-                .walk
+            State::Executing(t) => t
+                .execution
                 .in_flight()
                 .any(|it| dispatch::executor_node(it) == Some(&name)),
             State::Idle | State::Planning(_) => false,
         };
         in_flight
             || self
-                .given_up
+                .abandoned
                 .keys()
                 .any(|(node, _)| *node == id.to_string())
     }

@@ -18,14 +18,14 @@ impl CoordinatorMachine {
         if self.is_blocked && !crate::coordinator::ownership::is_unchanged(before, &self.cib) {
             self.abort(Abort::restart("Ownership change"), "", effects);
         }
-        for seen in cib_diff::compare(before, &self.cib.clone()) {
-            self.on_cib_change(seen, effects);
+        for change in cib_diff::compare(before, &self.cib.clone()) {
+            self.on_cib_change(change, effects);
         }
     }
 
-    fn on_cib_change(&mut self, seen: CibChange, effects: &mut Vec<Effect>) {
+    fn on_cib_change(&mut self, change: CibChange, effects: &mut Vec<Effect>) {
         let restart = Abort::restart;
-        match seen {
+        match change {
             CibChange::Configuration => self.abort(restart("Configuration change"), "", effects),
             CibChange::Tickets => self.abort(restart("Ticket attribute change"), "", effects),
             CibChange::Transient { node } => {
@@ -53,27 +53,27 @@ impl CoordinatorMachine {
     /// Whether an action of this graph takes the node down, so that the removal of its history is
     /// expected.
     fn takes_node_down(&self, node: &str) -> bool {
-        matches!(&self.state, State::Walking(t) if t.downed.iter().any(|d| d == node))
+        matches!(&self.state, State::Executing(t) if t.downed.iter().any(|d| d == node))
     }
 
     /// Whether this graph has started a cleanup on the node.
     fn has_started_cleanup(&self, node: &str) -> bool {
-        let State::Walking(t) = &self.state else {
+        let State::Executing(t) = &self.state else {
             return false;
         };
-        t.walk.graph.synapses.iter().any(|s| {
+        t.execution.graph.synapses.iter().any(|s| {
             matches!(s.action.task, Task::Forget | Task::Resource(Verb::Delete))
                 && s.action.node.as_ref().is_some_and(|n| *n.uuid == *node)
-                && (t.walk.is_in_flight(s.action.id) || t.walk.has_ended(s.action.id))
+                && (t.execution.is_in_flight(s.action.id) || t.execution.has_ended(s.action.id))
         })
     }
 
     /// Handles a removed history entry, which is how the cancellation of a recurring action is
     /// confirmed.
     fn on_op_removed(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
-        self.note_foreign(node, entry.op.rsc.as_str());
-        if let State::Walking(t) = &self.state {
-            let cancel = t.walk.in_flight().find(|a| {
+        self.update_foreign_operation(node, entry.op.rsc.as_str());
+        if let State::Executing(t) = &self.state {
+            let cancel = t.execution.in_flight().find(|a| {
                 a.task == Verb::Cancel
                     && a.node.as_ref().is_some_and(|n| *n.uuid == *node)
                     && a.cancels().as_ref() == Some(&entry.op)
@@ -92,10 +92,10 @@ impl CoordinatorMachine {
     }
 
     fn on_op(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
-        let unheard_of =
-            entry.op.interval_ms == 0 && self.note_foreign(node, entry.op.rsc.as_str());
+        let is_new_foreign =
+            entry.op.interval_ms == 0 && self.update_foreign_operation(node, entry.op.rsc.as_str());
         if entry.is_pending() {
-            if unheard_of {
+            if is_new_foreign {
                 self.query_operation_outcome(node, entry, effects);
             }
             return;
@@ -103,48 +103,48 @@ impl CoordinatorMachine {
         self.resolve_abandoned(&entry.key);
         let name = self.name_of_uuid(node);
         let failed = entry.failed() && !seeded(Bug::FailedIsDone);
-        let what = format!("{} on {name}", entry.op);
-        let ours = self.current_action_id(&entry.key);
-        let action = match (&self.state, ours) {
-            (State::Walking(t), Some(id)) => t.walk.action(id).cloned(),
+        let operation = format!("{} on {name}", entry.op);
+        let current_id = self.current_action_id(&entry.key);
+        let action = match (&self.state, current_id) {
+            (State::Executing(t), Some(id)) => t.execution.action(id).cloned(),
             _ => None,
         };
         let ignored = action.as_ref().and_then(|a| a.meta("on_fail")) == Some("ignore");
-        effects.push(Effect::Say(format_result(&what, entry)));
+        effects.push(Effect::Say(format_result(&operation, entry)));
         // A connection resource has the same name as its remote node.
         if failed && entry.op.task == Verb::Monitor && entry.op.interval_ms > 0 {
             self.fail_actions_on_remote(&NodeName::from(entry.op.rsc.as_str()), effects);
         }
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             if entry.op.interval_ms == 0 || failed {
                 self.abort(
                     Abort::restart(unexpected_result_reason(entry, &self.uuid)),
-                    &what,
+                    &operation,
                     effects,
                 );
             }
             return;
         };
-        match ours {
-            Some(id) if t.walk.is_in_flight(id) => {
+        match current_id {
+            Some(id) if t.execution.is_in_flight(id) => {
                 if failed && !ignored {
-                    let priority = t.walk.priority(id) + 1;
-                    t.walk.fail(id);
+                    let priority = t.execution.priority(id) + 1;
+                    t.execution.fail(id);
                     let abort = Abort {
                         priority,
                         completion: Completion::Restart,
                         text: "Event failed",
                     };
-                    self.abort(abort, &what, effects);
+                    self.abort(abort, &operation, effects);
                 } else {
-                    t.walk.confirm(id);
+                    t.execution.confirm(id);
                 }
             }
             // A repeated report, as for recurring results and last_failure duplicates.
-            Some(id) if t.walk.has_ended(id) && !failed => {}
+            Some(id) if t.execution.has_ended(id) && !failed => {}
             _ => self.abort(
                 Abort::restart(unexpected_result_reason(entry, &self.uuid)),
-                &what,
+                &operation,
                 effects,
             ),
         }
@@ -154,36 +154,36 @@ impl CoordinatorMachine {
     pub(super) fn on_not_executed(
         &mut self,
         key: &TransitionKey,
-        why: &str,
+        reason: &str,
         effects: &mut Vec<Effect>,
     ) {
         self.resolve_abandoned(key);
         let Some(id) = self.current_action_id(key) else {
             return;
         };
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             return;
         };
-        if t.walk.is_in_flight(id) {
-            t.walk.fail(id);
-            self.abort(Abort::restart("Action not carried out"), why, effects);
+        if t.execution.is_in_flight(id) {
+            t.execution.fail(id);
+            self.abort(Abort::restart("Action not carried out"), reason, effects);
         }
     }
 
     /// Fails overdue actions and records the timeout. // rules/cluster §9.3
     pub(super) fn fail_overdue_actions(&mut self, now: Mono, effects: &mut Vec<Effect>) {
-        let State::Walking(t) = &mut self.state else {
+        let State::Executing(t) = &mut self.state else {
             return;
         };
         let number = t.number;
-        for id in t.walk.overdue(now) {
-            let State::Walking(t) = &mut self.state else {
+        for id in t.execution.overdue(now) {
+            let State::Executing(t) = &mut self.state else {
                 return;
             };
-            let Some(action) = t.walk.action(id).cloned() else {
+            let Some(action) = t.execution.action(id).cloned() else {
                 continue;
             };
-            t.walk.fail(id);
+            t.execution.fail(id);
             let key = TransitionKey {
                 action: i64::from(id.0),
                 transition: number,
@@ -202,16 +202,16 @@ impl CoordinatorMachine {
 
     /// Confirms cancellations of operations that are not in the history.
     pub(super) fn confirm_cancelled(&mut self) {
-        let State::Walking(t) = &self.state else {
+        let State::Executing(t) = &self.state else {
             return;
         };
-        let gone: Vec<ActionId> = t
-            .walk
+        let cancelled: Vec<ActionId> = t
+            .execution
             .in_flight()
             .filter(|a| a.task == Verb::Cancel && !self.cancel_target_exists(a))
             .map(|a| a.id)
             .collect();
-        for id in gone {
+        for id in cancelled {
             self.confirm(id);
         }
     }
@@ -269,7 +269,7 @@ fn unexpected_result_reason(entry: &OpHistoryEntry, uuid: &str) -> &'static str 
     }
 }
 
-fn format_result(what: &str, entry: &OpHistoryEntry) -> String {
+fn format_result(operation: &str, entry: &OpHistoryEntry) -> String {
     let took = entry
         .exec_ms
         .map(|ms| format!(" ({ms} ms)"))
@@ -283,5 +283,5 @@ fn format_result(what: &str, entry: &OpHistoryEntry) -> String {
     } else {
         format!(": {}", entry.reason)
     };
-    format!("{what}: {text}{reason}{took}")
+    format!("{operation}: {text}{reason}{took}")
 }

@@ -18,10 +18,10 @@ pub(super) const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
 impl Startup {
     /// Whether the node has certainly rebooted since this `node_state` was written.
     fn has_rebooted(self, state: &Element) -> bool {
-        let known = state
+        let recorded = state
             .get(BOOT_ID_ATTRIBUTE)
             .and_then(|boot| boot.parse::<u64>().ok());
-        self.boot != 0 && known.is_some_and(|boot| boot != self.boot)
+        self.boot != 0 && recorded.is_some_and(|boot| boot != self.boot)
     }
 
     /// Whether the node has stayed up since this `node_state` was written.
@@ -64,9 +64,9 @@ impl CoordinatorMachine {
         }
         // A node of an older release reports no boot id, so clear the one that a newer release
         // reported.
-        let is_known =
+        let is_recorded =
             join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT_ID_ATTRIBUTE));
-        if startup.boot != 0 || is_known {
+        if startup.boot != 0 || is_recorded {
             let boot = Some(startup.boot).filter(|boot| *boot != 0);
             let state = Element::new("node_state").with("id", id.to_string()).with(
                 BOOT_ID_ATTRIBUTE,

@@ -20,15 +20,15 @@ struct World {
     now: Mono,
     machine: CoordinatorMachine,
     cib: Cib,
-    asked: Vec<u64>,
-    orders: Vec<Arc<ActionCommand>>,
+    plan_requests: Vec<u64>,
+    commands: Vec<Arc<ActionCommand>>,
     fenced: Vec<(TransitionKey, String)>,
-    condemned: Vec<(NodeId, u64)>,
-    told: Vec<(NodeId, NodeLevelAction)>,
-    through: Vec<(NodeId, NodeName, NodeLevelAction)>,
-    said: Vec<String>,
+    denied_leases: Vec<(NodeId, u64)>,
+    node_requests: Vec<(NodeId, NodeLevelAction)>,
+    remote_requests: Vec<(NodeId, NodeName, NodeLevelAction)>,
+    messages: Vec<String>,
     /// Pending writes, if writes are delayed.
-    slow: Option<Vec<(WriteId, Command)>>,
+    delayed_writes: Option<Vec<(WriteId, Command)>>,
 }
 
 impl World {
@@ -54,19 +54,27 @@ impl World {
             actions_per_node: 4,
             startup_grace_ms: 20_000,
         });
-        let (asked, orders, fenced, condemned, told, through, said) = Default::default();
+        let (
+            plan_requests,
+            commands,
+            fenced,
+            denied_leases,
+            node_requests,
+            remote_requests,
+            messages,
+        ) = Default::default();
         Self {
             now: Mono(1_000),
             machine,
             cib: Cib::new(root),
-            asked,
-            orders,
+            plan_requests,
+            commands,
             fenced,
-            condemned,
-            told,
-            through,
-            said,
-            slow: None,
+            denied_leases,
+            node_requests,
+            remote_requests,
+            messages,
+            delayed_writes: None,
         }
     }
 
@@ -76,17 +84,19 @@ impl World {
             .step(self.now, 1_700_000_000, event, &mut effects);
         for effect in effects {
             match effect {
-                Effect::Plan { plan, .. } => self.asked.push(plan),
-                Effect::Order(_, order) => self.orders.push(order),
+                Effect::Plan { plan, .. } => self.plan_requests.push(plan),
+                Effect::Order(_, command) => self.commands.push(command),
                 Effect::Fence { key, target, .. } => self.fenced.push((key, target.to_string())),
-                Effect::Tell(node, _, deed) => self.told.push((node, deed)),
-                Effect::Through(host, node, _, deed) => self.through.push((host, node, deed)),
-                Effect::Say(text) => self.said.push(text),
-                Effect::Write(id, command) => match &mut self.slow {
-                    Some(under_way) => under_way.push((id, command)),
+                Effect::Tell(node, _, request) => self.node_requests.push((node, request)),
+                Effect::Through(host, node, _, request) => {
+                    self.remote_requests.push((host, node, request))
+                }
+                Effect::Say(text) => self.messages.push(text),
+                Effect::Write(id, command) => match &mut self.delayed_writes {
+                    Some(in_progress) => in_progress.push((id, command)),
                     None => self.commit(id, &command),
                 },
-                Effect::Condemn(id, life) => self.condemned.push((id, life)),
+                Effect::Condemn(id, incarnation) => self.denied_leases.push((id, incarnation)),
                 Effect::Settled { .. }
                 | Effect::Walked { .. }
                 | Effect::Life(..)
@@ -107,8 +117,8 @@ impl World {
     }
 
     /// Commits the pending writes in order and stops delaying writes.
-    fn commit_slow(&mut self) {
-        for (id, command) in self.slow.take().into_iter().flatten() {
+    fn commit_delayed_writes(&mut self) {
+        for (id, command) in self.delayed_writes.take().into_iter().flatten() {
             self.commit(id, &command);
         }
     }
@@ -141,7 +151,7 @@ impl World {
     }
 
     /// Returns a cluster in which h2 is unresponsive and being fenced.
-    fn shooting_h2() -> (Self, TransitionKey) {
+    fn fencing_h2() -> (Self, TransitionKey) {
         let mut w = Self::new(&[("stonith-enabled", "true")]);
         w.lead();
         w.plan(vec![]);
@@ -153,7 +163,7 @@ impl World {
 
     /// Answers the latest plan request with this graph.
     fn plan(&mut self, synapses: Vec<Synapse>) {
-        let plan = *self.asked.last().expect("a plan was requested");
+        let plan = *self.plan_requests.last().expect("a plan was requested");
         let graph = Box::new(Graph {
             synapses,
             ..Graph::default()
@@ -162,13 +172,13 @@ impl World {
     }
 
     /// Reports the result of a command.
-    fn result(&mut self, order: &ActionCommand, rc: i32) {
-        self.reported(order, ExecStatus::Done, rc);
+    fn result(&mut self, command: &ActionCommand, rc: i32) {
+        self.report_status(command, ExecStatus::Done, rc);
     }
 
     /// Reports a command with any execution status.
-    fn reported(&mut self, order: &ActionCommand, status: ExecStatus, rc: i32) {
-        let action = &order.action;
+    fn report_status(&mut self, command: &ActionCommand, status: ExecStatus, rc: i32) {
+        let action = &command.action;
         let (node, rsc) = (
             action.node.clone().expect("the action has a node"),
             action.rsc.clone().expect("the action has a resource"),
@@ -176,7 +186,7 @@ impl World {
         let execution = record::Execution {
             agent: AgentName::new(&rsc.class, rsc.provider.as_deref(), &rsc.kind),
             op: action.op().expect("an action on a resource"),
-            key: order.key.clone(),
+            key: command.key.clone(),
             call_id: 1,
             status,
             rc: OcfExit(rc),
@@ -193,9 +203,9 @@ impl World {
             shutdown_lock: None,
             ignore_failure: false,
         };
-        let place = NodeIdentity::new(&node.uuid, node.name);
+        let identity = NodeIdentity::new(&node.uuid, node.name);
         self.write(&record::result(
-            &place,
+            &identity,
             &execution,
             FailCountOffsets::of(&self.cib),
         ));
@@ -220,7 +230,7 @@ impl World {
 }
 
 /// Returns the `node_state` of a node that has requested a shutdown.
-fn asks_for_leave(node: &str) -> Element {
+fn shutdown_requested_state(node: &str) -> Element {
     let text = format!(
         r#"<node_state id="{node}"><transient_attributes id="{node}"><instance_attributes id="a">
         <nvpair id="s" name="shutdown" value="17"/></instance_attributes></transient_attributes></node_state>"#
@@ -264,14 +274,14 @@ fn executes_graph_in_order_then_replans() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
-    assert_eq!(w.orders.len(), 1, "the start waits for the stop");
-    let stop = Arc::clone(&w.orders[0]);
+    assert_eq!(w.commands.len(), 1, "the start waits for the stop");
+    let stop = Arc::clone(&w.commands[0]);
     assert_eq!((stop.term, stop.action.task.as_str()), (Term(3), "stop"));
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.result(&stop, 0);
-    let start = Arc::clone(&w.orders[1]);
+    let start = Arc::clone(&w.commands[1]);
     w.result(&start, 0);
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
     w.plan(vec![]);
     assert!(!w.machine.picture().busy);
 }
@@ -281,17 +291,17 @@ fn node_action_limit_bounds_concurrency() {
     let mut w = World::new(&[("node-action-limit", "1")]);
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 1, &[])]);
-    assert_eq!(w.orders.len(), 1);
-    let first = Arc::clone(&w.orders[0]);
+    assert_eq!(w.commands.len(), 1);
+    let first = Arc::clone(&w.commands[0]);
     w.result(&first, 0);
-    assert_eq!(w.orders.len(), 2);
+    assert_eq!(w.commands.len(), 2);
 }
 
 #[test]
 fn transition_delay_batches_changes() {
     let mut w = World::new(&[("transition-delay", "5s")]);
     w.lead();
-    assert!(w.asked.is_empty());
+    assert!(w.plan_requests.is_empty());
     assert!(w.machine.picture().busy);
     assert_eq!(w.machine.wake_at(w.now), Some(w.now.plus(5_000)));
     w.now = w.now.plus(4_000);
@@ -303,12 +313,12 @@ fn transition_delay_batches_changes() {
             .with("type", "late"),
     ));
     assert!(
-        w.asked.is_empty(),
+        w.plan_requests.is_empty(),
         "further changes do not extend the delay"
     );
     w.now = w.now.plus(1_000);
     w.step(Event::Tick);
-    assert_eq!(w.asked.len(), 1);
+    assert_eq!(w.plan_requests.len(), 1);
     w.plan(vec![]);
     assert!(!w.machine.picture().busy);
 }
@@ -320,19 +330,19 @@ fn promote_waits_for_probes_of_other_instances() {
     let mut probe = run(1, "monitor", 3, &[]);
     probe.action.attributes = vec![("CRM_meta_op_target_rc".into(), "7".into())];
     w.plan(vec![run(2, "promote", 2, &[]), probe.clone()]);
-    assert_eq!(w.orders.len(), 1);
-    let order = Arc::clone(&w.orders[0]);
-    assert_eq!(order.action.task, Verb::Monitor);
-    w.result(&order, 7);
-    assert_eq!(w.orders.len(), 2);
-    assert_eq!(w.orders[1].action.task, Verb::Promote);
+    assert_eq!(w.commands.len(), 1);
+    let command = Arc::clone(&w.commands[0]);
+    assert_eq!(command.action.task, Verb::Monitor);
+    w.result(&command, 7);
+    assert_eq!(w.commands.len(), 2);
+    assert_eq!(w.commands[1].action.task, Verb::Promote);
     // If the probe finds a promoted instance, the promotion does not run.
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(2, "promote", 2, &[]), probe]);
-    let order = Arc::clone(&w.orders[0]);
-    w.result(&order, 8);
-    assert_eq!(w.orders.len(), 1);
+    let command = Arc::clone(&w.commands[0]);
+    w.result(&command, 8);
+    assert_eq!(w.commands.len(), 1);
 }
 
 #[test]
@@ -343,8 +353,8 @@ fn cancel_completes_despite_last_failure_entry() {
     let mut monitor = run(1, "monitor", 2, &[]);
     monitor.action.attributes = vec![interval()];
     w.plan(vec![monitor]);
-    let order = Arc::clone(&w.orders[0]);
-    w.result(&order, 1);
+    let command = Arc::clone(&w.commands[0]);
+    w.result(&command, 1);
     assert!(w.cib.root().find_id("vip_last_failure_0").is_some());
     let mut cancel = run(1, "cancel", 2, &[]);
     let operation = ("CRM_meta_operation".into(), "monitor".into());
@@ -359,7 +369,7 @@ fn pseudo_only_graph_does_not_trigger_replan() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![synapse(0, ActionKind::Pseudo, "stopped", 1, &[])]);
-    assert_eq!(w.asked.len(), 1, "{:?}", w.said);
+    assert_eq!(w.plan_requests.len(), 1, "{:?}", w.messages);
 }
 
 #[test]
@@ -368,24 +378,28 @@ fn repeated_identical_plan_backs_off() {
     w.lead();
     for _ in 0..3 {
         w.plan(vec![run(1, "start", 1, &[])]);
-        let order = Arc::clone(w.orders.last().expect("a command was sent"));
-        w.result(&order, 0);
+        let command = Arc::clone(w.commands.last().expect("a command was sent"));
+        w.result(&command, 0);
     }
-    let orders = w.orders.len();
-    assert_eq!(orders, 3);
+    let commands = w.commands.len();
+    assert_eq!(commands, 3);
     w.plan(vec![run(1, "start", 1, &[])]);
-    assert_eq!(w.orders.len(), orders, "{:?}", w.said);
+    assert_eq!(w.commands.len(), commands, "{:?}", w.messages);
     let picture = w.machine.picture();
     assert!(!picture.busy);
     assert_eq!(picture.in_vain, ["vip_start_0 on h1"]);
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.now = w.now.plus(10_000);
     w.step(Event::Tick);
-    assert_eq!(w.asked.len(), questions + 1, "the plan is retried");
+    assert_eq!(
+        w.plan_requests.len(),
+        plans_before + 1,
+        "the plan is retried"
+    );
     w.plan(vec![run(1, "start", 1, &[])]);
-    assert_eq!(w.orders.len(), orders + 1);
-    let order = Arc::clone(w.orders.last().expect("a command was sent"));
-    w.result(&order, 0);
+    assert_eq!(w.commands.len(), commands + 1);
+    let command = Arc::clone(w.commands.last().expect("a command was sent"));
+    w.result(&command, 0);
     w.plan(vec![]);
     assert!(w.machine.picture().in_vain.is_empty());
 }
@@ -398,7 +412,7 @@ fn nodes_join_and_new_incarnation_clears_history() {
         assert_eq!(w.state(id, "join").as_deref(), Some("member"));
     }
     w.plan(vec![run(1, "start", 2, &[])]);
-    let start = Arc::clone(&w.orders[0]);
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 0);
     let history = |w: &World| {
         w.cib
@@ -426,11 +440,14 @@ fn delete_clears_orphan_history_without_running_agent() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 2, &[]), run(2, "delete", 2, &[1])]);
-    let stop = Arc::clone(&w.orders[0]);
+    let stop = Arc::clone(&w.commands[0]);
     let history = |w: &World| w.cib.root().find_id("vip").is_some();
     w.result(&stop, 0);
-    assert_eq!(w.orders.len(), 1, "only the stop runs an agent");
-    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Forget("vip".into()))]);
+    assert_eq!(w.commands.len(), 1, "only the stop runs an agent");
+    assert_eq!(
+        w.node_requests,
+        [(NodeId(2), NodeLevelAction::Forget("vip".into()))]
+    );
     assert!(!history(&w));
     w.plan(vec![]);
     assert!(!w.machine.picture().busy);
@@ -441,20 +458,20 @@ fn rejected_command_triggers_replan() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "start", 3, &[])]);
-    let (start, other) = (Arc::clone(&w.orders[0]), Arc::clone(&w.orders[1]));
-    let questions = w.asked.len();
-    let not_done = |order: &ActionCommand| Event::NotDone {
-        key: order.key.clone(),
+    let (start, other) = (Arc::clone(&w.commands[0]), Arc::clone(&w.commands[1]));
+    let plans_before = w.plan_requests.len();
+    let not_done = |command: &ActionCommand| Event::NotDone {
+        key: command.key.clone(),
         why: "vip_start_0: the node leaves".into(),
     };
     w.step(not_done(&start));
     assert_eq!(
-        w.asked.len(),
-        questions,
+        w.plan_requests.len(),
+        plans_before,
         "the other command is still in flight"
     );
     w.result(&other, 0);
-    assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
+    assert_eq!(w.plan_requests.len(), plans_before + 1, "{:?}", w.messages);
     w.plan(vec![]);
     w.step(not_done(&other));
     assert!(
@@ -468,12 +485,12 @@ fn new_incarnation_fails_in_flight_commands() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },
     ));
-    assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
+    assert_eq!(w.plan_requests.len(), plans_before + 1, "{:?}", w.messages);
 }
 
 /// Whether the CIB has a pending operation for the resource on a node.
@@ -491,20 +508,28 @@ fn command_stays_in_flight_until_lease_expires() {
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let (questions, start) = (w.asked.len(), Arc::clone(&w.orders[0]));
+    let (plans_before, start) = (w.plan_requests.len(), Arc::clone(&w.commands[0]));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    assert_eq!(w.asked.len(), questions, "the start may still be running");
+    assert_eq!(
+        w.plan_requests.len(),
+        plans_before,
+        "the start may still be running"
+    );
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 20 },
     ));
     w.result(&start, 0);
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
 
     w.plan(vec![run(1, "stop", 2, &[])]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
-    assert_eq!(w.asked.len(), questions + 2, "the lease has expired");
+    assert_eq!(
+        w.plan_requests.len(),
+        plans_before + 2,
+        "the lease has expired"
+    );
 }
 
 #[test]
@@ -532,7 +557,7 @@ fn new_coordinator_queries_pending_operations() {
     w.plan(vec![run(1, "start", 2, &[])]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
-    w.told.clear();
+    w.node_requests.clear();
     w.step(Event::Authority(
         CommandAuthority::Leader(Term(4)),
         w.cib.clone(),
@@ -542,7 +567,7 @@ fn new_coordinator_queries_pending_operations() {
         PeerLiveness::Alive { incarnation: 20 },
     ));
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
 }
 
 #[test]
@@ -550,13 +575,17 @@ fn missed_changes_query_in_flight_commands_without_abandoning_them() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let (questions, start) = (w.asked.len(), Arc::clone(&w.orders[0]));
+    let (plans_before, start) = (w.plan_requests.len(), Arc::clone(&w.commands[0]));
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
-    assert_eq!(w.asked.len(), questions, "the command is still in flight");
+    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(
+        w.plan_requests.len(),
+        plans_before,
+        "the command is still in flight"
+    );
     w.result(&start, 0);
-    assert_eq!(w.asked.len(), questions + 1, "{:?}", w.said);
+    assert_eq!(w.plan_requests.len(), plans_before + 1, "{:?}", w.messages);
 }
 
 #[test]
@@ -564,16 +593,16 @@ fn failed_start_is_fatal_and_blocks_dependents() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[]), run(2, "monitor", 2, &[1])]);
-    let questions = w.asked.len();
-    let start = Arc::clone(&w.orders[0]);
+    let plans_before = w.plan_requests.len();
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 1);
-    assert_eq!(w.orders.len(), 1);
+    assert_eq!(w.commands.len(), 1);
     assert_eq!(
         w.attribute("2", "fail-count-vip#start_0").as_deref(),
         Some("INFINITY")
     );
     assert!(w.attribute("2", "last-failure-vip#start_0").is_some());
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
 }
 
 #[test]
@@ -584,8 +613,8 @@ fn fail_counts_accumulate() {
     promote.action.key = "vip_promote_0".into();
     for expected in ["1", "2"] {
         w.plan(vec![promote.clone()]);
-        let order = Arc::clone(w.orders.last().expect("a command was sent"));
-        w.result(&order, 1);
+        let command = Arc::clone(w.commands.last().expect("a command was sent"));
+        w.result(&command, 1);
         assert_eq!(
             w.attribute("2", "fail-count-vip#promote_0").as_deref(),
             Some(expected)
@@ -607,7 +636,7 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
     let (key, target) = w.fenced.pop().expect("fencing was requested");
     assert_eq!(target, "h2");
     assert!(
-        w.orders.is_empty(),
+        w.commands.is_empty(),
         "nothing starts before fencing succeeds"
     );
     w.step(Event::Fenced {
@@ -615,8 +644,8 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
         result: Ok("power".into()),
     });
     assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
-    assert_eq!(w.condemned, [(NodeId(2), 20)]);
-    assert_eq!(w.orders.len(), 1);
+    assert_eq!(w.denied_leases, [(NodeId(2), 20)]);
+    assert_eq!(w.commands.len(), 1);
 }
 
 /// Without the record, the next plan would unfence the node again and restart the resources that
@@ -638,8 +667,8 @@ fn unfencing_is_recorded() {
     let (key, _) = w.fenced.pop().expect("fencing was requested");
     let result = Ok("scsi".into());
     w.step(Event::Fenced { key, result });
-    let known = w.attribute("2", "#digests-all");
-    assert_eq!(known.as_deref(), Some("scsi:fence_scsi:1234,"));
+    let digests = w.attribute("2", "#digests-all");
+    assert_eq!(digests.as_deref(), Some("scsi:fence_scsi:1234,"));
     let since = w.attribute("2", "#node-unfenced");
     assert_eq!(since.as_deref(), Some("1700000000"));
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
@@ -652,7 +681,7 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
     w.plan(vec![]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     for attempt in 1..=2 {
-        let questions = w.asked.len();
+        let plans_before = w.plan_requests.len();
         w.plan(vec![
             synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
             run(2, "start", 3, &[1]),
@@ -662,10 +691,10 @@ fn failed_fencing_blocks_recovery_and_is_retried() {
             key,
             result: Err(FencingFailureReason::Failed("timed out".into())),
         });
-        assert!(w.orders.is_empty());
+        assert!(w.commands.is_empty());
         assert_eq!(
-            w.asked.len(),
-            questions + usize::from(attempt == 1),
+            w.plan_requests.len(),
+            plans_before + usize::from(attempt == 1),
             "attempt {attempt}"
         );
     }
@@ -685,18 +714,18 @@ fn without_fencing_node_is_lost_only_after_lease_expiry() {
 /// A frozen node does not see that `no-quorum-policy` has changed.
 #[test]
 fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
-    let pledge = |lets_go, watchdog_ms| {
-        let pledge = LeaseExpiryPolicy {
+    let expiry_policy = |lets_go, watchdog_ms| {
+        let expiry_policy = LeaseExpiryPolicy {
             lets_go,
             watchdog_ms,
             disks: Disks::NONE,
         };
-        Event::Pledged(NodeId(2), pledge)
+        Event::Pledged(NodeId(2), expiry_policy)
     };
     let mut w = World::new(&[("stonith-enabled", "false")]);
     w.lead();
     w.plan(vec![]);
-    w.step(pledge(false, 0));
+    w.step(expiry_policy(false, 0));
     assert_eq!(w.state("2", "lets-go").as_deref(), Some("false"));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
@@ -710,7 +739,7 @@ fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
         NodeId(2),
         PeerLiveness::Alive { incarnation: 20 },
     ));
-    w.step(pledge(true, 5_000));
+    w.step(expiry_policy(true, 5_000));
     assert_eq!(w.state("2", "watchdog-ms").as_deref(), Some("5000"));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
@@ -724,24 +753,24 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
     w.lead();
     w.plan(vec![]);
     let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
-    let pledge = |disks| LeaseExpiryPolicy {
+    let expiry_policy = |disks| LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 5_000,
         disks,
     };
-    let obeyed = |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::obeyed);
-    w.step(Event::Pledged(NodeId(2), pledge(Disks::NONE)));
+    let watched_disks = |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::obeyed);
+    w.step(Event::Pledged(NodeId(2), expiry_policy(Disks::NONE)));
     assert_eq!(
         w.state("2", "sbd-disks"),
         None,
         "most nodes have no such disks"
     );
-    w.step(Event::Pledged(NodeId(2), pledge(disks)));
-    let (life, known) = obeyed(&w).expect("h2 has an incarnation");
-    assert_eq!(known, disks);
+    w.step(Event::Pledged(NodeId(2), expiry_policy(disks)));
+    let (incarnation, recorded) = watched_disks(&w).expect("h2 has an incarnation");
+    assert_eq!(recorded, disks);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
-    assert_eq!(obeyed(&w), Some((life, disks)));
+    assert_eq!(watched_disks(&w), Some((incarnation, disks)));
     // An older release updates the incarnation but not the disks.
     let mut state = join::state_of(&w.cib, NodeId(2))
         .expect("h2 has a node_state")
@@ -753,7 +782,7 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
 #[test]
 fn have_watchdog_follows_node_reports() {
     let mut w = World::new(&[("have-watchdog", "true")]);
-    let said = |w: &World| {
+    let option_values = |w: &World| {
         let options = w.cib.section("crm_config").expect("there are options");
         let named = |pair: &&Element| pair.get("name") == Some("have-watchdog");
         let pairs = options.descendants().filter(named);
@@ -762,23 +791,27 @@ fn have_watchdog_follows_node_reports() {
             .collect::<Vec<_>>()
     };
     w.lead();
-    assert_eq!(said(&w), ["true"], "not all nodes have reported yet");
+    assert_eq!(
+        option_values(&w),
+        ["true"],
+        "not all nodes have reported yet"
+    );
     for id in 1..=3 {
-        let pledge = LeaseExpiryPolicy {
+        let expiry_policy = LeaseExpiryPolicy {
             lets_go: true,
             watchdog_ms: 0,
             disks: Disks::NONE,
         };
-        w.step(Event::Pledged(NodeId(id), pledge));
+        w.step(Event::Pledged(NodeId(id), expiry_policy));
     }
-    assert_eq!(said(&w), ["false"]);
-    let pledge = LeaseExpiryPolicy {
+    assert_eq!(option_values(&w), ["false"]);
+    let expiry_policy = LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 5_000,
         disks: Disks::NONE,
     };
-    w.step(Event::Pledged(NodeId(3), pledge));
-    assert_eq!(said(&w), ["true"]);
+    w.step(Event::Pledged(NodeId(3), expiry_policy));
+    assert_eq!(option_values(&w), ["true"]);
 }
 
 #[test]
@@ -821,9 +854,9 @@ fn node_loss_fails_in_flight_commands() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    assert!(w.asked.len() > questions);
+    assert!(w.plan_requests.len() > plans_before);
 }
 
 // rules/cluster §10, §10.1
@@ -838,11 +871,11 @@ fn configuration_change_aborts_pending_actions() {
         .with("provider", "systole")
         .with("type", "Dummy");
     w.write(&Command::create("resources", primitive));
-    let stop = Arc::clone(&w.orders[0]);
-    let questions = w.asked.len();
+    let stop = Arc::clone(&w.commands[0]);
+    let plans_before = w.plan_requests.len();
     w.result(&stop, 0);
-    assert_eq!(w.orders.len(), 1, "the start is not dispatched");
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.commands.len(), 1, "the start is not dispatched");
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
 }
 
 // rules/cluster §9.3
@@ -865,27 +898,27 @@ fn coordinator_shuts_down_last() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
-    w.write(&Command::modify("status", asks_for_leave("1")));
-    let mut leave = synapse(1, ActionKind::Cluster, "do_shutdown", 1, &[]);
-    leave.action.downed = vec!["1".into()];
-    w.plan(vec![leave, run(2, "start", 2, &[])]);
-    assert!(w.told.is_empty());
+    w.write(&Command::modify("status", shutdown_requested_state("1")));
+    let mut shutdown = synapse(1, ActionKind::Cluster, "do_shutdown", 1, &[]);
+    shutdown.action.downed = vec!["1".into()];
+    w.plan(vec![shutdown, run(2, "start", 2, &[])]);
+    assert!(w.node_requests.is_empty());
     assert_eq!(w.state("1", "expected").as_deref(), Some("down"));
-    let start = Arc::clone(&w.orders[0]);
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 0);
-    assert_eq!(w.told, [(NodeId(1), NodeLevelAction::Shutdown)]);
+    assert_eq!(w.node_requests, [(NodeId(1), NodeLevelAction::Shutdown)]);
 }
 
 #[test]
 fn unsatisfiable_input_ends_transition_without_replan() {
     let mut w = World::new(&[]);
     w.lead();
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.plan(vec![run(2, "monitor", 2, &[1])]);
-    assert!(w.orders.is_empty());
+    assert!(w.commands.is_empty());
     assert_eq!(
-        w.asked.len(),
-        questions,
+        w.plan_requests.len(),
+        plans_before,
         "replanning would return the same graph"
     );
     assert!(!w.machine.picture().busy);

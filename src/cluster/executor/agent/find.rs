@@ -31,7 +31,7 @@ pub enum AgentLookupError {
 const REPLACEABLE_PROVIDERS: [&str; 2] = ["heartbeat", "pacemaker"];
 
 /// Returns the path of an `ocf` or `lsb` agent.
-pub fn find(place: &AgentEnvironment, agent: &AgentName) -> Result<PathBuf, AgentLookupError> {
+pub fn find(agent_env: &AgentEnvironment, agent: &AgentName) -> Result<PathBuf, AgentLookupError> {
     let provider = agent.provider.as_deref().unwrap_or("heartbeat");
     for name in [provider, &agent.kind] {
         if !is_safe_name(name) {
@@ -39,7 +39,7 @@ pub fn find(place: &AgentEnvironment, agent: &AgentName) -> Result<PathBuf, Agen
         }
     }
     let candidates = match agent.standard() {
-        Standard::Ocf => ocf_candidates(place, provider, &agent.kind),
+        Standard::Ocf => ocf_candidates(agent_env, provider, &agent.kind),
         Standard::Lsb | Standard::Service => vec![Path::new("/etc/init.d").join(&agent.kind)],
         Standard::Systemd | Standard::Stonith | Standard::Unknown => {
             return Err(AgentLookupError::Class(agent.class.to_ascii_lowercase()));
@@ -49,22 +49,42 @@ pub fn find(place: &AgentEnvironment, agent: &AgentName) -> Result<PathBuf, Agen
 }
 
 /// Returns the path of a fence agent.
-pub fn find_fence(place: &AgentEnvironment, agent: &str) -> Result<PathBuf, AgentLookupError> {
+pub fn find_fence(agent_env: &AgentEnvironment, agent: &str) -> Result<PathBuf, AgentLookupError> {
     if !is_safe_name(agent) {
         return Err(AgentLookupError::BadName(agent.to_owned()));
     }
-    let own = place.own_agents.join("fence");
-    let directories = place.fence_agents.iter().chain(std::iter::once(&own));
+    let builtin = agent_env.own_agents.join("fence");
+    let directories = agent_env
+        .fence_agents
+        .iter()
+        .chain(std::iter::once(&builtin));
     first_existing(directories.map(|directory| directory.join(agent)).collect())
 }
 
-fn ocf_candidates(place: &AgentEnvironment, provider: &str, kind: &str) -> Vec<PathBuf> {
+fn ocf_candidates(agent_env: &AgentEnvironment, provider: &str, kind: &str) -> Vec<PathBuf> {
     // Laid out by `agents::install`, or a plain directory of providers.
-    let own = [place.own_agents.join("ocf"), place.own_agents.clone()];
-    let mut candidates = vec![place.ocf_root.join("resource.d").join(provider).join(kind)];
-    candidates.extend(own.iter().map(|own| own.join(provider).join(kind)));
+    let builtin = [
+        agent_env.own_agents.join("ocf"),
+        agent_env.own_agents.clone(),
+    ];
+    let mut candidates = vec![
+        agent_env
+            .ocf_root
+            .join("resource.d")
+            .join(provider)
+            .join(kind),
+    ];
+    candidates.extend(
+        builtin
+            .iter()
+            .map(|builtin| builtin.join(provider).join(kind)),
+    );
     if REPLACEABLE_PROVIDERS.contains(&provider) {
-        candidates.extend(own.iter().map(|own| own.join("systole").join(kind)));
+        candidates.extend(
+            builtin
+                .iter()
+                .map(|builtin| builtin.join("systole").join(kind)),
+        );
     }
     candidates
 }
@@ -89,10 +109,10 @@ fn first_existing(candidates: Vec<PathBuf>) -> Result<PathBuf, AgentLookupError>
 }
 
 fn is_safe_name(name: &str) -> bool {
-    let letters = name
+    let has_valid_chars = name
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "-_.@:+".contains(c));
-    letters && !name.is_empty() && !name.starts_with('.')
+    has_valid_chars && !name.is_empty() && !name.starts_with('.')
 }
 
 // Released library paths.

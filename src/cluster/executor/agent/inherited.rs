@@ -90,11 +90,11 @@ mod tests {
 
     #[test]
     fn control_variables_are_withheld() {
-        let given = "https_proxy=p NOTIFY_SOCKET=s WATCHDOG_USEC=1 CIB_file=f OCF_RESKEY_ip=1 \
+        let inherited = "https_proxy=p NOTIFY_SOCKET=s WATCHDOG_USEC=1 CIB_file=f OCF_RESKEY_ip=1 \
                      LC_ALL=de SYSTOLE_NODE=n PATH=/bin:.::/snap/bin";
-        let given = given.split(' ').filter_map(|it| it.split_once('='));
-        let given = given.map(|(name, value)| (name.into(), value.into()));
-        let env = select_variables(given.collect(), "/tools:/bin", || "/root".into());
+        let inherited = inherited.split(' ').filter_map(|it| it.split_once('='));
+        let inherited = inherited.map(|(name, value)| (name.into(), value.into()));
+        let env = select_variables(inherited.collect(), "/tools:/bin", || "/root".into());
         let env: Vec<String> = env.iter().map(|(n, v)| format!("{n}={v}")).collect();
         assert_eq!(
             env,

@@ -10,20 +10,20 @@ use crate::terms::Verb;
 use super::AgentEnvironment;
 
 /// Builds the process specification for an invocation.
-pub fn spec(place: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
+pub fn spec(agent_env: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
     let verb = match &call.task {
         Verb::Monitor => "status",
         other => other.as_str(),
     };
     let mut spec = ProcessSpec::new(program)
         .arg(verb)
-        .env("PATH", place.path())
+        .env("PATH", agent_env.path())
         .env("LANG", "C");
-    for (name, value) in &place.extra_env {
+    for (name, value) in &agent_env.extra_env {
         spec = spec.env(name, value);
     }
     spec = spec.env("OCF_RESOURCE_INSTANCE", call.rsc.as_str());
-    spec = spec.env(super::ocf::NODE_MARK, place.node.as_str());
+    spec = spec.env(super::ocf::NODE_MARK, agent_env.node.as_str());
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));
     spec.kill = if call.kill_process_only {
         KillScope::Process
@@ -48,10 +48,10 @@ fn header_field(script: &str, name: &str) -> Option<String> {
     let key = format!("# {name}:");
     let first = lines.find_map(|line| line.strip_prefix(&key))?;
     let rest = lines.map_while(|line| line.strip_prefix("#\t").or(line.strip_prefix("#  ")));
-    let words = std::iter::once(first)
+    let failure = std::iter::once(first)
         .chain(rest)
         .flat_map(str::split_whitespace);
-    let text = words
+    let text = failure
         .collect::<Vec<_>>()
         .join(" ")
         .replace(char::is_control, "");
@@ -60,12 +60,12 @@ fn header_field(script: &str, name: &str) -> Option<String> {
 
 /// Converts an init script's termination to an outcome.
 pub fn outcome(
-    ended: &ProcessOutput,
+    output: &ProcessOutput,
     program: &std::path::Path,
     timeout_ms: u64,
     status: bool,
 ) -> Outcome {
-    super::outcome(ended, program, timeout_ms, |code| {
+    super::outcome(output, program, timeout_ms, |code| {
         (to_ocf_exit(code, status), None)
     })
 }

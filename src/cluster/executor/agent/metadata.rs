@@ -56,7 +56,7 @@ pub(super) fn generate(
     (short, long): (&str, &str),
     (timeout, monitor_interval): (&str, &str),
 ) -> String {
-    let described = |tag: &str, text: &str| {
+    let description = |tag: &str, text: &str| {
         let mut element = Element::new(tag).with("lang", "en");
         element.nodes_mut().push(Node::text(text));
         element
@@ -76,8 +76,8 @@ pub(super) fn generate(
     let root = Element::new("resource-agent")
         .with("name", name)
         .with("version", "1.0")
-        .with_child(described("longdesc", long))
-        .with_child(described("shortdesc", short))
+        .with_child(description("longdesc", long))
+        .with_child(description("shortdesc", short))
         .with_child(Element::new("parameters"))
         .with_child(Element::new("actions").with_children(actions))
         .with_child(Element::new("special").with("tag", standard));
@@ -88,19 +88,19 @@ pub(super) fn generate(
 /// current name as required: either is accepted, and the current one is reported.
 pub fn missing<'a>(metadata: &'a Metadata, given: &[&str]) -> Vec<&'a str> {
     let parameters = &metadata.parameters;
-    let is_old = |name: &str| {
+    let is_deprecated = |name: &str| {
         let mut others = parameters.iter();
         others.any(|other| other.obsoletes.as_deref() == Some(name))
     };
     let is_given = |name: &str| given.contains(&name);
-    let wanted = parameters.iter().filter(|parameter| {
-        let older = parameter.obsoletes.as_deref();
+    let missing = parameters.iter().filter(|parameter| {
+        let deprecated_name = parameter.obsoletes.as_deref();
         parameter.required
-            && !is_old(&parameter.name)
+            && !is_deprecated(&parameter.name)
             && !is_given(&parameter.name)
-            && !older.is_some_and(is_given)
+            && !deprecated_name.is_some_and(is_given)
     });
-    wanted.map(|parameter| parameter.name.as_str()).collect()
+    missing.map(|parameter| parameter.name.as_str()).collect()
 }
 
 #[cfg(test)]

@@ -69,13 +69,13 @@ impl AgentEnvironment {
 /// Converts a process termination to an outcome; `exited` maps the exit code.
 /// // rules/cluster §14.4
 pub(super) fn outcome(
-    ended: &ProcessOutput,
+    output: &ProcessOutput,
     program: &std::path::Path,
     timeout_ms: u64,
     exited: impl FnOnce(i32) -> (i32, Option<String>),
 ) -> Outcome {
     let failed = |status, rc, reason| Outcome::failed(status, rc, reason);
-    let mut outcome = match &ended.how {
+    let mut outcome = match &output.how {
         ProcessExit::Exited(code) => {
             let (rc, reason) = exited(*code);
             Outcome {
@@ -110,7 +110,7 @@ pub(super) fn outcome(
             failed(status, rc, reason)
         }
     };
-    outcome.run_ms = ended.run_ms;
+    outcome.run_ms = output.run_ms;
     outcome
 }
 

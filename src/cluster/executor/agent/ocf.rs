@@ -14,9 +14,9 @@ use super::AgentEnvironment;
 pub const REASON_PREFIX: &str = "ocf-exit-reason:";
 
 /// Builds the process specification for an invocation whose secrets are already resolved.
-pub fn spec(place: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
+pub fn spec(agent_env: &AgentEnvironment, program: PathBuf, call: &Invocation) -> ProcessSpec {
     let mut spec = ProcessSpec::new(program).arg(call.task.as_str());
-    for (name, value) in environment(place, call) {
+    for (name, value) in environment(agent_env, call) {
         spec = spec.env(name, value);
     }
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));
@@ -29,15 +29,15 @@ pub fn spec(place: &AgentEnvironment, program: PathBuf, call: &Invocation) -> Pr
 }
 
 /// Returns the OCF environment of an agent.
-pub fn environment(place: &AgentEnvironment, call: &Invocation) -> Vec<(String, String)> {
+pub fn environment(agent_env: &AgentEnvironment, call: &Invocation) -> Vec<(String, String)> {
     let provider = call.agent.provider.as_deref().unwrap_or_default();
     let fixed = [
-        ("PATH", place.path()),
+        ("PATH", agent_env.path()),
         ("LANG", "C".into()),
         ("HOME", "/".into()),
-        ("HA_SBIN_DIR", place.tools.display().to_string()),
-        ("HA_RSCTMP", place.rsctmp.display().to_string()),
-        ("OCF_ROOT", place.ocf_root.display().to_string()),
+        ("HA_SBIN_DIR", agent_env.tools.display().to_string()),
+        ("HA_RSCTMP", agent_env.rsctmp.display().to_string()),
+        ("OCF_ROOT", agent_env.ocf_root.display().to_string()),
         ("OCF_RA_VERSION_MAJOR", "1".into()),
         ("OCF_RA_VERSION_MINOR", "1".into()),
         ("OCF_EXIT_REASON_PREFIX", REASON_PREFIX.into()),
@@ -45,7 +45,7 @@ pub fn environment(place: &AgentEnvironment, call: &Invocation) -> Vec<(String, 
         ("OCF_RESOURCE_TYPE", call.agent.kind.clone()),
         ("OCF_RESOURCE_PROVIDER", provider.into()),
         // Marks this node's agents so that their leftover processes can be found and killed.
-        (NODE_MARK, place.node.to_string()),
+        (NODE_MARK, agent_env.node.to_string()),
     ];
     let fixed = fixed
         .into_iter()
@@ -55,7 +55,7 @@ pub fn environment(place: &AgentEnvironment, call: &Invocation) -> Vec<(String, 
         .iter()
         .map(|(name, value)| (env_var_name(name), value.clone()));
     fixed
-        .chain(place.extra_env.iter().cloned())
+        .chain(agent_env.extra_env.iter().cloned())
         .chain(params)
         .collect()
 }
@@ -73,9 +73,9 @@ fn env_var_name(name: &str) -> String {
 }
 
 /// Converts an OCF agent's termination to an outcome.
-pub fn outcome(ended: &ProcessOutput, program: &std::path::Path, timeout_ms: u64) -> Outcome {
-    super::outcome(ended, program, timeout_ms, |code| {
-        (code, exit_reason(&ended.stderr.text()))
+pub fn outcome(output: &ProcessOutput, program: &std::path::Path, timeout_ms: u64) -> Outcome {
+    super::outcome(output, program, timeout_ms, |code| {
+        (code, exit_reason(&output.stderr.text()))
     })
 }
 

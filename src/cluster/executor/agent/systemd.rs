@@ -77,41 +77,41 @@ pub fn metadata_text(agent: &AgentName) -> String {
 
 /// Runs one action on a unit.
 pub async fn run(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     call: &Invocation,
     stop: impl Future<Output = ()>,
 ) -> Outcome {
-    let begun = Mono::now();
+    let started = Mono::now();
     let limit = Duration::from_millis(call.timeout_ms);
     let unit = unit_name(&call.agent.kind);
     let mut outcome = tokio::select! {
-        outcome = run_action(place, call, &unit) => outcome.unwrap_or_else(|error| {
-            let why = format!(
+        outcome = run_action(agent_env, call, &unit) => outcome.unwrap_or_else(|error| {
+            let reason = format!(
                 "systemd request for {unit} failed: {error}; check that `systemctl status {unit}` \
                  works"
             );
-            Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
+            Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
         }),
         () = tokio::time::sleep(limit), if call.timeout_ms > 0 => {
             let within = span::readable(call.timeout_ms);
-            let why = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
-            Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why)
+            let reason = format!("systemd {} job for {unit} timed out: it did not end within {within}", call.task);
+            Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
         }
         () = stop => Outcome {
             killed: true,
             ..Outcome::failed(ExecStatus::Cancelled, OcfExit::OK, String::new())
         },
     };
-    outcome.run_ms = Mono::now().since(begun);
+    outcome.run_ms = Mono::now().since(started);
     outcome
 }
 
 async fn run_action(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     call: &Invocation,
     unit: &str,
 ) -> zbus::Result<Outcome> {
-    let bus = match &place.bus {
+    let bus = match &agent_env.bus {
         None => zbus::Connection::system().await?,
         Some(address) => {
             zbus::connection::Builder::address(address.as_str())?
@@ -127,15 +127,15 @@ async fn run_action(
             {
                 return Ok(error);
             }
-            install_drop_in(place, &manager, unit).await?;
+            install_drop_in(agent_env, &manager, unit).await?;
             let outcome = tokio::select! {
                 outcome = run_job(&manager, "start", unit) => outcome?,
-                outcome = remove_drop_in_on_shutdown(place, &bus, &manager, unit) => outcome?,
+                outcome = remove_drop_in_on_shutdown(agent_env, &bus, &manager, unit) => outcome?,
             };
             let unit_now = self::unit_proxy(&bus, &manager, unit).await?;
-            let runs = UnitActivity::from_active_state(&unit_now.active_state().await?)
-                == UnitActivity::Runs;
-            if outcome.rc == OcfExit::OK && !runs && !unit_now.condition_result().await? {
+            let is_active = UnitActivity::from_active_state(&unit_now.active_state().await?)
+                == UnitActivity::Active;
+            if outcome.rc == OcfExit::OK && !is_active && !unit_now.condition_result().await? {
                 return Ok(skipped_start_outcome(unit));
             }
             Ok(outcome)
@@ -143,39 +143,39 @@ async fn run_action(
         Verb::Stop => {
             // The drop-in orders the unit's stop after the cluster's. If the cluster is stopping
             // too, they would deadlock.
-            remove_drop_in(place, &manager, unit).await?;
+            remove_drop_in(agent_env, &manager, unit).await?;
             // A unit stays active when its file is broken or removed, and can still be stopped.
             let proxy = self::unit_proxy(&bus, &manager, unit).await?;
             if load_error(&proxy, unit).await?.is_some()
                 && UnitActivity::from_active_state(&proxy.active_state().await?)
-                    == UnitActivity::Ended
+                    == UnitActivity::Inactive
             {
                 return Ok(Outcome::done(0));
             }
             run_job(&manager, "stop", unit).await
         }
-        Verb::Other(word) if **word == *KILL => {
+        Verb::Other(action) if **action == *KILL => {
             let state = self::unit_proxy(&bus, &manager, unit)
                 .await?
                 .active_state()
                 .await?;
             // systemd unloads inactive units and cannot kill a unit that is not loaded.
-            if UnitActivity::from_active_state(&state) == UnitActivity::Ended {
+            if UnitActivity::from_active_state(&state) == UnitActivity::Inactive {
                 return Ok(Outcome::done(0));
             }
             manager.kill_unit(unit, "all", SIGKILL).await?;
             run_job(&manager, "stop", unit).await
         }
         Verb::Monitor => monitor(&bus, &manager, unit, call.timeout_ms).await,
-        Verb::Other(word) if **word == *"status" => {
+        Verb::Other(action) if **action == *"status" => {
             monitor(&bus, &manager, unit, call.timeout_ms).await
         }
         other => {
-            let why = format!("a systemd unit has no action `{other}`");
+            let reason = format!("a systemd unit has no action `{other}`");
             Ok(Outcome::failed(
                 ExecStatus::Error,
                 OcfExit::UNIMPLEMENTED,
-                why,
+                reason,
             ))
         }
     }
@@ -205,18 +205,18 @@ fn unit_name(kind: &str) -> String {
 
 /// Returns the failure for a start skipped by an unmet condition, which systemd reports as success.
 fn skipped_start_outcome(unit: &str) -> Outcome {
-    let why = format!(
+    let reason = format!(
         "systemd did not start {unit}: a condition in its file is not met; `systemctl status {unit}` names it"
     );
-    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
+    Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
 }
 
 /// Classification of a unit's `ActiveState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnitActivity {
-    Runs,
-    OnItsWay,
-    Ended,
+    Active,
+    Transitioning,
+    Inactive,
     /// A state added by a newer systemd.
     Unknown,
 }
@@ -224,9 +224,9 @@ enum UnitActivity {
 impl UnitActivity {
     fn from_active_state(state: &str) -> Self {
         match state {
-            "active" | "reloading" | "refreshing" => Self::Runs,
-            "activating" | "deactivating" => Self::OnItsWay,
-            "inactive" | "failed" | "maintenance" => Self::Ended,
+            "active" | "reloading" | "refreshing" => Self::Active,
+            "activating" | "deactivating" => Self::Transitioning,
+            "inactive" | "failed" | "maintenance" => Self::Inactive,
             _ => Self::Unknown,
         }
     }
@@ -244,14 +244,14 @@ async fn unit_proxy<'a>(
 /// Returns the failure to report if the unit's file is missing or invalid. Such a unit may still be
 /// active.
 async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
-    let why = match unit.load_state().await?.as_str() {
+    let reason = match unit.load_state().await?.as_str() {
         "not-found" => format!("unit {name} does not exist: check with `systemctl cat {name}`"),
         state @ ("bad-setting" | "error") => {
             format!("failed to load unit {name} ({state}): see `systemctl status {name}`")
         }
         _ => return Ok(None),
     };
-    let error = Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, why);
+    let error = Outcome::failed(ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED, reason);
     Ok(Some(error))
 }
 
@@ -262,31 +262,31 @@ async fn run_job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Re
         .subscribe()
         .await
         .or_else(ignore_already_subscribed)?;
-    let mut ends = manager.receive_job_removed().await?;
+    let mut removed_jobs = manager.receive_job_removed().await?;
     let job = if verb == "start" {
         manager.start_unit(unit, "replace").await?
     } else {
         manager.stop_unit(unit, "replace").await?
     };
-    while let Some(end) = ends.next().await {
-        let end = end.args()?;
-        if end.job != job {
+    while let Some(signal) = removed_jobs.next().await {
+        let signal = signal.args()?;
+        if signal.job != job {
             continue;
         }
-        return Ok(match end.result {
+        return Ok(match signal.result {
             "done" => Outcome::done(0),
             "timeout" => {
-                let why = format!("systemd {verb} job for {unit} timed out");
-                Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why)
+                let reason = format!("systemd {verb} job for {unit} timed out");
+                Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, reason)
             }
             result => {
-                let why = format!("systemd {verb} job for {unit} failed with result '{result}'");
-                Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
+                let reason = format!("systemd {verb} job for {unit} failed with result '{result}'");
+                Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
             }
         });
     }
-    let why = format!("the bus closed before the systemd {verb} job for {unit} ended");
-    Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why))
+    let reason = format!("the bus closed before the systemd {verb} job for {unit} ended");
+    Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason))
 }
 
 /// Ignores the error for a repeated subscription.
@@ -315,24 +315,24 @@ async fn monitor(
     loop {
         let state = unit.active_state().await?;
         match UnitActivity::from_active_state(&state) {
-            UnitActivity::Runs => return Ok(Outcome::done(0)),
-            UnitActivity::OnItsWay => tokio::time::sleep(pause).await,
-            UnitActivity::Ended => {
+            UnitActivity::Active => return Ok(Outcome::done(0)),
+            UnitActivity::Transitioning => tokio::time::sleep(pause).await,
+            UnitActivity::Inactive => {
                 return Ok(load_error(&unit, name).await?.unwrap_or(Outcome {
                     reason: Some(state),
                     ..Outcome::done(OcfExit::NOT_RUNNING.0)
                 }));
             }
             UnitActivity::Unknown => {
-                let why = format!("systemd reports the unknown state `{state}` for unit {name}");
-                return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why));
+                let reason = format!("systemd reports the unknown state `{state}` for unit {name}");
+                return Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason));
             }
         }
     }
 }
 
-fn drop_in_path(place: &AgentEnvironment, unit: &str) -> PathBuf {
-    place
+fn drop_in_path(agent_env: &AgentEnvironment, unit: &str) -> PathBuf {
+    agent_env
         .units
         .join(format!("{unit}.d"))
         .join("50-pacemaker.conf")
@@ -340,7 +340,7 @@ fn drop_in_path(place: &AgentEnvironment, unit: &str) -> PathBuf {
 
 /// Installs the drop-in that marks the unit as cluster-controlled.
 async fn install_drop_in(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     manager: &ManagerProxy<'_>,
     unit: &str,
 ) -> zbus::Result<()> {
@@ -350,10 +350,10 @@ async fn install_drop_in(
     if unit.ends_with(".service") {
         text.push_str("\n[Service]\nRestart=no\n");
     }
-    let file = drop_in_path(place, unit);
+    let file = drop_in_path(agent_env, unit);
     let written = async {
-        if let Some(folder) = file.parent() {
-            tokio::fs::create_dir_all(folder).await?;
+        if let Some(directory) = file.parent() {
+            tokio::fs::create_dir_all(directory).await?;
         }
         tokio::fs::write(&file, text).await
     };
@@ -373,20 +373,20 @@ async fn install_drop_in(
 /// start wait for the cluster's stop, which waits for the start; removing it makes systemd
 /// re-evaluate the ordering. Returns only on error.
 async fn remove_drop_in_on_shutdown(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     bus: &zbus::Connection,
     manager: &ManagerProxy<'_>,
     unit: &str,
 ) -> zbus::Result<Outcome> {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        for own in ["systole.service", "systole-remote.service"] {
-            let state = self::unit_proxy(bus, manager, own)
+        for cluster_unit in ["systole.service", "systole-remote.service"] {
+            let state = self::unit_proxy(bus, manager, cluster_unit)
                 .await?
                 .active_state()
                 .await?;
             if state == "deactivating" {
-                remove_drop_in(place, manager, unit).await?;
+                remove_drop_in(agent_env, manager, unit).await?;
             }
         }
     }
@@ -394,18 +394,18 @@ async fn remove_drop_in_on_shutdown(
 
 /// Removes the drop-in, returning control of the unit to systemd.
 async fn remove_drop_in(
-    place: &AgentEnvironment,
+    agent_env: &AgentEnvironment,
     manager: &ManagerProxy<'_>,
     unit: &str,
 ) -> zbus::Result<()> {
-    let file = drop_in_path(place, unit);
+    let file = drop_in_path(agent_env, unit);
     if tokio::fs::remove_file(&file).await.is_err() {
         // The cluster did not start this unit.
         return Ok(());
     }
-    if let Some(folder) = file.parent() {
+    if let Some(directory) = file.parent() {
         // The directory may contain other drop-ins.
-        let _ = tokio::fs::remove_dir(folder).await;
+        let _ = tokio::fs::remove_dir(directory).await;
     }
     manager.reload().await
 }

@@ -6,26 +6,26 @@ use super::*;
 use crate::executor::{Command, Execution, OperationCommand, PendingWriteMode};
 use crate::terms::{NodeName, Term, TransitionKey};
 
-struct Lab {
+struct Fixture {
     dir: tempfile::TempDir,
     handle: Handle,
     out: mpsc::UnboundedReceiver<ExecutorOutput>,
-    orders: i64,
+    commands_sent: i64,
 }
 
-impl Lab {
+impl Fixture {
     fn new() -> Self {
-        Self::guarded_by(None)
+        Self::with_guard(None)
     }
 
-    fn guarded_by(guard: Option<GuardNotifier>) -> Self {
+    fn with_guard(guard: Option<GuardNotifier>) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let root = dir.path();
         // Leftover processes are found machine-wide by node and resource name, so the name must be
         // unique.
         let node = format!("lab-{}", root.display());
         std::fs::create_dir_all(root.join("ocf/resource.d/test")).expect("writable");
-        let place = AgentEnvironment {
+        let agent_env = AgentEnvironment {
             node: NodeName::from(node.clone()),
             ocf_root: root.join("ocf"),
             own_agents: root.join("own"),
@@ -38,7 +38,7 @@ impl Lab {
             extra_env: Vec::new(),
         };
         let config = Config {
-            place,
+            place: agent_env,
             limit: 4,
             state_dir: root.join("state"),
             run_dir: root.join("run"),
@@ -51,7 +51,7 @@ impl Lab {
             dir,
             handle,
             out,
-            orders: 0,
+            commands_sent: 0,
         }
     }
 
@@ -62,15 +62,15 @@ impl Lab {
             .expect("the file is owned by the test");
     }
 
-    async fn order(&mut self, agent: &str, op: &str, timeout_ms: u64) {
+    async fn send_command(&mut self, agent: &str, op: &str, timeout_ms: u64) {
         let agent = AgentName::new("ocf", Some("test"), agent);
-        self.order_of(agent, op, timeout_ms).await;
+        self.send_command_for(agent, op, timeout_ms).await;
     }
 
-    async fn order_of(&mut self, agent: AgentName, op: &str, timeout_ms: u64) {
-        self.orders += 1;
+    async fn send_command_for(&mut self, agent: AgentName, op: &str, timeout_ms: u64) {
+        self.commands_sent += 1;
         let key = TransitionKey {
-            action: self.orders,
+            action: self.commands_sent,
             transition: 1,
             target_rc: 0,
             uuid: "u".into(),
@@ -79,7 +79,7 @@ impl Lab {
             ("CRM_meta_timeout", timeout_ms.to_string()),
             ("word", "a b".into()),
         ];
-        let order = OperationCommand {
+        let command = OperationCommand {
             term: Term(1),
             key,
             op: op.parse().expect("an operation key"),
@@ -91,7 +91,7 @@ impl Lab {
             shutdown_lock: None,
         };
         self.handle
-            .send(Event::Command(Box::new(Command::Execute(order))))
+            .send(Event::Command(Box::new(Command::Execute(command))))
             .await;
     }
 
@@ -114,7 +114,7 @@ impl Lab {
 
     /// Runs a stop, which needs no metadata, and returns its status, exit code and reason.
     async fn stop(&mut self, agent: &str, timeout_ms: u64) -> (ExecStatus, i32, String) {
-        self.order(agent, "r_stop_0", timeout_ms).await;
+        self.send_command(agent, "r_stop_0", timeout_ms).await;
         let execution = self.result().await;
         (execution.status, execution.rc.0, execution.exit_reason)
     }
@@ -123,26 +123,28 @@ impl Lab {
 /// The daemon makes the connection, even if an agent of that name is installed.
 #[tokio::test]
 async fn remote_connection_ignores_installed_agent() {
-    let mut lab = Lab::new();
-    let folder = lab.dir.path().join("ocf/resource.d/pacemaker");
-    std::fs::create_dir_all(&folder).expect("writable");
-    let script = folder.join("remote");
+    let mut fixture = Fixture::new();
+    let directory = fixture.dir.path().join("ocf/resource.d/pacemaker");
+    std::fs::create_dir_all(&directory).expect("writable");
+    let script = directory.join("remote");
     std::fs::write(&script, "#!/bin/sh\nexit 1\n").expect("writable");
     let mode = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(&script, mode).expect("the file is owned by the test");
     let remote = AgentName::new("ocf", Some("pacemaker"), "remote");
-    lab.order_of(remote.clone(), "r_start_0", 5000).await;
-    let wanted = tokio::time::timeout(Duration::from_secs(20), lab.out.recv()).await;
-    let Ok(Some(ExecutorOutput::Link(run, order))) = wanted else {
-        panic!("{wanted:?}");
+    fixture
+        .send_command_for(remote.clone(), "r_start_0", 5000)
+        .await;
+    let request = tokio::time::timeout(Duration::from_secs(20), fixture.out.recv()).await;
+    let Ok(Some(ExecutorOutput::Link(run, command))) = request else {
+        panic!("{request:?}");
     };
     assert_eq!(
-        (order.op.task.as_str(), order.timeout_ms()),
+        (command.op.task.as_str(), command.timeout_ms()),
         ("start", 5000)
     );
-    let ended = Event::Ended(run, Outcome::done(0));
-    lab.handle.send(ended).await;
-    let execution = lab.result().await;
+    let event = Event::Ended(run, Outcome::done(0));
+    fixture.handle.send(event).await;
+    let execution = fixture.result().await;
     assert_eq!(execution.rc, OcfExit::OK);
     let restart = execution.digests.restart.expect("the built-in meta-data");
     assert_eq!(restart.0, " server port ");
@@ -151,15 +153,15 @@ async fn remote_connection_ignores_installed_agent() {
 /// Agents older than OCF 1.1 return "not implemented" for `reload-agent`.
 #[tokio::test]
 async fn reload_uses_action_name_from_metadata() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     for (agent, action) in [("old", "reload"), ("new", "reload-agent")] {
         let text = format!(
             "#!/bin/sh\ncase $1 in\n{action}) exit 0;;\nmeta-data) echo '<resource-agent name=\"{agent}\"><actions>\
              <action name=\"{action}\"/></actions></resource-agent>';;\n*) exit 3;;\nesac\n"
         );
-        lab.agent(agent, &text, 0o755);
-        lab.order(agent, "r_reload-agent_0", 5000).await;
-        let execution = lab.result().await;
+        fixture.agent(agent, &text, 0o755);
+        fixture.send_command(agent, "r_reload-agent_0", 5000).await;
+        let execution = fixture.result().await;
         assert_eq!(execution.rc.0, 0, "{action}");
         assert_eq!(execution.op.to_string(), "r_start_0", "recorded as a start");
     }
@@ -167,12 +169,12 @@ async fn reload_uses_action_name_from_metadata() {
 
 #[tokio::test]
 async fn passes_environment_and_reports_result_and_call_id() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     let text = "#!/bin/sh\n[ \"$1\" = meta-data ] && exit 3\n\
         env > \"$HA_RSCTMP/env\"; echo \"ocf-exit-reason:word is $OCF_RESKEY_word\" >&2; exit 255\n";
-    lab.agent("teller", text, 0o755);
-    lab.order("teller", "r_start_0", 5000).await;
-    let execution = lab.result().await;
+    fixture.agent("teller", text, 0o755);
+    fixture.send_command("teller", "r_start_0", 5000).await;
+    let execution = fixture.result().await;
     assert_eq!((execution.status, execution.rc.0), (ExecStatus::Done, 255));
     assert_eq!(execution.exit_reason, "word is a b");
     assert_eq!(
@@ -180,7 +182,7 @@ async fn passes_environment_and_reports_result_and_call_id() {
         "call ids continue from the highest in the CIB"
     );
     let env =
-        std::fs::read_to_string(lab.dir.path().join("rsctmp/env")).expect("the agent wrote it");
+        std::fs::read_to_string(fixture.dir.path().join("rsctmp/env")).expect("the agent wrote it");
     for line in [
         "OCF_RESKEY_word=a b",
         "OCF_RESKEY_CRM_meta_timeout=5000",
@@ -191,7 +193,7 @@ async fn passes_environment_and_reports_result_and_call_id() {
         "OCF_EXIT_REASON_PREFIX=ocf-exit-reason:",
     ] {
         assert!(
-            env.lines().any(|have| have == line),
+            env.lines().any(|actual| actual == line),
             "{line} is missing in\n{env}"
         );
     }
@@ -203,55 +205,55 @@ async fn passes_environment_and_reports_result_and_call_id() {
 
 #[tokio::test]
 async fn hanging_agent_times_out() {
-    let mut lab = Lab::new();
-    lab.agent("hang", "#!/bin/sh\nsleep 1000 & wait\n", 0o755);
+    let mut fixture = Fixture::new();
+    fixture.agent("hang", "#!/bin/sh\nsleep 1000 & wait\n", 0o755);
     let reason = "Resource agent did not complete within 300ms".to_owned();
     assert_eq!(
-        lab.stop("hang", 300).await,
+        fixture.stop("hang", 300).await,
         (ExecStatus::TimedOut, 1, reason)
     );
 }
 
 #[tokio::test]
 async fn handles_100_mb_of_agent_output() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     let text = "#!/bin/sh\nhead -c 100000000 /dev/zero\nhead -c 1000000 /dev/zero >&2\n\
         echo ocf-exit-reason:tired >&2\nexit 1\n";
-    lab.agent("printer", text, 0o755);
+    fixture.agent("printer", text, 0o755);
     assert_eq!(
-        lab.stop("printer", 60_000).await,
+        fixture.stop("printer", 60_000).await,
         (ExecStatus::Done, 1, "tired".into())
     );
 }
 
 #[tokio::test]
 async fn reports_agents_that_cannot_be_run() {
-    let mut lab = Lab::new();
-    let dir = lab.dir.path().join("ocf/resource.d/test");
+    let mut fixture = Fixture::new();
+    let dir = fixture.dir.path().join("ocf/resource.d/test");
     let path = |name: &str| dir.join(name).display().to_string();
     let missing = format!("{}: No such file or directory", path("missing"));
     assert_eq!(
-        lab.stop("missing", 5000).await,
+        fixture.stop("missing", 5000).await,
         (ExecStatus::NotInstalled, 5, missing)
     );
-    lab.agent("nointerp", "#!/no/such/sh\n", 0o755);
-    let (status, rc, reason) = lab.stop("nointerp", 5000).await;
+    fixture.agent("nointerp", "#!/no/such/sh\n", 0o755);
+    let (status, rc, reason) = fixture.stop("nointerp", 5000).await;
     assert_eq!((status, rc), (ExecStatus::NotInstalled, 5));
     assert!(
         reason.contains("interpreter in its first line is missing"),
         "{reason}"
     );
-    lab.agent("noexec", "#!/bin/sh\n", 0o644);
+    fixture.agent("noexec", "#!/bin/sh\n", 0o644);
     let denied = format!("{}: Permission denied", path("noexec"));
     assert_eq!(
-        lab.stop("noexec", 5000).await,
+        fixture.stop("noexec", 5000).await,
         (ExecStatus::Error, 4, denied)
     );
-    lab.agent("everybodys", "#!/bin/sh\n", 0o777);
-    let (_, rc, reason) = lab.stop("everybodys", 5000).await;
+    fixture.agent("everybodys", "#!/bin/sh\n", 0o777);
+    let (_, rc, reason) = fixture.stop("everybodys", 5000).await;
     assert_eq!(rc, 4);
     assert!(reason.ends_with("fix it with chmod o-w"), "{reason}");
-    let (_, rc, reason) = lab.stop("../../../bin/true", 5000).await;
+    let (_, rc, reason) = fixture.stop("../../../bin/true", 5000).await;
     assert!(
         rc == 5 && reason.contains("is not a valid agent name"),
         "{reason}"
@@ -260,17 +262,17 @@ async fn reports_agents_that_cannot_be_run() {
 
 #[tokio::test]
 async fn handles_signaled_agent_and_background_child() {
-    let mut lab = Lab::new();
-    lab.agent("suicidal", "#!/bin/sh\nkill -SEGV $$\n", 0o755);
+    let mut fixture = Fixture::new();
+    fixture.agent("suicidal", "#!/bin/sh\nkill -SEGV $$\n", 0o755);
     let reason = "Resource agent interrupted by Segmentation fault signal".to_owned();
     assert_eq!(
-        lab.stop("suicidal", 5000).await,
+        fixture.stop("suicidal", 5000).await,
         (ExecStatus::Error, 1, reason)
     );
-    lab.agent("forker", "#!/bin/sh\nsleep 15 &\nexit 0\n", 0o755);
+    fixture.agent("forker", "#!/bin/sh\nsleep 15 &\nexit 0\n", 0o755);
     let before = Mono::now();
     assert_eq!(
-        lab.stop("forker", 20_000).await,
+        fixture.stop("forker", 20_000).await,
         (ExecStatus::Done, 0, String::new())
     );
     assert!(Mono::now().since(before) < 10_000);
@@ -278,20 +280,20 @@ async fn handles_signaled_agent_and_background_child() {
 
 #[tokio::test]
 async fn nothing_is_started_before_the_guard_knows_how_to_stop_it() {
-    let answers = Arc::new(std::sync::atomic::AtomicBool::new(false));
-    let told = Arc::clone(&answers);
-    let guard = GuardNotifier(Arc::new(move |_, _| told.load(Ordering::SeqCst)));
-    let mut lab = Lab::guarded_by(Some(guard));
+    let guard_responds = Arc::new(std::sync::atomic::AtomicBool::new(false));
+    let responds = Arc::clone(&guard_responds);
+    let guard = GuardNotifier(Arc::new(move |_, _| responds.load(Ordering::SeqCst)));
+    let mut fixture = Fixture::with_guard(Some(guard));
     let text = "#!/bin/sh\n[ \"$1\" = start ] && touch \"$HA_RSCTMP/started\"\nexit 0\n";
-    lab.agent("plain", text, 0o755);
-    lab.order("plain", "r_start_0", 60_000).await;
+    fixture.agent("plain", text, 0o755);
+    fixture.send_command("plain", "r_start_0", 60_000).await;
     tokio::time::sleep(Duration::from_millis(200)).await;
-    let started = lab.dir.path().join("rsctmp/started");
+    let started = fixture.dir.path().join("rsctmp/started");
     assert!(
         !started.exists(),
         "the resource started before the guard was notified"
     );
-    answers.store(true, Ordering::SeqCst);
+    guard_responds.store(true, Ordering::SeqCst);
     while !started.exists() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -299,31 +301,31 @@ async fn nothing_is_started_before_the_guard_knows_how_to_stop_it() {
 
 #[tokio::test]
 async fn a_stop_does_not_wait_for_a_hanging_monitor() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     let text = "#!/bin/sh\n[ \"$1\" = monitor ] && sleep 1000\nexit 0\n";
-    lab.agent("slow", text, 0o755);
-    lab.order("slow", "r_monitor_1000", 60_000).await;
+    fixture.agent("slow", text, 0o755);
+    fixture.send_command("slow", "r_monitor_1000", 60_000).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     let before = Mono::now();
-    assert_eq!(lab.stop("slow", 5000).await.1, 0);
+    assert_eq!(fixture.stop("slow", 5000).await.1, 0);
     assert!(Mono::now().since(before) < 10_000);
 }
 
 #[tokio::test]
 async fn kill_all_kills_leftover_processes() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     let text =
         "#!/bin/sh\nsetsid sleep 1000 </dev/null >/dev/null 2>&1 &\necho $! > \"$HA_RSCTMP/pid\"\n";
-    lab.agent("daemon", text, 0o755);
-    assert_eq!(lab.stop("daemon", 5000).await.1, 0);
-    let pid = std::fs::read_to_string(lab.dir.path().join("rsctmp/pid")).expect("written");
+    fixture.agent("daemon", text, 0o755);
+    assert_eq!(fixture.stop("daemon", 5000).await.1, 0);
+    let pid = std::fs::read_to_string(fixture.dir.path().join("rsctmp/pid")).expect("written");
     let alive = |pid: &str| {
         let stat =
             std::fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
         !stat.is_empty() && !stat.contains(") Z")
     };
     assert!(alive(&pid), "the service outlives its agent");
-    lab.handle.send(Event::KillAll).await;
+    fixture.handle.send(Event::KillAll).await;
     for _ in 0..500 {
         if !alive(&pid) {
             return;
@@ -335,13 +337,13 @@ async fn kill_all_kills_leftover_processes() {
 
 #[tokio::test]
 async fn emergency_address_stop_survives_kill_all() {
-    let mut lab = Lab::new();
+    let mut fixture = Fixture::new();
     let text = "#!/bin/sh\n[ \"$1\" = stop ] && sleep 0.3 && touch \"$HA_RSCTMP/gone\"\nexit 0\n";
-    lab.agent("IPaddrSlow", text, 0o755);
-    lab.order("IPaddrSlow", "r_start_0", 5000).await;
-    assert_eq!(lab.result().await.rc.0, 0);
-    lab.handle.send(Event::KillAll).await;
-    let gone = lab.dir.path().join("rsctmp/gone");
+    fixture.agent("IPaddrSlow", text, 0o755);
+    fixture.send_command("IPaddrSlow", "r_start_0", 5000).await;
+    assert_eq!(fixture.result().await.rc.0, 0);
+    fixture.handle.send(Event::KillAll).await;
+    let gone = fixture.dir.path().join("rsctmp/gone");
     for _ in 0..500 {
         if gone.exists() {
             return;
@@ -366,8 +368,8 @@ async fn agents_of_a_crashed_daemon_are_found() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert_eq!(process::kill_leftovers(&register), 1);
-    let ended = run.await.expect("no panic");
-    assert_eq!(ended.how, ProcessExit::Signaled(9));
+    let output = run.await.expect("no panic");
+    assert_eq!(output.how, ProcessExit::Signaled(9));
     // A PID that has been reused by another process is not killed.
     std::fs::write(register.join(std::process::id().to_string()), "1").expect("writable");
     assert_eq!(process::kill_leftovers(&register), 0);

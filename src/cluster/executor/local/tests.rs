@@ -100,7 +100,7 @@ fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
 }
 
 #[test]
-fn unrelated_short_lived_process_raises_doubt_only_until_it_exits() {
+fn unrelated_process_prevents_containment_only_until_it_exits() {
     let host = Host::new();
     host.run("db", Verb::Start, || {
         host.spawn(20, "postgres", 1_001, "db");

@@ -3,35 +3,37 @@
 use super::*;
 
 /// Whether an operation is reported as pending before it starts.
-pub(super) fn is_reported_pending(order: &OperationCommand) -> bool {
-    order.pending == PendingWriteMode::Report && order.recordable() && !seeded(Bug::StartUnrecorded)
+pub(super) fn is_reported_pending(command: &OperationCommand) -> bool {
+    command.pending == PendingWriteMode::Report
+        && command.recordable()
+        && !seeded(Bug::StartUnrecorded)
 }
 
 /// Reports an operation as pending, and returns whether it must wait for that entry to be
 /// committed. The entry carries the report time, so that readers can see how long it has been
 /// pending.
 pub(super) fn report_pending(
-    order: &OperationCommand,
+    command: &OperationCommand,
     call_id: i64,
     now_s: i64,
     effects: &mut Vec<Effect>,
 ) -> bool {
-    if !is_reported_pending(order) {
+    if !is_reported_pending(command) {
         return false;
     }
     let outcome = Outcome::failed(ExecStatus::Pending, OcfExit::PENDING, "");
-    let mut execution = build_execution(order, -1, &outcome, Some(now_s), None);
+    let mut execution = build_execution(command, -1, &outcome, Some(now_s), None);
     execution.ticket = call_id;
-    execution.digests = digests::digests(order, None);
+    execution.digests = digests::digests(command, None);
     effects.push(Effect::Report(Box::new(Report::Pending(execution))));
     // The pending entry prevents a resource from becoming active twice. A stop cannot cause that,
     // so it does not wait.
-    order.changes_state() && order.op.task != Verb::Stop
+    command.changes_state() && command.op.task != Verb::Stop
 }
 
-pub(super) fn rejection_report(order: &OperationCommand, why: CommandRejection) -> Effect {
-    let (key, why) = (order.key.clone(), format!("{}: {why}", order.op));
-    Effect::Report(Box::new(Report::NotDone { key, why }))
+pub(super) fn rejection_report(command: &OperationCommand, reason: CommandRejection) -> Effect {
+    let (key, reason) = (command.key.clone(), format!("{}: {reason}", command.op));
+    Effect::Report(Box::new(Report::NotDone { key, why: reason }))
 }
 
 pub(super) fn withdrawal_report(op: OpKey, key: TransitionKey) -> Effect {
@@ -50,11 +52,11 @@ pub(super) fn unrecorded_cancellation_report(op: OpKey, by: TransitionKey) -> Ef
 }
 
 pub(super) fn cancellation_report(
-    order: &OperationCommand,
+    command: &OperationCommand,
     call_id: i64,
     by: Option<TransitionKey>,
 ) -> Effect {
-    let (op, key) = (order.op.clone(), Some(order.key.clone()));
+    let (op, key) = (command.op.clone(), Some(command.key.clone()));
     Effect::Report(Box::new(Report::Cancelled {
         op,
         call_id: Some(call_id),
@@ -64,7 +66,7 @@ pub(super) fn cancellation_report(
 }
 
 pub(super) fn build_execution(
-    order: &OperationCommand,
+    command: &OperationCommand,
     call_id: i64,
     outcome: &Outcome,
     last_rc_change_s: Option<i64>,
@@ -76,12 +78,12 @@ pub(super) fn build_execution(
         (ExecStatus::Error, 7 | 8 | 190 | 191) => ExecStatus::Done,
         (status, _) => status,
     };
-    let pair = |a: &str, b: &str| Some((order.meta(a)?.to_owned(), order.meta(b)?.to_owned()));
-    let notifies = order.op.task == Verb::Notify;
+    let pair = |a: &str, b: &str| Some((command.meta(a)?.to_owned(), command.meta(b)?.to_owned()));
+    let notifies = command.op.task == Verb::Notify;
     let mut execution = Execution {
-        agent: order.agent.clone(),
-        op: recorded_op(order, status, outcome.rc),
-        key: order.key.clone(),
+        agent: command.agent.clone(),
+        op: recorded_op(command, status, outcome.rc),
+        key: command.key.clone(),
         call_id,
         ticket: call_id,
         status,
@@ -91,13 +93,13 @@ pub(super) fn build_execution(
         exec_ms: times.map(|(run, _)| run),
         queue_ms: times.map(|(_, queue)| queue),
         digests: Default::default(),
-        feature_set: order.feature_set.clone(),
-        node: order.node.clone(),
+        feature_set: command.feature_set.clone(),
+        node: command.node.clone(),
         notify: pair("notify_type", "notify_operation").filter(|_| notifies),
         migrate: pair("migrate_source", "migrate_target"),
-        container: order.meta("container").map(str::to_owned),
-        shutdown_lock: shutdown_lock(order, outcome.rc),
-        ignore_failure: order.meta("on_fail") == Some("ignore"),
+        container: command.meta("container").map(str::to_owned),
+        shutdown_lock: shutdown_lock(command, outcome.rc),
+        ignore_failure: command.meta("on_fail") == Some("ignore"),
     };
     if execution.failed() {
         execution.exit_reason = outcome.reason.clone().unwrap_or_default();
@@ -106,8 +108,8 @@ pub(super) fn build_execution(
 }
 
 /// `reload` is recorded as `start` if it succeeded, otherwise as `monitor`. // rules/cluster §13.1
-fn recorded_op(order: &OperationCommand, status: ExecStatus, rc: OcfExit) -> OpKey {
-    let task = match &order.op.task {
+fn recorded_op(command: &OperationCommand, status: ExecStatus, rc: OcfExit) -> OpKey {
+    let task = match &command.op.task {
         Verb::Reload | Verb::ReloadAgent if status == ExecStatus::Done && rc == OcfExit::OK => {
             Verb::Start
         }
@@ -116,15 +118,15 @@ fn recorded_op(order: &OperationCommand, status: ExecStatus, rc: OcfExit) -> OpK
     };
     OpKey {
         task,
-        ..order.op.clone()
+        ..command.op.clone()
     }
 }
 
 /// A successful stop and a probe that finds the resource stopped keep the shutdown lock; any other
 /// result clears it.
-fn shutdown_lock(order: &OperationCommand, rc: OcfExit) -> Option<i64> {
-    match (&order.op.task, rc.0) {
-        (Verb::Stop, 0) => order.shutdown_lock,
+fn shutdown_lock(command: &OperationCommand, rc: OcfExit) -> Option<i64> {
+    match (&command.op.task, rc.0) {
+        (Verb::Stop, 0) => command.shutdown_lock,
         (Verb::Monitor, 7) => None,
         _ => Some(0),
     }

@@ -7,30 +7,30 @@ pub(super) struct Resource {
     pub(super) queue: VecDeque<QueuedOp>,
     pub(super) running: Option<RunningOp>,
     pub(super) recurring: BTreeMap<OpKey, RecurringOp>,
-    pub(super) memory: CachedResourceHistory,
+    pub(super) history: CachedResourceHistory,
     /// For an IP address resource: the last command that started running. It is the template for a
     /// stop that the executor initiates itself.
-    pub(super) last_order: Option<Box<OperationCommand>>,
+    pub(super) last_command: Option<Box<OperationCommand>>,
 }
 
 /// A queued operation.
 #[derive(Debug)]
 pub(super) struct QueuedOp {
-    pub(super) order: OperationCommand,
+    pub(super) command: OperationCommand,
     pub(super) call_id: i64,
     /// Position in the queue order across all resources.
-    pub(super) turn: u64,
+    pub(super) sequence: u64,
     pub(super) queued: Mono,
     pub(super) entry: PendingEntryState,
     /// A stop that was not yet in the CIB when this operation was planned. If set, this operation
     /// never runs.
-    pub(super) unaware_of: Option<OpKey>,
+    pub(super) unseen_stop: Option<OpKey>,
     /// End of the start delay, which counts from when the operation reaches the head of the queue.
     pub(super) not_before: Option<Mono>,
     /// Whether the start delay has elapsed, so that no timer is needed.
-    pub(super) waited: bool,
+    pub(super) delay_elapsed: bool,
     /// Whether this is a repeat run of a recurring operation.
-    pub(super) again: bool,
+    pub(super) is_repeat: bool,
 }
 
 /// State of a queued operation's pending entry.
@@ -47,8 +47,8 @@ pub(super) enum PendingEntryState {
 
 impl PendingEntryState {
     /// Returns the initial state for a newly queued command.
-    pub(super) fn for_command(order: &OperationCommand) -> Self {
-        match is_reported_pending(order) {
+    pub(super) fn for_command(command: &OperationCommand) -> Self {
+        match is_reported_pending(command) {
             true => Self::Due,
             false => Self::Settled,
         }
@@ -66,29 +66,29 @@ pub(super) struct RunningOp {
 
 impl QueuedOp {
     pub(super) fn new(
-        order: OperationCommand,
+        command: OperationCommand,
         call_id: i64,
-        turn: u64,
+        sequence: u64,
         queued: Mono,
         entry: PendingEntryState,
     ) -> Self {
         Self {
-            order,
+            command,
             call_id,
-            turn,
+            sequence,
             queued,
             entry,
-            unaware_of: None,
+            unseen_stop: None,
             not_before: None,
-            waited: false,
-            again: false,
+            delay_elapsed: false,
+            is_repeat: false,
         }
     }
 
     /// Reports the pending entry, if one is required. Called once all earlier operations have
     /// finished.
     pub(super) fn report_pending_entry(&mut self, now_s: i64, effects: &mut Vec<Effect>) {
-        self.entry = match report_pending(&self.order, self.call_id, now_s, effects) {
+        self.entry = match report_pending(&self.command, self.call_id, now_s, effects) {
             true => PendingEntryState::Awaited,
             false => PendingEntryState::Settled,
         };
@@ -97,12 +97,12 @@ impl QueuedOp {
     /// Whether the operation at the head of its queue may run. The first call begins its start
     /// delay.
     pub(super) fn check_ready(&mut self, now: Mono) -> bool {
-        let delay = self.order.start_delay_ms();
-        if self.not_before.is_none() && delay > 0 && !self.again {
+        let delay = self.command.start_delay_ms();
+        if self.not_before.is_none() && delay > 0 && !self.is_repeat {
             self.not_before = Some(now.plus(delay));
         }
-        self.waited = self.not_before.is_none_or(|at| at <= now);
-        self.waited && self.entry == PendingEntryState::Settled && self.unaware_of.is_none()
+        self.delay_elapsed = self.not_before.is_none_or(|at| at <= now);
+        self.delay_elapsed && self.entry == PendingEntryState::Settled && self.unseen_stop.is_none()
     }
 }
 
@@ -110,9 +110,9 @@ impl Resource {
     /// Whether the operation with this key is running, queued or recurring.
     pub(super) fn has_operation(&self, key: &TransitionKey) -> bool {
         let running = self.running.as_ref().filter(|running| !running.dropped);
-        let mut once = running.map(|r| &r.op).into_iter().chain(&self.queue);
+        let mut one_time = running.map(|r| &r.op).into_iter().chain(&self.queue);
         let mut repeated = self.recurring.values();
-        once.any(|op| op.order.key == *key) || repeated.any(|r| r.order.key == *key)
+        one_time.any(|op| op.command.key == *key) || repeated.any(|r| r.command.key == *key)
     }
 
     /// Whether a non-recurring operation newer than this call has been reported as pending and has
@@ -121,8 +121,8 @@ impl Resource {
         let running = self.running.as_ref().map(|running| &running.op);
         let mut ops = running.into_iter().chain(&self.queue);
         ops.any(|op| {
-            let once = !op.order.recurring() && is_reported_pending(&op.order);
-            once && op.entry != PendingEntryState::Due && op.call_id > call_id
+            let is_pending_one_time = !op.command.recurring() && is_reported_pending(&op.command);
+            is_pending_one_time && op.entry != PendingEntryState::Due && op.call_id > call_id
         })
     }
 
@@ -136,35 +136,36 @@ impl Resource {
     pub(super) fn add_recurring(
         &mut self,
         now: Now,
-        order: OperationCommand,
+        command: OperationCommand,
         call_id: i64,
-        turn: u64,
+        sequence: u64,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        if let Some(existing) = self.recurring.get_mut(&order.op) {
-            existing.merge(order.clone(), call_id, now.mono);
-            report_pending(&order, call_id, now.wall_s, effects);
+        if let Some(existing) = self.recurring.get_mut(&command.op) {
+            existing.merge(command.clone(), call_id, now.mono);
+            report_pending(&command, call_id, now.wall_s, effects);
             return true;
         }
-        let mut recurring = RecurringOp::new(order.clone(), call_id, now.mono);
+        let mut recurring = RecurringOp::new(command.clone(), call_id, now.mono);
         if let Some(outcome) = recurring.synthetic_success() {
-            let mut execution = build_execution(&order, call_id, &outcome, Some(now.wall_s), None);
-            execution.digests = digests::digests(&order, None);
+            let mut execution =
+                build_execution(&command, call_id, &outcome, Some(now.wall_s), None);
+            execution.digests = digests::digests(&command, None);
             effects.push(Effect::Report(Box::new(Report::Result(execution))));
         } else {
-            report_pending(&order, call_id, now.wall_s, effects);
+            report_pending(&command, call_id, now.wall_s, effects);
         }
-        if order.start_delay_ms() == 0 {
+        if command.start_delay_ms() == 0 {
             recurring.due = None;
             self.queue.push_back(QueuedOp::new(
-                order.clone(),
+                command.clone(),
                 call_id,
-                turn,
+                sequence,
                 now.mono,
                 PendingEntryState::Settled,
             ));
         }
-        self.recurring.insert(order.op, recurring);
+        self.recurring.insert(command.op, recurring);
         false
     }
 
@@ -174,7 +175,7 @@ impl Resource {
         for (op, recurring) in std::mem::take(&mut self.recurring) {
             self.drop_recurring(&op, effects);
             effects.push(cancellation_report(
-                &recurring.order,
+                &recurring.command,
                 recurring.call_id,
                 None,
             ));
@@ -182,10 +183,10 @@ impl Resource {
     }
 
     pub(super) fn drop_recurring(&mut self, op: &OpKey, effects: &mut Vec<Effect>) {
-        self.queue.retain(|queued| queued.order.op != *op);
-        self.memory.remove_cancelled(op);
+        self.queue.retain(|queued| queued.command.op != *op);
+        self.history.remove_cancelled(op);
         if let Some(running) = &mut self.running
-            && running.op.order.op == *op
+            && running.op.command.op == *op
         {
             running.dropped = true;
             effects.push(Effect::Kill(running.run));
@@ -199,11 +200,11 @@ impl Resource {
         effects: &mut Vec<Effect>,
     ) -> Option<()> {
         if let Some(recurring) = self.recurring.remove(op) {
-            let (order, call_id) = (&recurring.order, recurring.call_id);
-            let recorded = self.memory.has_recorded(order, call_id);
+            let (command, call_id) = (&recurring.command, recurring.call_id);
+            let recorded = self.history.has_recorded(command, call_id);
             self.drop_recurring(op, effects);
             effects.push(match recorded {
-                true => cancellation_report(order, call_id, Some(by.clone())),
+                true => cancellation_report(command, call_id, Some(by.clone())),
                 false => unrecorded_cancellation_report(op.clone(), by.clone()),
             });
             return Some(());
@@ -211,10 +212,14 @@ impl Resource {
         if op.interval_ms > 0 {
             return None;
         }
-        if let Some(at) = self.queue.iter().position(|queued| queued.order.op == *op) {
+        if let Some(at) = self
+            .queue
+            .iter()
+            .position(|queued| queued.command.op == *op)
+        {
             let queued = self.queue.remove(at)?;
             effects.push(cancellation_report(
-                &queued.order,
+                &queued.command,
                 queued.call_id,
                 Some(by.clone()),
             ));
@@ -223,11 +228,11 @@ impl Resource {
         let running = self
             .running
             .as_mut()
-            .filter(|running| running.op.order.op == *op)?;
+            .filter(|running| running.op.command.op == *op)?;
         running.dropped = true;
         effects.push(Effect::Kill(running.run));
         effects.push(cancellation_report(
-            &running.op.order,
+            &running.op.command,
             running.op.call_id,
             Some(by.clone()),
         ));
@@ -236,21 +241,21 @@ impl Resource {
 
     pub(super) fn start_next(&mut self, now: Mono, run: RunId, effects: &mut Vec<Effect>) {
         let mut op = self.queue.pop_front().expect("a ready resource has a head");
-        if op.order.op.task == Verb::Stop {
-            op.order.params = self.memory.stop_parameters(&op.order);
+        if op.command.op.task == Verb::Stop {
+            op.command.params = self.history.stop_parameters(&op.command);
         }
-        let order = &op.order;
-        if order.agent.kind.starts_with("IPaddr") {
-            self.last_order = Some(Box::new(order.clone()));
+        let command = &op.command;
+        if command.agent.kind.starts_with("IPaddr") {
+            self.last_command = Some(Box::new(command.clone()));
         }
-        self.memory.record_run_start(order);
-        self.memory.notify_guard(&order.op.rsc, effects);
-        effects.push(if order.agent.is_fencing() {
-            Effect::Device(run, device_task(order))
-        } else if order.agent.is_connection() {
-            Effect::Link(run, Box::new(order.clone()))
+        self.history.record_run_start(command);
+        self.history.notify_guard(&command.op.rsc, effects);
+        effects.push(if command.agent.is_fencing() {
+            Effect::Device(run, device_task(command))
+        } else if command.agent.is_connection() {
+            Effect::Link(run, Box::new(command.clone()))
         } else {
-            Effect::Run(run, build_invocation(order))
+            Effect::Run(run, build_invocation(command))
         });
         let queue_ms = now.since(op.queued);
         self.running = Some(RunningOp {
@@ -262,31 +267,31 @@ impl Resource {
     }
 }
 
-fn build_invocation(order: &OperationCommand) -> Invocation {
+fn build_invocation(command: &OperationCommand) -> Invocation {
     Invocation {
-        agent: order.agent.clone(),
-        rsc: order.op.rsc.clone(),
-        task: order.op.task.clone(),
-        params: order.params.clone(),
-        timeout_ms: order.timeout_ms(),
-        kill_process_only: order.meta("on_fail") == Some("block"),
+        agent: command.agent.clone(),
+        rsc: command.op.rsc.clone(),
+        task: command.op.task.clone(),
+        params: command.params.clone(),
+        timeout_ms: command.timeout_ms(),
+        kill_process_only: command.meta("on_fail") == Some("block"),
     }
 }
 
-fn device_task(order: &OperationCommand) -> DeviceTask {
+fn device_task(command: &OperationCommand) -> DeviceTask {
     // The device's own monitor timeout overrides the operation's. // rules/cluster §14.2
-    let own = order
+    let device_timeout = command
         .param("pcmk_monitor_timeout")
-        .filter(|_| order.recurring());
-    let own = own
+        .filter(|_| command.recurring());
+    let device_timeout = device_timeout
         .map(|text| crate::terms::span::ms_or_zero(Some(text)))
         .filter(|ms| *ms > 0);
     DeviceTask {
-        device: RscId::from(order.op.rsc.base()),
-        agent: order.agent.clone(),
-        task: order.op.task.clone(),
-        recurring: order.recurring(),
-        params: order.params.clone(),
-        timeout_ms: own.unwrap_or(order.timeout_ms()),
+        device: RscId::from(command.op.rsc.base()),
+        agent: command.agent.clone(),
+        task: command.op.task.clone(),
+        recurring: command.recurring(),
+        params: command.params.clone(),
+        timeout_ms: device_timeout.unwrap_or(command.timeout_ms()),
     }
 }

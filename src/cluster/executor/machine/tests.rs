@@ -6,14 +6,14 @@ use crate::terms::NodeName;
 
 mod coordinators;
 
-struct Play {
+struct Harness {
     machine: Machine,
     transition: i64,
     metadata: bool,
     guard: bool,
 }
 
-impl Play {
+impl Harness {
     fn new() -> Self {
         Self {
             machine: Machine::new(2, 1),
@@ -23,7 +23,7 @@ impl Play {
         }
     }
 
-    fn at(&mut self, ms: u64, event: Event) -> String {
+    fn step_at(&mut self, ms: u64, event: Event) -> String {
         let mut effects = Vec::new();
         let now = Now {
             mono: Mono(ms),
@@ -45,13 +45,13 @@ impl Play {
                 format!("run {} {} {}{plain}", run.0, call.rsc, call.task)
             }
             Effect::Device(run, task) => {
-                let often = if task.recurring { " again" } else { "" };
+                let suffix = if task.recurring { " again" } else { "" };
                 format!(
-                    "device {} {} {}{often} {}",
+                    "device {} {} {}{suffix} {}",
                     run.0, task.device, task.task, task.timeout_ms
                 )
             }
-            Effect::Link(run, order) => format!("link {} {}", run.0, order.op),
+            Effect::Link(run, command) => format!("link {} {}", run.0, command.op),
             Effect::Kill(run) => format!("kill {}", run.0),
             Effect::KillGroup(rsc) => format!("kill group {rsc}"),
             Effect::MayRun(_) | Effect::Gone(_) if !self.guard => return None,
@@ -59,11 +59,13 @@ impl Play {
             Effect::Gone(rsc) => format!("gone {rsc}"),
             Effect::ReadMetadata(_) if !self.metadata => return None,
             Effect::ReadMetadata(agent) => format!("read {agent}"),
-            Effect::Refused(op, why) => format!("refused {op}: {why}"),
+            Effect::Refused(op, reason) => format!("refused {op}: {reason}"),
             Effect::Report(report) => match &**report {
                 Report::Pending(x) => format!("pending {} #{}", x.op, x.ticket),
                 Report::Result(x) => show_result("result", x),
-                Report::NotDone { key, why } => format!("not done {}: {why}", key.action),
+                Report::NotDone { key, why: reason } => {
+                    format!("not done {}: {reason}", key.action)
+                }
                 Report::Cancelled {
                     op, call_id, by, ..
                 } => {
@@ -84,7 +86,7 @@ impl Play {
         })
     }
 
-    fn order(&mut self, term: u64, op: &str, params: &str) -> Event {
+    fn command(&mut self, term: u64, op: &str, params: &str) -> Event {
         let op: OpKey = op.parse().expect("an operation key");
         self.transition += 1;
         let mut all: Vec<(String, String)> = vec![("CRM_meta_timeout".into(), "20000".into())];
@@ -121,23 +123,23 @@ impl Play {
     }
 
     /// Returns a command that requires a pending entry.
-    fn announced(&mut self, term: u64, op: &str) -> Event {
-        let mut order = self.order(term, op, "");
-        if let Event::Command(command) = &mut order
-            && let Command::Execute(order) = &mut **command
+    fn command_with_pending_entry(&mut self, term: u64, op: &str) -> Event {
+        let mut event = self.command(term, op, "");
+        if let Event::Command(command) = &mut event
+            && let Command::Execute(event) = &mut **command
         {
-            order.pending = PendingWriteMode::Report;
+            event.pending = PendingWriteMode::Report;
         }
-        order
+        event
     }
 
-    fn go(&mut self, ms: u64, op: &str, params: &str) -> String {
-        let order = self.order(1, op, params);
-        self.at(ms, order)
+    fn execute(&mut self, ms: u64, op: &str, params: &str) -> String {
+        let command = self.command(1, op, params);
+        self.step_at(ms, command)
     }
 
-    fn end(&mut self, ms: u64, run: u64, rc: i32) -> String {
-        self.at(ms, Event::Ended(RunId(run), Outcome::done(rc)))
+    fn finish_run(&mut self, ms: u64, run: u64, rc: i32) -> String {
+        self.step_at(ms, Event::Ended(RunId(run), Outcome::done(rc)))
     }
 
     fn cancel(&mut self, ms: u64, op: &str) -> String {
@@ -148,7 +150,7 @@ impl Play {
             uuid: "u".into(),
         };
         let op = op.parse().expect("an operation key");
-        self.at(
+        self.step_at(
             ms,
             Event::Command(Box::new(Command::Cancel {
                 term: Term(1),
@@ -159,7 +161,7 @@ impl Play {
     }
 }
 
-fn show_result(word: &str, x: &Execution) -> String {
+fn show_result(prefix: &str, x: &Execution) -> String {
     let reason = if x.exit_reason.is_empty() {
         String::new()
     } else {
@@ -167,7 +169,7 @@ fn show_result(word: &str, x: &Execution) -> String {
     };
     let changed = x.last_rc_change_s.unwrap_or(0);
     format!(
-        "{word} {} #{} {}:{} @{changed}{reason}",
+        "{prefix} {} #{} {}:{} @{changed}{reason}",
         x.op,
         x.call_id,
         x.status.code(),
@@ -178,59 +180,65 @@ fn show_result(word: &str, x: &Execution) -> String {
 // rules/cluster §14.1
 #[test]
 fn operations_are_serial_per_resource_and_parallel_across_resources() {
-    let mut play = Play::new();
-    assert_eq!(play.go(0, "a_start_0", ""), "run 1 a start");
-    assert_eq!(play.go(1, "a_promote_0", ""), "");
-    assert_eq!(play.go(2, "b_start_0", ""), "run 2 b start");
+    let mut harness = Harness::new();
+    assert_eq!(harness.execute(0, "a_start_0", ""), "run 1 a start");
+    assert_eq!(harness.execute(1, "a_promote_0", ""), "");
+    assert_eq!(harness.execute(2, "b_start_0", ""), "run 2 b start");
     assert_eq!(
-        play.go(3, "c_start_0", ""),
+        harness.execute(3, "c_start_0", ""),
         "",
         "the concurrency limit is two"
     );
     assert_eq!(
-        play.go(3, "d_stop_0", ""),
+        harness.execute(3, "d_stop_0", ""),
         "run 3 d stop",
         "stops are exempt from the limit"
     );
-    assert_eq!(play.end(40, 1, 0), "");
-    play.at(
+    assert_eq!(harness.finish_run(40, 1, 0), "");
+    harness.step_at(
         41,
         Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
     );
     assert_eq!(
-        play.end(50, 3, 0),
+        harness.finish_run(50, 3, 0),
         "result d_stop_0 #5 0:0 @1000; run 4 a promote"
     );
     assert_eq!(
-        play.end(60, 2, 0),
+        harness.finish_run(60, 2, 0),
         "result b_start_0 #3 0:0 @1000; run 5 c start"
     );
 }
 
 #[test]
 fn recurring_reports_first_and_changed_results_and_ends_on_stop() {
-    let mut play = Play::new();
-    assert_eq!(play.go(0, "a_monitor_10000", "p=1"), "run 1 a monitor p=1");
-    assert_eq!(play.end(100, 1, 0), "result a_monitor_10000 #1 0:0 @1000");
+    let mut harness = Harness::new();
     assert_eq!(
-        play.machine.next_wake(),
+        harness.execute(0, "a_monitor_10000", "p=1"),
+        "run 1 a monitor p=1"
+    );
+    assert_eq!(
+        harness.finish_run(100, 1, 0),
+        "result a_monitor_10000 #1 0:0 @1000"
+    );
+    assert_eq!(
+        harness.machine.next_wake(),
         Some(Mono(10_100)),
         "the interval counts from the end of the run"
     );
-    assert_eq!(play.at(10_100, Event::Tick), "run 2 a monitor p=1");
+    assert_eq!(harness.step_at(10_100, Event::Tick), "run 2 a monitor p=1");
     assert_eq!(
-        play.end(10_200, 2, 0),
+        harness.finish_run(10_200, 2, 0),
         "",
         "an unchanged result is not reported"
     );
-    assert_eq!(play.at(20_200, Event::Tick), "run 3 a monitor p=1");
+    assert_eq!(harness.step_at(20_200, Event::Tick), "run 3 a monitor p=1");
     assert_eq!(
-        play.end(20_300, 3, 7),
+        harness.finish_run(20_300, 3, 7),
         "result a_monitor_10000 #1 0:7 @1020"
     );
-    assert_eq!(play.at(30_300, Event::Tick), "run 4 a monitor p=1");
+    assert_eq!(harness.step_at(30_300, Event::Tick), "run 4 a monitor p=1");
     assert_eq!(
-        play.go(30_400, "a_stop_0", ""),
+        harness.execute(30_400, "a_stop_0", ""),
         "kill 4; cancelled a_monitor_10000 #1",
         "a running monitor does not hold up the stop"
     );
@@ -239,71 +247,80 @@ fn recurring_reports_first_and_changed_results_and_ends_on_stop() {
         ..Outcome::done(0)
     };
     assert_eq!(
-        play.at(30_401, Event::Ended(RunId(4), killed)),
+        harness.step_at(30_401, Event::Ended(RunId(4), killed)),
         "run 5 a stop p=1"
     );
-    assert_eq!(play.end(30_500, 5, 0), "result a_stop_0 #2 0:0 @1030");
-    assert_eq!(play.machine.next_wake(), None);
+    assert_eq!(
+        harness.finish_run(30_500, 5, 0),
+        "result a_stop_0 #2 0:0 @1030"
+    );
+    assert_eq!(harness.machine.next_wake(), None);
 }
 
 #[test]
 fn duplicate_recurring_operation_is_merged() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_10000", "");
-    assert_eq!(play.end(100, 1, 0), "result a_monitor_10000 #1 0:0 @1000");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_10000", "");
     assert_eq!(
-        play.go(200, "a_monitor_10000", ""),
+        harness.finish_run(100, 1, 0),
+        "result a_monitor_10000 #1 0:0 @1000"
+    );
+    assert_eq!(
+        harness.execute(200, "a_monitor_10000", ""),
         "run 2 a monitor",
         "a merge runs a waiting monitor immediately"
     );
-    assert_eq!(play.end(300, 2, 0), "result a_monitor_10000 #2 0:0 @1000");
+    assert_eq!(
+        harness.finish_run(300, 2, 0),
+        "result a_monitor_10000 #2 0:0 @1000"
+    );
 }
 
 #[test]
 fn merged_command_updates_parameters() {
     // If recorded with the old parameters' digest, it would be rescheduled forever.
-    let mut play = Play::new();
-    play.go(0, "a_monitor_10000", "p=1");
-    play.end(100, 1, 0);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_10000", "p=1");
+    harness.finish_run(100, 1, 0);
     assert_eq!(
-        play.go(200, "a_monitor_10000", "p=2"),
+        harness.execute(200, "a_monitor_10000", "p=2"),
         "run 2 a monitor p=2"
     );
 }
 
 #[test]
 fn cancels_waiting_running_and_unknown_operations() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_10000", "");
-    play.end(100, 1, 0);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_10000", "");
+    harness.finish_run(100, 1, 0);
     assert_eq!(
-        play.cancel(200, "a_monitor_10000"),
+        harness.cancel(200, "a_monitor_10000"),
         "cancelled a_monitor_10000 #1 by 99"
     );
-    assert_eq!(play.machine.next_wake(), None);
+    assert_eq!(harness.machine.next_wake(), None);
     assert_eq!(
-        play.cancel(300, "a_monitor_10000"),
+        harness.cancel(300, "a_monitor_10000"),
         "cancelled a_monitor_10000 by 99"
     );
-    play.go(400, "a_monitor_5000", "");
+    harness.execute(400, "a_monitor_5000", "");
     assert_eq!(
-        play.cancel(500, "a_monitor_5000"),
+        harness.cancel(500, "a_monitor_5000"),
         "kill 2; cancelled a_monitor_5000 by 99"
     );
     let killed = Outcome {
         killed: true,
         ..Outcome::done(0)
     };
-    assert_eq!(play.at(600, Event::Ended(RunId(2), killed)), "");
+    assert_eq!(harness.step_at(600, Event::Ended(RunId(2), killed)), "");
 }
 
 #[test]
 fn cancel_without_recorded_success_removes_any_entry_with_its_id() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_5000", "");
-    play.end(100, 1, 1);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_5000", "");
+    harness.finish_run(100, 1, 1);
     assert_eq!(
-        play.cancel(200, "a_monitor_5000"),
+        harness.cancel(200, "a_monitor_5000"),
         "cancelled a_monitor_5000 by 99",
         "a failure is recorded under another id, so an earlier command's entry must be removed"
     );
@@ -311,34 +328,34 @@ fn cancel_without_recorded_success_removes_any_entry_with_its_id() {
 
 #[test]
 fn stop_uses_start_parameters() {
-    let mut play = Play::new();
-    play.go(0, "a_start_0", "ip=1.1.1.1");
-    play.end(1, 1, 0);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_start_0", "ip=1.1.1.1");
+    harness.finish_run(1, 1, 0);
     assert_eq!(
-        play.go(2, "a_stop_0", "ip=2.2.2.2"),
+        harness.execute(2, "a_stop_0", "ip=2.2.2.2"),
         "run 2 a stop ip=1.1.1.1"
     );
 }
 
 #[test]
 fn only_failures_record_an_exit_reason() {
-    let mut play = Play::new();
-    play.go(0, "a_stop_0", "");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_stop_0", "");
     let failed = Outcome {
         reason: Some("will not".into()),
         ..Outcome::done(1)
     };
     assert_eq!(
-        play.at(1, Event::Ended(RunId(1), failed)),
+        harness.step_at(1, Event::Ended(RunId(1), failed)),
         "result a_stop_0 #1 0:1 @1000 'will not'"
     );
-    play.go(2, "b_stop_0", "");
+    harness.execute(2, "b_stop_0", "");
     let chatty = Outcome {
         reason: Some("fine".into()),
         ..Outcome::done(0)
     };
     assert_eq!(
-        play.at(3, Event::Ended(RunId(2), chatty)),
+        harness.step_at(3, Event::Ended(RunId(2), chatty)),
         "result b_stop_0 #2 0:0 @1000"
     );
 }
@@ -346,88 +363,101 @@ fn only_failures_record_an_exit_reason() {
 // rules/cluster §13.2
 #[test]
 fn start_delay_holds_the_queue_and_a_long_one_is_confirmed_at_once() {
-    let mut play = Play::new();
-    assert_eq!(play.go(0, "a_stop_0", "CRM_meta_start_delay=500"), "");
-    assert_eq!(play.go(1, "a_meta-data_0", ""), "");
-    assert_eq!(play.machine.next_wake(), Some(Mono(500)));
-    assert_eq!(play.at(500, Event::Tick), "run 1 a stop");
+    let mut harness = Harness::new();
     assert_eq!(
-        play.go(600, "b_monitor_1000", "CRM_meta_start_delay=600000"),
+        harness.execute(0, "a_stop_0", "CRM_meta_start_delay=500"),
+        ""
+    );
+    assert_eq!(harness.execute(1, "a_meta-data_0", ""), "");
+    assert_eq!(harness.machine.next_wake(), Some(Mono(500)));
+    assert_eq!(harness.step_at(500, Event::Tick), "run 1 a stop");
+    assert_eq!(
+        harness.execute(600, "b_monitor_1000", "CRM_meta_start_delay=600000"),
         "result b_monitor_1000 #3 0:0 @1000"
     );
-    assert_eq!(play.machine.next_wake(), Some(Mono(600_600)));
+    assert_eq!(harness.machine.next_wake(), Some(Mono(600_600)));
 }
 
 #[test]
 fn operation_waiting_for_a_slot_sets_no_timer() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_0", "");
-    play.go(0, "b_monitor_0", "");
-    assert_eq!(play.go(0, "c_monitor_0", "CRM_meta_start_delay=500"), "");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_0", "");
+    harness.execute(0, "b_monitor_0", "");
     assert_eq!(
-        play.at(500, Event::Tick),
+        harness.execute(0, "c_monitor_0", "CRM_meta_start_delay=500"),
+        ""
+    );
+    assert_eq!(
+        harness.step_at(500, Event::Tick),
         "",
         "the delay has elapsed, but the concurrency limit is reached"
     );
-    assert_eq!(play.machine.next_wake(), None);
+    assert_eq!(harness.machine.next_wake(), None);
 }
 
 // rules/cluster §13.5, §13.6
 #[test]
 fn quorum_loss_reports_known_results() {
-    let mut play = Play::new();
-    play.go(0, "a_start_0", "");
-    play.at(
+    let mut harness = Harness::new();
+    harness.execute(0, "a_start_0", "");
+    harness.step_at(
         0,
         Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
     );
-    play.end(1, 1, 0);
-    play.go(2, "a_monitor_10000", "");
-    play.end(3, 2, 0);
-    play.go(4, "b_monitor_0", "CRM_meta_op_target_rc=7");
-    play.end(5, 3, 7);
-    play.go(6, "a_monitor_20000", "");
-    play.end(7, 4, 1);
+    harness.finish_run(1, 1, 0);
+    harness.execute(2, "a_monitor_10000", "");
+    harness.finish_run(3, 2, 0);
+    harness.execute(4, "b_monitor_0", "CRM_meta_op_target_rc=7");
+    harness.finish_run(5, 3, 7);
+    harness.execute(6, "a_monitor_20000", "");
+    harness.finish_run(7, 4, 1);
     assert_eq!(
-        play.at(9, Event::Alone),
+        harness.step_at(9, Event::Alone),
         "known: a_monitor_20000 #4 0:1 @1000, a_start_0 #1 0:0 @1000, a_monitor_10000 #2 0:0 @1000, \
          b_monitor_0 #3 0:7 @1000"
     );
-    assert_eq!(play.machine.active(), [RscId::from("a")]);
+    assert_eq!(harness.machine.active(), [RscId::from("a")]);
     // The failure has been recovered.
-    play.go(10, "a_stop_0", "");
-    play.end(11, 5, 0);
+    harness.execute(10, "a_stop_0", "");
+    harness.finish_run(11, 5, 0);
     assert_eq!(
-        play.at(12, Event::Alone),
+        harness.step_at(12, Event::Alone),
         "known: a_stop_0 #5 0:0 @1000, b_monitor_0 #3 0:7 @1000"
     );
 }
 
 #[test]
 fn nothing_is_started_without_a_lease() {
-    let mut play = Play::new();
-    play.at(0, Event::Lease(Mono(100)));
-    assert_eq!(play.go(99, "a_start_0", ""), "run 1 a start");
-    assert_eq!(play.go(100, "b_start_0", ""), "", "the lease has expired");
-    play.at(
+    let mut harness = Harness::new();
+    harness.step_at(0, Event::Lease(Mono(100)));
+    assert_eq!(harness.execute(99, "a_start_0", ""), "run 1 a start");
+    assert_eq!(
+        harness.execute(100, "b_start_0", ""),
+        "",
+        "the lease has expired"
+    );
+    harness.step_at(
         100,
         Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
     );
-    assert_eq!(play.at(150, Event::Lease(Mono(200))), "run 2 b start");
-    play.end(160, 1, 0);
     assert_eq!(
-        play.go(210, "a_stop_0", ""),
+        harness.step_at(150, Event::Lease(Mono(200))),
+        "run 2 b start"
+    );
+    harness.finish_run(160, 1, 0);
+    assert_eq!(
+        harness.execute(210, "a_stop_0", ""),
         "run 3 a stop",
         "a stop needs no lease"
     );
-    play.go(220, "c_start_0", "");
-    let told = play.at(230, Event::Alone);
+    harness.execute(220, "c_start_0", "");
+    let effects = harness.step_at(230, Event::Alone);
     assert!(
-        told.contains("c_start_0"),
-        "the queued start is reported as rejected: {told}"
+        effects.contains("c_start_0"),
+        "the queued start is reported as rejected: {effects}"
     );
     assert_eq!(
-        play.at(240, Event::Lease(Mono(400))),
+        harness.step_at(240, Event::Lease(Mono(400))),
         "",
         "the queued start was dropped"
     );
@@ -436,13 +466,13 @@ fn nothing_is_started_without_a_lease() {
 // rules/cluster §13.3
 #[test]
 fn result_waits_for_first_metadata_read() {
-    let mut play = Play::new();
-    play.metadata = true;
+    let mut harness = Harness::new();
+    harness.metadata = true;
     assert_eq!(
-        play.go(0, "a_start_0", "p=1"),
+        harness.execute(0, "a_start_0", "p=1"),
         "read ocf:heartbeat:Dummy; run 1 a start p=1"
     );
-    assert_eq!(play.end(1, 1, 0), "");
+    assert_eq!(harness.finish_run(1, 1, 0), "");
     let metadata = Metadata {
         parameters: vec![Parameter::named("p"), Parameter::named("passwd")],
         actions: vec!["start".into(), "reload-agent".into()],
@@ -454,7 +484,7 @@ fn result_waits_for_first_metadata_read() {
     };
     let mut effects = Vec::new();
     let event = Event::Metadata(agent, Some(Arc::new(metadata)));
-    play.machine.step(now, event, &mut effects);
+    harness.machine.step(now, event, &mut effects);
     let [Effect::Report(report)] = effects.as_slice() else {
         panic!("{effects:?}")
     };
@@ -469,7 +499,7 @@ fn result_waits_for_first_metadata_read() {
     );
     assert_eq!(execution.digests.secure, Some((" passwd ".into(), digest)));
     assert_eq!(
-        play.go(3, "a_stop_0", ""),
+        harness.execute(3, "a_stop_0", ""),
         "run 2 a stop p=1",
         "a stop reads no metadata"
     );
@@ -477,71 +507,78 @@ fn result_waits_for_first_metadata_read() {
 
 #[test]
 fn leaving_rejects_starts_and_kill_all_kills_agents() {
-    let mut play = Play::new();
-    play.go(0, "a_stop_0", "");
-    play.at(1, Event::Leaving);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_stop_0", "");
+    harness.step_at(1, Event::Leaving);
     assert_eq!(
-        play.go(2, "b_start_0", ""),
+        harness.execute(2, "b_start_0", ""),
         "refused b_start_0: this node is leaving the cluster and rejects new starts; \
          not done 2: b_start_0: this node is leaving the cluster and rejects new starts"
     );
-    assert_eq!(play.at(3, Event::KillAll), "kill 1; kill group a");
+    assert_eq!(harness.step_at(3, Event::KillAll), "kill 1; kill group a");
 }
 
 #[test]
 fn kill_all_still_stops_addresses() {
-    let mut play = Play::new();
-    play.go(0, "vip_start_0", "agent=ocf:heartbeat:IPaddr2 ip=10.0.0.1");
-    play.at(
+    let mut harness = Harness::new();
+    harness.execute(0, "vip_start_0", "agent=ocf:heartbeat:IPaddr2 ip=10.0.0.1");
+    harness.step_at(
         0,
         Event::Metadata("ocf:heartbeat:IPaddr2".parse().expect("agent"), None),
     );
-    play.end(1, 1, 0);
+    harness.finish_run(1, 1, 0);
     assert_eq!(
-        play.at(2, Event::KillAll),
+        harness.step_at(2, Event::KillAll),
         "kill group vip; run 2 vip stop ip=10.0.0.1"
     );
 }
 
 #[test]
 fn guard_is_notified_before_start_runs() {
-    let mut play = Play::new();
-    play.guard = true;
+    let mut harness = Harness::new();
+    harness.guard = true;
     assert_eq!(
-        play.go(0, "db_start_0", "a=1"),
+        harness.execute(0, "db_start_0", "a=1"),
         "may run db until stop; run 1 db start a=1"
     );
-    let ended = play.end(10, 1, 1);
+    let output = harness.finish_run(10, 1, 1);
     assert!(
-        !ended.contains("gone"),
+        !output.contains("gone"),
         "a failed start may have left the resource active"
     );
-    play.go(20, "db_stop_0", "a=1");
-    assert!(play.end(30, 2, 0).starts_with("gone db"));
+    harness.execute(20, "db_stop_0", "a=1");
+    assert!(harness.finish_run(30, 2, 0).starts_with("gone db"));
 }
 
 #[test]
 fn guard_is_notified_only_of_conclusive_probes() {
-    let mut play = Play::new();
-    play.guard = true;
-    play.go(0, "a_monitor_0", "");
-    assert!(play.end(10, 1, 7).starts_with("gone a"));
-    play.go(20, "b_monitor_0", "");
-    assert!(play.end(30, 2, 0).starts_with("may run b until stop"));
-    play.go(40, "c_monitor_0", "");
-    let unclear = play.end(50, 3, 1);
+    let mut harness = Harness::new();
+    harness.guard = true;
+    harness.execute(0, "a_monitor_0", "");
+    assert!(harness.finish_run(10, 1, 7).starts_with("gone a"));
+    harness.execute(20, "b_monitor_0", "");
+    assert!(
+        harness
+            .finish_run(30, 2, 0)
+            .starts_with("may run b until stop")
+    );
+    harness.execute(40, "c_monitor_0", "");
+    let unclear = harness.finish_run(50, 3, 1);
     assert!(!unclear.contains("gone") && !unclear.contains("may run"));
 }
 
 #[test]
 fn fence_devices_go_to_the_fencer() {
-    let mut play = Play::new();
+    let mut harness = Harness::new();
     let probe = "agent=stonith:fence_x CRM_meta_op_target_rc=7";
-    assert_eq!(play.go(0, "f_monitor_0", probe), "device 1 f monitor 20000");
-    let monitor = "agent=stonith:fence_x pcmk_monitor_timeout=5s";
-    play.end(1, 1, 7);
     assert_eq!(
-        play.go(2, "f_monitor_60000", monitor),
+        harness.execute(0, "f_monitor_0", probe),
+        "device 1 f monitor 20000"
+    );
+    let monitor = "agent=stonith:fence_x pcmk_monitor_timeout=5s";
+    harness.finish_run(1, 1, 7);
+    assert_eq!(
+        harness.execute(2, "f_monitor_60000", monitor),
         "device 2 f monitor again 5000"
     );
 }
@@ -561,66 +598,75 @@ fn forget(rsc: &str) -> Event {
 
 #[test]
 fn forget_keeps_awaited_operations() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_0", "");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_0", "");
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
-    play.at(0, Event::Metadata(agent, None));
-    play.go(0, "a_monitor_10000", "");
-    play.go(0, "b_monitor_0", "");
-    play.go(0, "c_monitor_0", "");
-    assert_eq!(play.at(1, forget("c")), "forgotten c");
-    assert_eq!(play.at(2, forget("a")), "forgotten a");
+    harness.step_at(0, Event::Metadata(agent, None));
+    harness.execute(0, "a_monitor_10000", "");
+    harness.execute(0, "b_monitor_0", "");
+    harness.execute(0, "c_monitor_0", "");
+    assert_eq!(harness.step_at(1, forget("c")), "forgotten c");
+    assert_eq!(harness.step_at(2, forget("a")), "forgotten a");
     assert_eq!(
-        play.end(3, 1, 7),
+        harness.finish_run(3, 1, 7),
         "result a_monitor_0 #1 0:7 @1000; run 3 a monitor"
     );
     assert_eq!(
-        play.end(4, 2, 0),
+        harness.finish_run(4, 2, 0),
         "result b_monitor_0 #3 0:0 @1000; run 4 c monitor"
     );
-    assert_eq!(play.end(5, 3, 0), "result a_monitor_10000 #2 0:0 @1000");
-    assert_eq!(play.end(6, 4, 0), "result c_monitor_0 #4 0:0 @1000");
     assert_eq!(
-        play.at(7, forget("a")),
+        harness.finish_run(5, 3, 0),
+        "result a_monitor_10000 #2 0:0 @1000"
+    );
+    assert_eq!(
+        harness.finish_run(6, 4, 0),
+        "result c_monitor_0 #4 0:0 @1000"
+    );
+    assert_eq!(
+        harness.step_at(7, forget("a")),
         "forgotten a",
         "a monitor that has reported a result is removed"
     );
-    assert_eq!(play.machine.next_wake(), None);
+    assert_eq!(harness.machine.next_wake(), None);
 }
 
 #[test]
 fn start_running_during_forget_is_still_recorded() {
-    let mut play = Play::new();
-    play.go(0, "a_start_0", "");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_start_0", "");
     let agent = "ocf:heartbeat:Dummy".parse().expect("an agent");
-    play.at(0, Event::Metadata(agent, None));
-    assert_eq!(play.at(1, forget("a")), "forgotten a");
-    assert_eq!(play.end(2, 1, 0), "result a_start_0 #1 0:0 @1000");
-    assert_eq!(play.machine.active(), [RscId::from("a")]);
+    harness.step_at(0, Event::Metadata(agent, None));
+    assert_eq!(harness.step_at(1, forget("a")), "forgotten a");
+    assert_eq!(harness.finish_run(2, 1, 0), "result a_start_0 #1 0:0 @1000");
+    assert_eq!(harness.machine.active(), [RscId::from("a")]);
 }
 
 #[test]
 fn forget_drops_the_history() {
-    let mut play = Play::new();
-    play.go(0, "a_monitor_10000", "");
-    play.end(1, 1, 0);
-    assert_eq!(play.at(2, forget("a")), "forgotten a");
-    assert_eq!(play.at(3, Event::Alone), "");
-    assert_eq!(play.machine.next_wake(), None);
+    let mut harness = Harness::new();
+    harness.execute(0, "a_monitor_10000", "");
+    harness.finish_run(1, 1, 0);
+    assert_eq!(harness.step_at(2, forget("a")), "forgotten a");
+    assert_eq!(harness.step_at(3, Event::Alone), "");
+    assert_eq!(harness.machine.next_wake(), None);
 }
 
 #[test]
 fn reload_is_recorded_as_start() {
-    let mut play = Play::new();
-    play.metadata = true;
-    play.at(
+    let mut harness = Harness::new();
+    harness.metadata = true;
+    harness.step_at(
         0,
         Event::Metadata("ocf:heartbeat:Dummy".parse().expect("agent"), None),
     );
-    play.go(0, "a_reload-agent_0", "");
-    assert_eq!(play.end(1, 1, 0), "result a_start_0 #1 0:0 @1000");
-    play.go(2, "a_reload-agent_0", "");
-    assert_eq!(play.end(3, 2, 1), "result a_monitor_0 #2 0:1 @1000");
+    harness.execute(0, "a_reload-agent_0", "");
+    assert_eq!(harness.finish_run(1, 1, 0), "result a_start_0 #1 0:0 @1000");
+    harness.execute(2, "a_reload-agent_0", "");
+    assert_eq!(
+        harness.finish_run(3, 2, 1),
+        "result a_monitor_0 #2 0:1 @1000"
+    );
 }
 
 mod random {
@@ -631,7 +677,7 @@ mod random {
     use super::*;
 
     #[derive(Debug, Clone)]
-    enum Move {
+    enum Step {
         Order(usize, usize, u64),
         End(usize, i32),
         Cancel(usize, usize),
@@ -651,23 +697,23 @@ mod random {
         "promote_0",
     ];
 
-    fn moves() -> impl Strategy<Value = Vec<Move>> {
+    fn steps() -> impl Strategy<Value = Vec<Step>> {
         let one = prop_oneof![
-            6 => (0..3usize, 0..OPS.len(), 0..3u64).prop_map(|(r, o, t)| Move::Order(r, o, t)),
-            6 => (0..4usize, 0..3i32).prop_map(|(at, rc)| Move::End(at, rc * 7)),
-            1 => (0..3usize, 3..5usize).prop_map(|(r, o)| Move::Cancel(r, o)),
-            1 => (0..3usize).prop_map(Move::Forget),
-            1 => (1..4u64).prop_map(Move::Term),
-            3 => (1..3000u64).prop_map(Move::Wait),
-            3 => Just(Move::Written),
-            1 => Just(Move::Lost),
+            6 => (0..3usize, 0..OPS.len(), 0..3u64).prop_map(|(r, o, t)| Step::Order(r, o, t)),
+            6 => (0..4usize, 0..3i32).prop_map(|(at, rc)| Step::End(at, rc * 7)),
+            1 => (0..3usize, 3..5usize).prop_map(|(r, o)| Step::Cancel(r, o)),
+            1 => (0..3usize).prop_map(Step::Forget),
+            1 => (1..4u64).prop_map(Step::Term),
+            3 => (1..3000u64).prop_map(Step::Wait),
+            3 => Just(Step::Written),
+            1 => Just(Step::Lost),
         ];
         proptest::collection::vec(one, 1..60)
     }
 
     /// The executor's externally visible state.
     struct World {
-        play: Play,
+        harness: Harness,
         ms: u64,
         newest: u64,
         /// Running agents, as (resource, run).
@@ -675,7 +721,7 @@ mod random {
         /// Pending entries that have not been acknowledged.
         pending: Vec<i64>,
         /// The newest operation of each resource that was reported as pending.
-        told: BTreeMap<RscId, i64>,
+        latest_pending: BTreeMap<RscId, i64>,
     }
 
     impl World {
@@ -685,7 +731,7 @@ mod random {
                 wall_s: 0,
             };
             let mut effects = Vec::new();
-            self.play.machine.step(now, event, &mut effects);
+            self.harness.machine.step(now, event, &mut effects);
             for effect in effects {
                 match effect {
                     Effect::Run(run, call) => {
@@ -697,15 +743,18 @@ mod random {
                         Report::Pending(x) => {
                             self.pending.push(x.ticket);
                             if x.op.interval_ms == 0 {
-                                self.told.insert(x.op.rsc, x.ticket);
+                                self.latest_pending.insert(x.op.rsc, x.ticket);
                             }
                         }
                         Report::Result(x) => {
                             assert!(x.call_id > 0);
-                            let newer = self.told.get(&x.op.rsc).is_some_and(|t| *t > x.call_id);
-                            let one_id = x.op.interval_ms == 0;
+                            let newer = self
+                                .latest_pending
+                                .get(&x.op.rsc)
+                                .is_some_and(|t| *t > x.call_id);
+                            let shares_entry_id = x.op.interval_ms == 0;
                             assert!(
-                                !(one_id && newer),
+                                !(shares_entry_id && newer),
                                 "{} overwrites a newer pending entry",
                                 x.op
                             );
@@ -727,7 +776,7 @@ mod random {
                 .expect("an operation key")
         }
 
-        fn play(&mut self, step: &Move) {
+        fn apply(&mut self, step: &Step) {
             let key = TransitionKey {
                 action: 77,
                 transition: 1,
@@ -735,35 +784,35 @@ mod random {
                 uuid: "u".into(),
             };
             match step {
-                Move::Order(rsc, op, term) => {
+                Step::Order(rsc, op, term) => {
                     let op = Self::key(*rsc, *op).to_string();
-                    let order = self.play.announced(*term, &op);
+                    let command = self.harness.command_with_pending_entry(*term, &op);
                     self.newest = self.newest.max(*term);
-                    self.event(order);
+                    self.event(command);
                 }
-                Move::End(at, rc) if *at < self.running.len() => {
+                Step::End(at, rc) if *at < self.running.len() => {
                     let (_, run) = self.running.remove(*at);
                     self.event(Event::Ended(run, Outcome::done(*rc)));
                 }
-                Move::Cancel(rsc, op) => {
+                Step::Cancel(rsc, op) => {
                     let (op, term) = (Self::key(*rsc, *op), Term(self.newest));
                     self.event(Event::Command(Box::new(Command::Cancel { term, op, key })));
                 }
-                Move::Forget(rsc) => {
+                Step::Forget(rsc) => {
                     let (rsc, term) = (format!("r{rsc}").as_str().into(), Term(self.newest));
                     self.event(Event::Command(Box::new(Command::Forget { term, rsc, key })));
                 }
-                Move::Term(term) => {
+                Step::Term(term) => {
                     self.newest = self.newest.max(*term);
                     self.event(Event::TermSeen(Term(*term)));
                 }
-                Move::Wait(ms) => {
+                Step::Wait(ms) => {
                     self.ms += ms;
                     self.event(Event::Tick);
                 }
-                Move::Written | Move::Lost if !self.pending.is_empty() => {
+                Step::Written | Step::Lost if !self.pending.is_empty() => {
                     let call = self.pending.remove(0);
-                    let written = matches!(step, Move::Written);
+                    let written = matches!(step, Step::Written);
                     let event = if written {
                         Event::PendingWritten
                     } else {
@@ -778,82 +827,91 @@ mod random {
 
     proptest! {
         #[test]
-        fn one_agent_per_resource_and_all_operations_finish(moves in moves()) {
+        fn one_agent_per_resource_and_all_operations_finish(steps in steps()) {
             let mut world = World {
-                play: Play::new(),
+                harness: Harness::new(),
                 ms: 0,
                 newest: 0,
                 running: Vec::new(),
                 pending: Vec::new(),
-                told: BTreeMap::new(),
+                latest_pending: BTreeMap::new(),
             };
-            moves.iter().for_each(|step| world.play(step));
+            steps.iter().for_each(|step| world.apply(step));
             // Once every pending entry is acknowledged and every agent has exited, the executor is
             // idle.
             for _ in 0..200 {
                 if !world.pending.is_empty() {
-                    world.play(&Move::Written);
+                    world.apply(&Step::Written);
                 }
                 if !world.running.is_empty() {
-                    world.play(&Move::End(0, 0));
+                    world.apply(&Step::End(0, 0));
                 }
                 let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
                 world.event(Event::Metadata(agent, None));
             }
-            prop_assert!(!world.play.machine.busy());
+            prop_assert!(!world.harness.machine.busy());
         }
     }
 }
 
 #[test]
 fn connection_runs_no_agent_and_is_monitored_during_migration() {
-    let mut play = Play::new();
+    let mut harness = Harness::new();
     let agent = "agent=ocf:pacemaker:remote";
-    assert_eq!(play.go(0, "r_start_0", agent), "link 1 r_start_0");
-    let described = "ocf:pacemaker:remote".parse().expect("an agent");
-    assert_eq!(play.at(1, Event::Metadata(described, None)), "");
-    assert_eq!(play.end(5, 1, 0), "result r_start_0 #1 0:0 @1000");
+    assert_eq!(harness.execute(0, "r_start_0", agent), "link 1 r_start_0");
+    let agent_name = "ocf:pacemaker:remote".parse().expect("an agent");
+    assert_eq!(harness.step_at(1, Event::Metadata(agent_name, None)), "");
+    assert_eq!(harness.finish_run(5, 1, 0), "result r_start_0 #1 0:0 @1000");
     assert_eq!(
-        play.go(10, "r_monitor_10000", agent),
+        harness.execute(10, "r_monitor_10000", agent),
         "link 2 r_monitor_10000"
     );
-    assert_eq!(play.end(11, 2, 0), "result r_monitor_10000 #2 0:0 @1000");
+    assert_eq!(
+        harness.finish_run(11, 2, 0),
+        "result r_monitor_10000 #2 0:0 @1000"
+    );
     // A known state change triggers the monitor immediately.
     assert_eq!(
-        play.at(20, Event::Look("r".into())),
+        harness.step_at(20, Event::Look("r".into())),
         "link 3 r_monitor_10000"
     );
-    assert_eq!(play.end(21, 3, 1), "result r_monitor_10000 #2 0:1 @1000");
     assert_eq!(
-        play.go(30, "r_migrate_to_0", agent),
+        harness.finish_run(21, 3, 1),
+        "result r_monitor_10000 #2 0:1 @1000"
+    );
+    assert_eq!(
+        harness.execute(30, "r_migrate_to_0", agent),
         "link 4 r_migrate_to_0"
     );
-    play.end(31, 4, 0);
-    assert_eq!(play.at(10_021, Event::Tick), "link 5 r_monitor_10000");
+    harness.finish_run(31, 4, 0);
+    assert_eq!(
+        harness.step_at(10_021, Event::Tick),
+        "link 5 r_monitor_10000"
+    );
 }
 
 #[test]
 fn resource_found_running_by_probe_is_active() {
-    let mut play = Play::new();
+    let mut harness = Harness::new();
     let probe = "agent=ocf:heartbeat:IPaddr2 ip=10.0.0.1 CRM_meta_op_target_rc=7";
-    play.go(0, "vip_monitor_0", probe);
+    harness.execute(0, "vip_monitor_0", probe);
     let agent = "ocf:heartbeat:IPaddr2".parse().expect("an agent");
-    play.at(0, Event::Metadata(agent, None));
-    play.end(1, 1, 0);
-    assert_eq!(play.machine.active(), [RscId::from("vip")]);
-    let ends = "kill group vip; run 2 vip stop ip=10.0.0.1";
-    assert_eq!(play.at(2, Event::KillAll), ends);
+    harness.step_at(0, Event::Metadata(agent, None));
+    harness.finish_run(1, 1, 0);
+    assert_eq!(harness.machine.active(), [RscId::from("vip")]);
+    let expected = "kill group vip; run 2 vip stop ip=10.0.0.1";
+    assert_eq!(harness.step_at(2, Event::KillAll), expected);
 }
 
 #[test]
 fn stop_after_failed_start_uses_its_parameters() {
-    let mut play = Play::new();
-    play.go(0, "a_start_0", "ip=1.1.1.1");
-    play.end(1, 1, 0);
-    play.go(2, "a_stop_0", "ip=2.2.2.2");
-    play.end(3, 2, 0);
-    play.go(4, "a_start_0", "ip=2.2.2.2");
-    play.end(5, 3, 1);
-    let stop = play.go(6, "a_stop_0", "ip=2.2.2.2");
+    let mut harness = Harness::new();
+    harness.execute(0, "a_start_0", "ip=1.1.1.1");
+    harness.finish_run(1, 1, 0);
+    harness.execute(2, "a_stop_0", "ip=2.2.2.2");
+    harness.finish_run(3, 2, 0);
+    harness.execute(4, "a_start_0", "ip=2.2.2.2");
+    harness.finish_run(5, 3, 1);
+    let stop = harness.execute(6, "a_stop_0", "ip=2.2.2.2");
     assert_eq!(stop, "run 4 a stop ip=2.2.2.2");
 }

@@ -5,16 +5,16 @@ use std::os::unix::fs::PermissionsExt;
 use super::*;
 use crate::fencer::{Action, Command, Device, PriorityDelay};
 
-struct Lab {
+struct Fixture {
     dir: tempfile::TempDir,
     handle: Handle,
     out: mpsc::UnboundedReceiver<FencerOutput>,
 }
 
-impl Lab {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let place = FenceAgentEnv {
+        let agent_env = FenceAgentEnv {
             agents: vec![dir.path().to_path_buf()],
             path: "/usr/bin:/bin".into(),
             secrets: dir.path().join("secrets"),
@@ -22,7 +22,7 @@ impl Lab {
         };
         let (handle, out) = start(Config {
             node: "h1".into(),
-            place,
+            place: agent_env,
         });
         Self { dir, handle, out }
     }
@@ -85,8 +85,8 @@ impl Lab {
 
 #[tokio::test]
 async fn the_agent_reads_its_parameters() {
-    let mut lab = Lab::new();
-    let secrets = lab.dir.path().join("secrets/f");
+    let mut fixture = Fixture::new();
+    let secrets = fixture.dir.path().join("secrets/f");
     std::fs::create_dir_all(&secrets).expect("writable");
     std::fs::write(secrets.join("passwd"), "geheim").expect("writable");
     std::fs::write(
@@ -94,7 +94,7 @@ async fn the_agent_reads_its_parameters() {
         crate::xml::digest::bytes(b"geheim"),
     )
     .expect("the file is owned by the test");
-    let outcome = lab
+    let outcome = fixture
         .fence("echo \"$input\" > $here/seen", &[("passwd", "lrm://")])
         .await;
     assert_eq!(
@@ -104,46 +104,49 @@ async fn the_agent_reads_its_parameters() {
             result: Ok(())
         }
     );
-    let seen = std::fs::read_to_string(lab.dir.path().join("seen")).expect("written");
-    assert!(seen.starts_with("action=off\nnodename=h2\n"), "{seen}");
-    assert!(seen.contains("passwd=geheim\n"), "{seen}");
+    let input = std::fs::read_to_string(fixture.dir.path().join("seen")).expect("written");
+    assert!(input.starts_with("action=off\nnodename=h2\n"), "{input}");
+    assert!(input.contains("passwd=geheim\n"), "{input}");
 }
 
 #[tokio::test]
 async fn the_agent_is_told_to_lift_its_own_timeouts() {
     let script = r#"[ "$PCMK_service" = pacemaker-fenced ]"#;
-    assert_eq!(Lab::new().fence(script, &[]).await.result, Ok(()));
+    assert_eq!(Fixture::new().fence(script, &[]).await.result, Ok(()));
 }
 
 #[tokio::test]
 async fn an_agent_that_hangs_proves_nothing() {
-    let mut lab = Lab::new();
-    let outcome = lab
+    let mut fixture = Fixture::new();
+    let outcome = fixture
         .fence("sleep 100", &[("pcmk_off_timeout", "500ms")])
         .await;
-    let why = outcome.result.expect_err("a timeout is not a success");
-    assert!(matches!(why, Failure::TimedOut(_)), "{why:?}");
+    let reason = outcome.result.expect_err("a timeout is not a success");
+    assert!(matches!(reason, Failure::TimedOut(_)), "{reason:?}");
 }
 
 #[tokio::test]
 async fn an_agent_that_crashes_or_is_missing_proves_nothing() {
-    let mut lab = Lab::new();
-    let why = lab
+    let mut fixture = Fixture::new();
+    let reason = fixture
         .fence("kill -SEGV $$", &[])
         .await
         .result
         .expect_err("a crash is a failure");
-    assert!(why.to_string().contains("Segmentation fault"), "{why}");
-    let why = lab
+    assert!(
+        reason.to_string().contains("Segmentation fault"),
+        "{reason}"
+    );
+    let reason = fixture
         .fence("exit 255", &[("a", "b")])
         .await
         .result
         .expect_err("255 is a failure");
-    assert!(why.to_string().contains("exit status 255"), "{why}");
-    let why = lab
+    assert!(reason.to_string().contains("exit status 255"), "{reason}");
+    let reason = fixture
         .fence("exit 0", &[("passwd", "lrm://")])
         .await
         .result
         .expect_err("a missing secret is a failure");
-    assert!(why.to_string().contains("passwd"), "{why}");
+    assert!(reason.to_string().contains("passwd"), "{reason}");
 }

@@ -66,8 +66,8 @@ impl Jobs {
         if levels.is_empty() {
             levels = self.devices.keys().map(|id| vec![id.clone()]).collect();
         }
-        let can_answer = |id: &RscId| self.next_power_call(now, id, &target).is_some();
-        levels.retain(|level| !level.is_empty() && level.iter().all(can_answer));
+        let can_report_power = |id: &RscId| self.next_power_call(now, id, &target).is_some();
+        levels.retain(|level| !level.is_empty() && level.iter().all(can_report_power));
         let query = PowerQuery {
             began: now.mono,
             levels: levels.into_iter().map(VecDeque::from).collect(),
@@ -90,8 +90,8 @@ impl Jobs {
     /// Returns the next agent call for a device, or `None` if it cannot report this node's power
     /// state.
     fn next_power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<PowerCall> {
-        let known = self.devices.get(id)?;
-        let (device, target) = (&known.device, target.as_str());
+        let registered = self.devices.get(id)?;
+        let (device, target) = (&registered.device, target.as_str());
         let features = self.features_of(device);
         if !device.reports_power(features?) {
             return None;
@@ -99,7 +99,7 @@ impl Jobs {
         match device.host_check(features)? {
             HostCheck::StaticList => device.has_host(target).then_some(PowerCall::Status),
             HostCheck::None | HostCheck::Status => Some(PowerCall::Status),
-            HostCheck::DynamicList => match &known.listed {
+            HostCheck::DynamicList => match &registered.listed {
                 Some((_, names)) if device.is_listed(target, names) => Some(PowerCall::Status),
                 Some((at, _)) if now.mono.since(*at) < LIST_CACHE_TTL_MS => None,
                 _ => Some(PowerCall::List),
@@ -194,8 +194,9 @@ impl Jobs {
             };
             match (call, result) {
                 (PowerCall::List, Ok(0)) => {
-                    if let Some(known) = query.device().and_then(|id| self.devices.get_mut(id)) {
-                        known.listed = Some((now.mono, parse_host_list(output)));
+                    if let Some(registered) = query.device().and_then(|id| self.devices.get_mut(id))
+                    {
+                        registered.listed = Some((now.mono, parse_host_list(output)));
                     }
                 }
                 (PowerCall::Status, Ok(EXIT_POWERED_OFF)) => {

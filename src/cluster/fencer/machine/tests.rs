@@ -13,10 +13,10 @@ use crate::fencer::{
 use crate::terms::Disks;
 
 /// A network of fencers, with their agent runs and a log.
-struct Net {
+struct Network {
     nodes: BTreeMap<NodeName, Machine>,
     /// Nodes whose fencer receives no messages.
-    deaf: BTreeSet<NodeName>,
+    disconnected: BTreeSet<NodeName>,
     /// Unfinished agent runs: node, run id, call.
     runs: Vec<(NodeName, RunId, AgentRun)>,
     log: Vec<String>,
@@ -24,14 +24,14 @@ struct Net {
     features: FenceAgentFeatures,
 }
 
-impl Net {
+impl Network {
     fn new(names: &[&str]) -> Self {
         let names: BTreeSet<NodeName> = names.iter().map(|name| (*name).into()).collect();
         let machine = |name: &NodeName| (name.clone(), Machine::new(name.clone(), 1));
         let actions = ["on", "off", "reboot", "monitor", "list"];
         let mut net = Self {
             nodes: names.iter().map(machine).collect(),
-            deaf: BTreeSet::new(),
+            disconnected: BTreeSet::new(),
             runs: Vec::new(),
             log: Vec::new(),
             ms: 0,
@@ -41,7 +41,7 @@ impl Net {
             },
         };
         for name in &names {
-            net.tell(name.as_str(), Event::Peers(names.clone()));
+            net.send_event(name.as_str(), Event::Peers(names.clone()));
         }
         net
     }
@@ -64,12 +64,12 @@ impl Net {
                 watchdogs: BTreeMap::new(),
                 slots: BTreeMap::new(),
             };
-            self.tell(node, event);
+            self.send_event(node, event);
         }
     }
 
     /// Sends an event to a node and delivers all resulting messages.
-    fn tell(&mut self, node: &str, event: Event) {
+    fn send_event(&mut self, node: &str, event: Event) {
         let mut todo = VecDeque::from([(NodeName::from(node), event)]);
         while let Some((node, event)) = todo.pop_front() {
             let now = Now {
@@ -84,7 +84,7 @@ impl Net {
             machine.step(now, event, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::Send(to, message) if !self.deaf.contains(&to) => {
+                    Effect::Send(to, message) if !self.disconnected.contains(&to) => {
                         todo.push_back((to, Event::Message(node.clone(), message)));
                     }
                     Effect::Send(..) => {}
@@ -100,10 +100,10 @@ impl Net {
                         self.runs.push((node.clone(), run, call));
                     }
                     Effect::Done(request, _, outcome) => {
-                        let by = outcome.delegate.unwrap_or("-".into());
+                        let delegate = outcome.delegate.unwrap_or("-".into());
                         let result = match outcome.result {
-                            Ok(()) => format!("by {by}"),
-                            Err(why) => format!("failed: {why}"),
+                            Ok(()) => format!("by {delegate}"),
+                            Err(reason) => format!("failed: {reason}"),
                         };
                         self.log
                             .push(format!("{node}: done {} {result}", request.target));
@@ -137,7 +137,7 @@ impl Net {
     }
 
     fn fence_with(&mut self, node: &str, request: Request) {
-        self.tell(node, Event::Command(Box::new(Command::Fence(request))));
+        self.send_event(node, Event::Command(Box::new(Command::Fence(request))));
     }
 
     fn call(&mut self, node: &str, number: u64, verb: DeviceVerb) {
@@ -148,36 +148,36 @@ impl Net {
             verb,
             timeout_ms: 20_000,
         };
-        self.tell(node, Event::Command(Box::new(Command::Device(call))));
+        self.send_event(node, Event::Command(Box::new(Command::Device(call))));
     }
 
     /// Finishes the oldest run.
-    fn end(&mut self, rc: i32) {
-        self.end_with(Ok(rc), "");
+    fn finish_run(&mut self, rc: i32) {
+        self.finish_run_with(Ok(rc), "");
     }
 
     /// The oldest run fails, and the pause before its retry passes.
     fn fail_and_pause(&mut self) {
-        self.end(1);
-        self.at(self.ms + 1_000);
+        self.finish_run(1);
+        self.advance_to(self.ms + 1_000);
     }
 
-    fn end_with(&mut self, result: Result<i32, Failure>, output: &str) {
+    fn finish_run_with(&mut self, result: Result<i32, Failure>, output: &str) {
         let (node, run, _) = self.runs.remove(0);
         let event = Event::Ended {
             run,
             result,
             output: output.to_owned(),
         };
-        self.tell(node.as_str(), event);
+        self.send_event(node.as_str(), event);
     }
 
-    fn at(&mut self, ms: u64) {
+    fn advance_to(&mut self, ms: u64) {
         self.ms = ms;
         let nodes: Vec<NodeName> = self.nodes.keys().cloned().collect();
         nodes
             .iter()
-            .for_each(|node| self.tell(node.as_str(), Event::Tick));
+            .for_each(|node| self.send_event(node.as_str(), Event::Tick));
     }
 
     fn log(&mut self) -> String {
@@ -203,11 +203,11 @@ const ALL: &[(&str, &str)] = &[("pcmk_host_list", "h1 h2 h3")];
 
 #[test]
 fn peer_with_device_executes_fencing() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Reboot);
     assert_eq!(net.log(), "h2: f reboot h3");
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: done h3 by h2");
     for machine in net.nodes.values() {
         let history = machine.history();
@@ -221,20 +221,20 @@ fn peer_with_device_executes_fencing() {
 
 #[test]
 fn fencing_fails_without_capable_device() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", &[("pcmk_host_list", "h7")])], &[]);
     net.fence("h1", "h2", Action::Off);
-    let why = "no fence device can fence 'h2': configure one whose pcmk_host_list names it";
-    assert_eq!(net.log(), format!("h1: done h2 failed: {why}"));
+    let reason = "no fence device can fence 'h2': configure one whose pcmk_host_list names it";
+    assert_eq!(net.log(), format!("h1: done h2 failed: {reason}"));
 }
 
 #[test]
 fn verified_device_is_used_without_waiting_for_dead_peer() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
-    net.deaf.insert("h2".into());
+    net.disconnected.insert("h2".into());
     net.call("h1", 1, DeviceVerb::Start);
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: f monitor -; h1: call 1 Ok(0)");
     net.fence("h1", "h3", Action::Off);
     assert_eq!(
@@ -246,20 +246,20 @@ fn verified_device_is_used_without_waiting_for_dead_peer() {
 
 #[test]
 fn unresponsive_peer_is_awaited_until_unreachable() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
-    net.deaf.insert("h2".into());
+    net.disconnected.insert("h2".into());
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "", "h2 may have a verified device");
     let next = net.nodes[&NodeName::from("h1")].next_wake(Mono(0));
     assert_eq!(next, Some(Mono(12_000)));
-    net.tell("h1", Event::Unreachable("h2".into()));
+    net.send_event("h1", Event::Unreachable("h2".into()));
     assert_eq!(net.log(), "h1: f off h3");
 }
 
 #[test]
 fn failure_is_retried_then_moved_to_another_peer() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
     net.fail_and_pause();
@@ -268,10 +268,10 @@ fn failure_is_retried_then_moved_to_another_peer() {
         "h1: f off h3; h1: f off h3",
         "two attempts on the same node"
     );
-    net.end(1);
+    net.finish_run(1);
     assert_eq!(net.log(), "h2: f off h3");
     net.fail_and_pause();
-    net.end(1);
+    net.finish_run(1);
     assert_eq!(
         net.log(),
         "h2: f off h3; h1: done h3 failed: All nodes failed, or are unable, to fence target \
@@ -281,7 +281,7 @@ fn failure_is_retried_then_moved_to_another_peer() {
 
 #[test]
 fn a_timeout_is_unknown_and_never_success() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(
         &["h1"],
         &[("f", &[("pcmk_host_list", "h2"), ("pcmk_off_timeout", "3s")])],
@@ -290,7 +290,7 @@ fn a_timeout_is_unknown_and_never_success() {
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.runs[0].2.timeout_ms, 3000);
     net.ms = 3000;
-    net.end_with(
+    net.finish_run_with(
         Err(Failure::TimedOut(
             "Fence agent did not complete within 3s".into(),
         )),
@@ -306,37 +306,37 @@ fn a_timeout_is_unknown_and_never_success() {
 
 #[test]
 fn missing_agent_result_times_out() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Off);
     net.log();
-    net.at(11_999);
+    net.advance_to(11_999);
     assert_eq!(net.log(), "");
-    net.at(12_000);
+    net.advance_to(12_000);
     let log = net.log();
     assert!(
         log.starts_with("h1: done h2 failed: Fencing did not complete within a total"),
         "{log}"
     );
     // The late success changes nothing.
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "");
 }
 
 #[test]
 fn equal_requests_are_one_operation() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Off);
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h1: f off h2");
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: done h2 by h1; h1: done h2 by h1");
 }
 
 #[test]
 fn topology_falls_back_and_reboots_dual_power_supplies() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(
         &["h1"],
         &[("a", ALL), ("b", ALL), ("c", ALL)],
@@ -344,36 +344,36 @@ fn topology_falls_back_and_reboots_dual_power_supplies() {
     );
     net.fence("h1", "h2", Action::Reboot);
     net.fail_and_pause();
-    net.end(1);
+    net.finish_run(1);
     assert_eq!(net.log(), "h1: c reboot h2; h1: c reboot h2; h1: a off h2");
-    net.end(0);
-    net.end(0);
+    net.finish_run(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: b off h2; h1: a on h2");
     net.fail_and_pause();
-    net.end(1);
+    net.finish_run(1);
     assert_eq!(
         net.log(),
         "h1: a on h2; h1: b on h2",
         "a failure to restore power does not fail the fencing"
     );
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: done h2 by h1");
 }
 
 #[test]
 fn all_levels_fail() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("a", ALL)], &["a", "zz"]);
     net.fence("h1", "h2", Action::Off);
     net.fail_and_pause();
-    net.end(1);
+    net.finish_run(1);
     let log = net.log();
     assert!(log.contains("failed: All topology levels failed"), "{log}");
 }
 
 #[test]
 fn delay_applies_to_first_device_only() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let slow = &[("pcmk_host_list", "h2"), ("pcmk_delay_base", "2s")];
     net.configure(&["h1"], &[("f", slow)], &[]);
     let delayed = Request {
@@ -381,11 +381,11 @@ fn delay_applies_to_first_device_only() {
         ..request("h2")
     };
     net.fence_with("h1", delayed);
-    net.at(2999);
+    net.advance_to(2999);
     assert_eq!(net.log(), "");
-    net.at(3000);
+    net.advance_to(3000);
     assert_eq!(net.log(), "h1: f off h2");
-    net.end(0);
+    net.finish_run(0);
     net.log();
     net.fence_with(
         "h1",
@@ -403,24 +403,24 @@ fn delay_applies_to_first_device_only() {
 
 #[test]
 fn one_action_at_a_time_per_device() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Off);
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h1: f off h2");
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: f off h3; h1: done h2 by h1");
 }
 
 #[test]
 fn dynamic_list_is_cached() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1"], &[("f", &[])], &[]);
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h1: f list -");
-    net.end_with(Ok(0), "h2,alias\nh9\n");
+    net.finish_run_with(Ok(0), "h2,alias\nh9\n");
     assert_eq!(net.log(), "h1: f off h2");
-    net.end(0);
+    net.finish_run(0);
     net.log();
     net.fence("h1", "h3", Action::Off);
     let log = net.log();
@@ -432,18 +432,18 @@ fn dynamic_list_is_cached() {
 
 #[test]
 fn requests_of_deposed_leader_are_rejected() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     let slow = &[("pcmk_host_list", "h3"), ("pcmk_delay_base", "2s")];
     net.configure(&["h2"], &[("f", slow)], &[]);
     net.fence("h1", "h3", Action::Off);
     // During the delay, h2 learns of a newer term.
-    net.tell("h2", Event::TermSeen(Term(2)));
+    net.send_event("h2", Event::TermSeen(Term(2)));
     let log = net.log();
     assert_eq!(
         log,
         "h1: done h3 failed: request has stale term 1 (current term: 2)"
     );
-    net.at(5000);
+    net.advance_to(5000);
     assert_eq!(net.log(), "", "nothing was run");
     net.fence("h1", "h3", Action::Off);
     let log = net.log();
@@ -455,7 +455,7 @@ fn requests_of_deposed_leader_are_rejected() {
 
 #[test]
 fn offered_devices_are_void_after_lease_loss() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
     let run = DeviceRunRequest {
         ask: PeerRequestId(9),
@@ -472,13 +472,13 @@ fn offered_devices_are_void_after_lease_loss() {
         timeout_ms: 1_000,
         delay: PriorityDelay::None,
     };
-    let asked = Event::Message("h1".into(), Message::Run(run));
-    net.tell("h2", asked.clone());
+    let run_request = Event::Message("h1".into(), Message::Run(run));
+    net.send_event("h2", run_request.clone());
     assert_eq!(net.log(), "h2: f off h3");
-    net.end(0);
+    net.finish_run(0);
     // The request is delayed. A new leader may have readmitted h3 by now without h2 knowing.
-    net.tell("h2", Event::LeaseLost);
-    net.tell("h2", asked);
+    net.send_event("h2", Event::LeaseLost);
+    net.send_event("h2", run_request);
     assert_eq!(net.log(), "", "nothing was run");
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3", "a new request is executed");
@@ -486,7 +486,7 @@ fn offered_devices_are_void_after_lease_loss() {
 
 #[test]
 fn device_is_not_retried_for_deposed_leader() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3");
@@ -496,11 +496,11 @@ fn device_is_not_retried_for_deposed_leader() {
         "h2: f off h3",
         "a device that fails is tried again"
     );
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: done h3 by h2");
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3");
-    net.tell("h2", Event::TermSeen(Term(2)));
+    net.send_event("h2", Event::TermSeen(Term(2)));
     net.fail_and_pause();
     let log = net.log();
     assert!(!log.contains("off h3"), "h3 may have rejoined: {log}");
@@ -508,7 +508,7 @@ fn device_is_not_retried_for_deposed_leader() {
 
 #[test]
 fn manual_confirmation_completes_fencing() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Reboot);
     net.log();
@@ -519,16 +519,16 @@ fn manual_confirmation_completes_fencing() {
             client,
         }))
     };
-    net.tell("h1", confirm("h2"));
+    net.send_event("h1", confirm("h2"));
     assert_eq!(net.log(), "h1: done h2 by a human");
-    net.tell("h1", confirm("h3"));
+    net.send_event("h1", confirm("h3"));
     assert_eq!(net.log(), "h1: done h3 by a human");
 }
 
 /// The agent reports success, but the node reports that it cannot have read the poison pill.
 #[test]
 fn poison_pill_on_lost_disk_proves_nothing() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
     let configured = |slot| Event::Configured {
         devices: vec![Device {
@@ -540,13 +540,13 @@ fn poison_pill_on_lost_disk_proves_nothing() {
         watchdogs: BTreeMap::new(),
         slots: BTreeMap::from([("h2".into(), slot)]),
     };
-    for (meanwhile, end) in [
+    for (later_slot, expected) in [
         ((1, disks), "done h2 by h1"),
         // The node has already restarted and has not reported its disks yet.
         ((2, Disks::NONE), "done h2 by h1"),
         ((1, Disks::NONE), "d reboot h2"),
     ] {
-        net.tell("h1", configured((1, disks)));
+        net.send_event("h1", configured((1, disks)));
         net.fence("h1", "h2", Action::Reboot);
         let (node, run, call) = net.runs.pop().expect("the agent runs");
         let target = call.target.expect("the run has a target");
@@ -554,22 +554,22 @@ fn poison_pill_on_lost_disk_proves_nothing() {
             (target.node.as_str(), target.life, target.disks),
             ("h2", 1, disks)
         );
-        net.tell("h1", configured(meanwhile));
+        net.send_event("h1", configured(later_slot));
         net.log.clear();
         let ended = Event::Ended {
             run,
             result: Ok(0),
             output: String::new(),
         };
-        net.tell(node.as_str(), ended);
-        net.at(net.ms + 1_000);
-        assert_eq!(net.log(), format!("h1: {end}"), "{meanwhile:?}");
+        net.send_event(node.as_str(), ended);
+        net.advance_to(net.ms + 1_000);
+        assert_eq!(net.log(), format!("h1: {expected}"), "{later_slot:?}");
     }
 }
 
 #[test]
 fn watchdog_is_used_when_no_device_can_fence() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let event = Event::Configured {
         devices: Vec::new(),
         levels: Vec::new(),
@@ -577,18 +577,18 @@ fn watchdog_is_used_when_no_device_can_fence() {
         watchdogs: BTreeMap::from([("h2".into(), 5000)]),
         slots: BTreeMap::new(),
     };
-    net.tell("h1", event);
+    net.send_event("h1", event);
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h2: panic", "a reachable target resets at once");
-    net.deaf.insert("h2".into());
-    net.at(4999);
+    net.disconnected.insert("h2".into());
+    net.advance_to(4999);
     assert_eq!(net.log(), "");
-    net.at(5000);
+    net.advance_to(5000);
     assert_eq!(net.log(), "h1: done h2 by watchdog");
     net.fence("h1", "h2", Action::Off);
-    net.at(10_000);
+    net.advance_to(10_000);
     assert_eq!(net.log(), "h1: done h2 by watchdog");
-    net.deaf.clear();
+    net.disconnected.clear();
     // A node without a watchdog is never reset, however long the wait.
     net.fence("h1", "h3", Action::Off);
     let log = net.log();
@@ -600,7 +600,7 @@ fn watchdog_is_used_when_no_device_can_fence() {
 
 #[test]
 fn a_device_without_reboot_switches_off() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.features.actions.remove("reboot");
     net.configure(
         &["h1"],
@@ -614,15 +614,15 @@ fn a_device_without_reboot_switches_off() {
 
 #[test]
 fn device_resource_lifecycle() {
-    let mut net = Net::new(&["h1"]);
+    let mut net = Network::new(&["h1"]);
     net.configure(&["h1"], &[("f", &[])], &[]);
     net.call("h1", 1, DeviceVerb::Probe);
     net.call("h1", 2, DeviceVerb::Start);
     assert_eq!(net.log(), "h1: call 1 Ok(7); h1: f monitor -");
-    net.end(0);
+    net.finish_run(0);
     net.call("h1", 3, DeviceVerb::Probe);
     net.call("h1", 4, DeviceVerb::Monitor);
-    net.end(0);
+    net.finish_run(0);
     net.call("h1", 5, DeviceVerb::Stop);
     assert_eq!(
         net.log(),
@@ -632,22 +632,22 @@ fn device_resource_lifecycle() {
 
 #[test]
 fn an_owner_that_disappears_leaves_a_failed_operation() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
-    net.tell("h2", Event::Peers(BTreeSet::from(["h2".into()])));
+    net.send_event("h2", Event::Peers(BTreeSet::from(["h2".into()])));
     let history = net.nodes[&NodeName::from("h2")].history();
     assert_eq!(history[0].state, State::Failed);
 }
 
 #[test]
 fn unfencing_uses_every_device_that_unfences() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.features.unfences = true;
     net.configure(&["h1"], &[("a", ALL), ("b", ALL)], &[]);
     net.fence("h1", "h2", Action::On);
-    net.end(0);
-    net.end(0);
+    net.finish_run(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: a on h2; h1: b on h2; h1: done h2 by h1");
 }
 
@@ -660,25 +660,25 @@ mod random {
     use super::*;
 
     #[derive(Debug, Clone)]
-    enum Move {
+    enum Step {
         Fence(usize, usize, bool),
         End(usize, u8),
-        Deaf(usize),
-        Hear,
+        Disconnect(usize),
+        ReconnectAll,
         Wait(u64),
         Term(usize, u64),
         Unreachable(usize, usize),
     }
 
-    fn moves() -> impl Strategy<Value = Vec<Move>> {
+    fn steps() -> impl Strategy<Value = Vec<Step>> {
         let one = prop_oneof![
-            3 => (0..3usize, 0..3usize, any::<bool>()).prop_map(|(a, b, c)| Move::Fence(a, b, c)),
-            4 => (0..4usize, 0..3u8).prop_map(|(at, how)| Move::End(at, how)),
-            1 => (0..3usize).prop_map(Move::Deaf),
-            1 => Just(Move::Hear),
-            2 => (1..8000u64).prop_map(Move::Wait),
-            1 => (0..3usize, 1..4u64).prop_map(|(node, term)| Move::Term(node, term)),
-            1 => (0..3usize, 0..3usize).prop_map(|(node, peer)| Move::Unreachable(node, peer)),
+            3 => (0..3usize, 0..3usize, any::<bool>()).prop_map(|(a, b, c)| Step::Fence(a, b, c)),
+            4 => (0..4usize, 0..3u8).prop_map(|(at, how)| Step::End(at, how)),
+            1 => (0..3usize).prop_map(Step::Disconnect),
+            1 => Just(Step::ReconnectAll),
+            2 => (1..8000u64).prop_map(Step::Wait),
+            1 => (0..3usize, 1..4u64).prop_map(|(node, term)| Step::Term(node, term)),
+            1 => (0..3usize, 0..3usize).prop_map(|(node, peer)| Step::Unreachable(node, peer)),
         ];
         proptest::collection::vec(one, 1..40)
     }
@@ -689,15 +689,15 @@ mod random {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn every_request_completes_once_without_false_success(moves in moves(), levels in any::<bool>()) {
-            let mut net = Net::new(&NODES);
+        fn every_request_completes_once_without_false_success(steps in steps(), levels in any::<bool>()) {
+            let mut net = Network::new(&NODES);
             let levels: &[&str] = if levels { &["a,b", "c"] } else { &[] };
             net.configure(&NODES, &[("a", ALL), ("b", ALL), ("c", ALL)], levels);
-            let mut asked = 0;
+            let mut requested = 0;
             // Targets against which an agent has succeeded.
             let mut proven: BTreeSet<String> = BTreeSet::new();
             let mut done = 0;
-            let mut check = |net: &mut Net, proven: &BTreeSet<String>| {
+            let mut check = |net: &mut Network, proven: &BTreeSet<String>| {
                 for line in std::mem::take(&mut net.log) {
                     let Some((_, rest)) = line.split_once(": done ") else { continue };
                     done += 1;
@@ -708,17 +708,17 @@ mod random {
                 }
                 done
             };
-            for step in &moves {
+            for step in &steps {
                 match step {
-                    Move::Fence(owner, target, reboot) => {
+                    Step::Fence(owner, target, reboot) => {
                         let action = if *reboot { Action::Reboot } else { Action::Off };
                         let term = net.nodes[&NodeName::from(NODES[*owner])].newest;
                         let request =
                             Request { action, term: Some(term), ..request(NODES[*target]) };
-                        asked += 1;
+                        requested += 1;
                         net.fence_with(NODES[*owner], request);
                     }
-                    Move::End(at, how) if *at < net.runs.len() => {
+                    Step::End(at, how) if *at < net.runs.len() => {
                         net.runs.swap(0, *at);
                         let call = &net.runs[0].2;
                         let target = call.input.iter().find(|(name, _)| name == "nodename");
@@ -726,15 +726,15 @@ mod random {
                             proven.extend(target.map(|(_, value)| value.clone()));
                         }
                         let timed_out = || Err(Failure::TimedOut("late".into()));
-                        net.end_with([Ok(0), Ok(1), timed_out()][usize::from(*how)].clone(), "");
+                        net.finish_run_with([Ok(0), Ok(1), timed_out()][usize::from(*how)].clone(), "");
                     }
-                    Move::End(..) => {}
-                    Move::Deaf(node) => drop(net.deaf.insert(NODES[*node].into())),
-                    Move::Hear => net.deaf.clear(),
-                    Move::Wait(ms) => net.at(net.ms + ms),
-                    Move::Term(node, term) => net.tell(NODES[*node], Event::TermSeen(Term(*term))),
-                    Move::Unreachable(node, peer) => {
-                        net.tell(NODES[*node], Event::Unreachable(NODES[*peer].into()));
+                    Step::End(..) => {}
+                    Step::Disconnect(node) => drop(net.disconnected.insert(NODES[*node].into())),
+                    Step::ReconnectAll => net.disconnected.clear(),
+                    Step::Wait(ms) => net.advance_to(net.ms + ms),
+                    Step::Term(node, term) => net.send_event(NODES[*node], Event::TermSeen(Term(*term))),
+                    Step::Unreachable(node, peer) => {
+                        net.send_event(NODES[*node], Event::Unreachable(NODES[*peer].into()));
                     }
                 }
                 check(&mut net, &proven);
@@ -742,28 +742,28 @@ mod random {
             // Let all agents finish and all timers expire.
             for _ in 0..60 {
                 while !net.runs.is_empty() {
-                    net.end(1);
+                    net.finish_run(1);
                 }
-                net.at(net.ms + 10_000);
+                net.advance_to(net.ms + 10_000);
             }
-            prop_assert_eq!(check(&mut net, &proven), asked);
+            prop_assert_eq!(check(&mut net, &proven), requested);
         }
     }
 }
 
 #[test]
 fn new_peer_receives_history_and_cleanup_reaches_all_nodes() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     net.fence("h1", "h3", Action::Off);
-    net.end(0);
+    net.finish_run(0);
     // A restarted daemon has no history and requests it from reachable peers.
     net.nodes.insert("h3".into(), Machine::new("h3".into(), 2));
     let all = BTreeSet::from(["h1".into(), "h2".into(), "h3".into()]);
-    net.tell("h3", Event::Peers(all));
+    net.send_event("h3", Event::Peers(all));
     assert_eq!(net.nodes["h3"].history().len(), 1);
     net.log();
-    net.tell(
+    net.send_event(
         "h3",
         Event::Asked(7, FencerToolRequest::Cleanup(Some("h3".into()))),
     );
@@ -775,42 +775,42 @@ fn new_peer_receives_history_and_cleanup_reaches_all_nodes() {
 
 #[test]
 fn answers_tool_queries_for_devices_levels_and_history() {
-    let mut net = Net::new(&["h1", "h2"]);
-    let by_hand = crate::fencer::device::example("g", &[("pcmk_host_list", "h2 h9")]);
-    let ask = |net: &mut Net, question| {
-        net.tell("h1", Event::Asked(1, question));
+    let mut net = Network::new(&["h1", "h2"]);
+    let manual_device = crate::fencer::device::example("g", &[("pcmk_host_list", "h2 h9")]);
+    let tool_request = |net: &mut Network, query| {
+        net.send_event("h1", Event::Asked(1, query));
         net.log()
     };
     let second = 1_000;
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Register(by_hand)),
+        tool_request(&mut net, FencerToolRequest::Register(manual_device)),
         "h1: tool 1 Done"
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Registered),
+        tool_request(&mut net, FencerToolRequest::Registered),
         r#"h1: tool 1 Names(["g"])"#
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Able("h9".into(), second)),
+        tool_request(&mut net, FencerToolRequest::Able("h9".into(), second)),
         r#"h1: tool 1 Names(["g"])"#
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Able("h1".into(), second)),
+        tool_request(&mut net, FencerToolRequest::Able("h1".into(), second)),
         "h1: tool 1 Names([])"
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Targets("g".into(), second)),
+        tool_request(&mut net, FencerToolRequest::Targets("g".into(), second)),
         r#"h1: tool 1 Names(["h2", "h9"])"#
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Targets("none".into(), second)),
+        tool_request(&mut net, FencerToolRequest::Targets("none".into(), second)),
         r#"h1: tool 1 NoDevice("none")"#
     );
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Status("g".into(), second)),
+        tool_request(&mut net, FencerToolRequest::Status("g".into(), second)),
         "h1: g monitor -"
     );
-    net.end(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: tool 1 Done");
     // A configuration change does not remove a manually registered device.
     net.configure(&["h1"], &[], &[]);
@@ -819,64 +819,64 @@ fn answers_tool_queries_for_devices_levels_and_history() {
         index,
         devices: vec![device.into()],
     };
-    ask(&mut net, FencerToolRequest::Level(level(1, "missing")));
+    tool_request(&mut net, FencerToolRequest::Level(level(1, "missing")));
     net.fence("h1", "h2", Action::Off);
     let log = net.log();
     assert!(log.starts_with("h1: done h2 failed: "), "{log}");
-    ask(
+    tool_request(
         &mut net,
         FencerToolRequest::Unlevel(LevelTarget::Node("h2".into()), 0),
     );
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h1: g off h2");
-    net.end(0);
+    net.finish_run(0);
     net.log();
-    net.deaf.insert("h2".into());
+    net.disconnected.insert("h2".into());
     assert_eq!(
-        ask(&mut net, FencerToolRequest::History { gather: true }),
+        tool_request(&mut net, FencerToolRequest::History { gather: true }),
         ""
     );
-    net.at(1_999);
+    net.advance_to(1_999);
     assert_eq!(net.log(), "");
-    net.at(2_000);
+    net.advance_to(2_000);
     let log = net.log();
     assert!(log.starts_with("h1: tool 1 History(["), "{log}");
     assert_eq!(log.matches("Record {").count(), 2, "{log}");
-    ask(&mut net, FencerToolRequest::Deregister("g".into()));
+    tool_request(&mut net, FencerToolRequest::Deregister("g".into()));
     assert_eq!(
-        ask(&mut net, FencerToolRequest::Registered),
+        tool_request(&mut net, FencerToolRequest::Registered),
         "h1: tool 1 Names([])"
     );
 }
 
 #[test]
 fn recent_fencing_within_tolerance_is_not_repeated() {
-    let mut net = Net::new(&["h1"]);
+    let mut net = Network::new(&["h1"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
-    net.at(50_000);
+    net.advance_to(50_000);
     net.fence("h1", "h2", Action::Off);
-    net.end(0);
+    net.finish_run(0);
     net.log();
-    net.at(59_000);
-    let again = |target: &str, action| Request {
+    net.advance_to(59_000);
+    let tolerant_request = |target: &str, action| Request {
         tolerance_ms: 10_000,
         action,
         ..request(target)
     };
-    net.fence_with("h1", again("h2", Action::Off));
+    net.fence_with("h1", tolerant_request("h2", Action::Off));
     assert_eq!(net.log(), "h1: done h2 by h1");
-    net.fence_with("h1", again("h2", Action::Reboot));
+    net.fence_with("h1", tolerant_request("h2", Action::Reboot));
     assert_eq!(net.log(), "h1: f reboot h2");
-    net.end(0);
-    net.at(70_000);
+    net.finish_run(0);
+    net.advance_to(70_000);
     net.log();
-    net.fence_with("h1", again("h2", Action::Off));
+    net.fence_with("h1", tolerant_request("h2", Action::Off));
     assert_eq!(net.log(), "h1: f off h2");
 }
 
 #[test]
 fn manual_confirmation_on_another_node_completes_fencing() {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::Reboot);
     net.log();
@@ -884,20 +884,20 @@ fn manual_confirmation_on_another_node_completes_fencing() {
         target: "h2".into(),
         client: "root".to_owned(),
     };
-    net.tell("h3", Event::Command(Box::new(confirm)));
+    net.send_event("h3", Event::Command(Box::new(confirm)));
     let log = net.log();
     assert!(log.contains("h1: done h2 by a human"), "{log}");
 }
 
 #[test]
 fn hung_device_does_not_block_other_devices() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let devices = [("a", ALL), ("b", &[][..])];
     net.configure(&["h1"], &devices, &[]);
     net.fence("h1", "h2", Action::Off);
     let log = net.log();
     assert!(log.contains("b list") && !log.contains("a off"), "{log}");
-    net.at(10_000);
+    net.advance_to(10_000);
     let log = net.log();
     assert!(log.contains("h1: a off h2"), "{log}");
 }

@@ -18,26 +18,34 @@ impl Machine {
         effect: coordinator::Effect,
         effects: &mut Vec<Effect>,
     ) {
-        use coordinator::Effect as Wanted;
-        if effect.needs_authority() && self.unheard > 0 {
+        use coordinator::Effect as CoordinatorEffect;
+        if effect.needs_authority() && self.unacknowledged_authorities > 0 {
             let text =
                 format!("discarded a coordinator effect from a previous authority: {effect:?}");
             effects.push(Effect::Say(tracing::Level::DEBUG, text));
             return;
         }
         match effect {
-            Wanted::Heard => self.unheard = self.unheard.saturating_sub(1),
+            CoordinatorEffect::Heard => {
+                self.unacknowledged_authorities = self.unacknowledged_authorities.saturating_sub(1)
+            }
             // Forwarded in order with the coordinator's effects, not directly from the failure
             // detector: commands decided earlier may still be queued.
-            Wanted::Life(node, life) => effects.push(Effect::Life(node, life)),
-            Wanted::Order(node, order) => self.dispatch_graph_action(node, &order, effects),
-            Wanted::Tell(node, key, deed) => self.dispatch_node_action(node, key, deed, effects),
-            Wanted::Through(host, node, key, deed) => {
-                if let Some(command) = convert::node_action_command(self.term(), key, deed) {
+            CoordinatorEffect::Life(node, incarnation) => {
+                effects.push(Effect::Life(node, incarnation))
+            }
+            CoordinatorEffect::Order(node, action_command) => {
+                self.dispatch_graph_action(node, &action_command, effects)
+            }
+            CoordinatorEffect::Tell(node, key, node_action) => {
+                self.dispatch_node_action(node, key, node_action, effects)
+            }
+            CoordinatorEffect::Through(host, node, key, node_action) => {
+                if let Some(command) = convert::node_action_command(self.term(), key, node_action) {
                     self.send_via_connection_host(host, node, self.term(), command, effects);
                 }
             }
-            Wanted::Fence {
+            CoordinatorEffect::Fence {
                 key,
                 term,
                 target,
@@ -54,47 +62,49 @@ impl Machine {
                 let command = Box::new(fencer::Command::Fence(request));
                 effects.push(Effect::Fencer(fencer::Event::Command(command)));
             }
-            Wanted::Withdraw(name) => effects.push(Effect::Fencer(fencer::Event::Withdraw(name))),
-            Wanted::HandOver if self.alone => {}
-            Wanted::HandOver => effects.push(Effect::HandOver),
-            Wanted::Condemn(node, life) => {
-                let condemned = presence::Event::Condemned(node, life);
-                effects.push(Effect::Presence(condemned));
+            CoordinatorEffect::Withdraw(name) => {
+                effects.push(Effect::Fencer(fencer::Event::Withdraw(name)))
             }
-            Wanted::Write(id, command) => self.write_cib(now, id, command, effects),
-            Wanted::Settled { transition } => {
+            CoordinatorEffect::HandOver if self.uses_overlay => {}
+            CoordinatorEffect::HandOver => effects.push(Effect::HandOver),
+            CoordinatorEffect::Condemn(node, incarnation) => {
+                let event = presence::Event::Condemned(node, incarnation);
+                effects.push(Effect::Presence(event));
+            }
+            CoordinatorEffect::Write(id, command) => self.write_cib(now, id, command, effects),
+            CoordinatorEffect::Settled { transition } => {
                 let text =
                     format!("nothing to do after transition {transition}: the cluster is stable");
                 effects.push(Effect::Say(tracing::Level::INFO, text));
             }
-            Wanted::Say(text) => effects.push(Effect::Say(tracing::Level::INFO, text)),
-            Wanted::Plan { .. } | Wanted::Walked { .. } => {}
+            CoordinatorEffect::Say(text) => effects.push(Effect::Say(tracing::Level::INFO, text)),
+            CoordinatorEffect::Plan { .. } | CoordinatorEffect::Walked { .. } => {}
         }
     }
 
     fn dispatch_graph_action(
         &self,
         node: NodeId,
-        order: &coordinator::ActionCommand,
+        action_command: &coordinator::ActionCommand,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(command) = convert::executor_command(order) else {
-            let key = &order.action.key;
+        let Some(command) = convert::executor_command(action_command) else {
+            let key = &action_command.action.key;
             let text = format!("action {key} cannot be run by an executor");
             effects.push(Effect::Say(tracing::Level::ERROR, text));
             return;
         };
-        match (&order.action.router, &order.action.node) {
+        match (&action_command.action.router, &action_command.action.node) {
             (Some(_), Some(remote)) => {
                 self.send_via_connection_host(
                     node,
                     remote.name.clone(),
-                    order.term,
+                    action_command.term,
                     command,
                     effects,
                 );
             }
-            _ => self.send_command(node, order.term, command, effects),
+            _ => self.send_command(node, action_command.term, command, effects),
         }
     }
 
@@ -102,14 +112,14 @@ impl Machine {
         &self,
         node: NodeId,
         key: TransitionKey,
-        deed: NodeLevelAction,
+        request: NodeLevelAction,
         effects: &mut Vec<Effect>,
     ) {
-        match deed {
+        match request {
             NodeLevelAction::Shutdown if node == self.settings.me => effects.push(Effect::MayLeave),
             NodeLevelAction::Shutdown => effects.push(Effect::Dismiss(node, self.term())),
-            deed => {
-                if let Some(command) = convert::node_action_command(self.term(), key, deed) {
+            request => {
+                if let Some(command) = convert::node_action_command(self.term(), key, request) {
                     self.send_command(node, self.term(), command, effects);
                 }
             }
@@ -165,7 +175,7 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         let command = self.with_origin(now, command);
-        if self.alone {
+        if self.uses_overlay {
             let result = self.write_overlay(now, &command, effects);
             let written = coordinator::Event::Written { id, result };
             effects.push(Effect::Coordinator(written));
@@ -197,17 +207,17 @@ impl Machine {
             let done = coordinator::Event::Done(key.clone());
             effects.push(Effect::Coordinator(done));
         }
-        for (key, why) in reports::rejected_actions(&reports) {
-            let text = format!("action was not executed: {why}");
+        for (key, reason) in reports::rejected_actions(&reports) {
+            let text = format!("action was not executed: {reason}");
             effects.push(Effect::Say(tracing::Level::INFO, text));
             effects.push(Effect::NotDone {
                 key: key.clone(),
-                why: format!("{why} on {}", self.settings.name),
-                alone: self.alone,
+                why: format!("{reason} on {}", self.settings.name),
+                alone: self.uses_overlay,
             });
         }
-        if !self.alone {
-            effects.push(Effect::Record(self.knowledge.life, reports));
+        if !self.uses_overlay {
+            effects.push(Effect::Record(self.authority_inputs.incarnation, reports));
             return;
         }
         let mut waiting = reports.into();
@@ -218,12 +228,12 @@ impl Machine {
             };
             let command = self.with_origin(now, command);
             let written = self.write_overlay(now, &command, effects);
-            if let Err(why) = &written {
-                let text = format!("failed to record an operation result: {why}");
+            if let Err(reason) = &written {
+                let text = format!("failed to record an operation result: {reason}");
                 effects.push(Effect::Say(tracing::Level::ERROR, text));
             }
-            let told = batch.confirmations(written.is_ok());
-            effects.extend(told.map(Effect::Executor));
+            let confirmations = batch.confirmations(written.is_ok());
+            effects.extend(confirmations.map(Effect::Executor));
         }
     }
 }

@@ -20,11 +20,11 @@ impl Machine {
         effect: presence::Effect,
         effects: &mut Vec<Effect>,
     ) {
-        let say = |level, text: &str| Effect::Say(level, text.to_owned());
+        let log = |level, text: &str| Effect::Say(level, text.to_owned());
         match effect {
             presence::Effect::LeaseHeld(until, incarnation) => {
-                self.knowledge.held = Some(true);
-                self.knowledge.life = Some(incarnation);
+                self.authority_inputs.held = Some(true);
+                self.authority_inputs.incarnation = Some(incarnation);
                 self.lost_at = None;
                 self.killed = false;
                 self.on_ownership_changed();
@@ -34,12 +34,12 @@ impl Machine {
                 self.send_lease_to_guard(now, effects);
                 let lease = executor::Event::Lease(self.lease_until);
                 effects.push(Effect::Executor(lease));
-                let taken = !self.knowledge.leaving_alone;
-                effects.push(Effect::TakeOrders(taken));
-                effects.push(say(tracing::Level::INFO, "this node now holds a run lease"));
+                let accepts_commands = !self.authority_inputs.leaving_without_cluster;
+                effects.push(Effect::TakeOrders(accepts_commands));
+                effects.push(log(tracing::Level::INFO, "this node now holds a run lease"));
             }
             presence::Effect::LeaseLost(at) => {
-                self.knowledge.held = Some(false);
+                self.authority_inputs.held = Some(false);
                 // The guard enforces stop budgets, but counts them from the lease's scheduled
                 // expiry. If the lease ended early, or there are no budgets, `tick` enforces the
                 // stop deadline.
@@ -47,7 +47,7 @@ impl Machine {
                 self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
                 effects.push(Effect::TakeOrders(false));
                 effects.push(Effect::Fencer(fencer::Event::LeaseLost));
-                effects.push(say(
+                effects.push(log(
                     tracing::Level::WARN,
                     "this node's run lease has expired",
                 ));
@@ -62,18 +62,18 @@ impl Machine {
                 effects.push(Effect::Coordinator(convert::startup_event(id, startup)));
             }
             presence::Effect::ShortLeaseLapsed => self.on_short_lease_expired(now, effects),
-            presence::Effect::Pledged(id, pledge) => {
-                let pledged = coordinator::Event::Pledged(id, pledge);
-                effects.push(Effect::Coordinator(pledged));
+            presence::Effect::Pledged(id, expiry_policy) => {
+                let event = coordinator::Event::Pledged(id, expiry_policy);
+                effects.push(Effect::Coordinator(event));
             }
             presence::Effect::Majority(true) => {
-                effects.push(say(
+                effects.push(log(
                     tracing::Level::DEBUG,
                     "the leader has contact with a majority of voters",
                 ));
             }
             presence::Effect::Majority(false) => {
-                effects.push(say(
+                effects.push(log(
                     tracing::Level::WARN,
                     "quorum lost: the leader has no contact with a majority of voters",
                 ));
@@ -93,7 +93,7 @@ impl Machine {
             // Use the absolute expiry, not the remaining time: the snapshot may be stale if the
             // lease thread has stalled.
             self.lease_until = self.lease_until.max(now.presence.until);
-            if !self.alone && !seeded(Bug::LeaseNotPassedOn) {
+            if !self.uses_overlay && !seeded(Bug::LeaseNotPassedOn) {
                 let lease = executor::Event::Lease(self.lease_until);
                 effects.push(Effect::Executor(lease));
             }
@@ -106,12 +106,12 @@ impl Machine {
             .is_some_and(|at| now.mono >= at.plus(deadline_ms));
         if due && !self.killed && active && !self.keeps_running_without_lease(now) {
             self.killed = true;
-            let why =
+            let reason =
                 "the stop deadline is about to expire: killing resources that have not stopped";
-            effects.push(Effect::Say(tracing::Level::ERROR, why.into()));
+            effects.push(Effect::Say(tracing::Level::ERROR, reason.into()));
             effects.push(Effect::Executor(executor::Event::KillAll));
         }
-        if self.knowledge.leaving_alone && !active && !busy {
+        if self.authority_inputs.leaving_without_cluster && !active && !busy {
             effects.push(Effect::MayLeave);
         }
         if now.presence.longest_lease_ms > self.longest_lease_ms {
@@ -127,26 +127,29 @@ impl Machine {
     /// Publishes this node's lease-expiry policy if it has changed. The guard is told first,
     /// because a frozen daemon could not tell it later.
     pub(super) fn publish_expiry_policy(&mut self, now: &Now, effects: &mut Vec<Effect>) {
-        if self.alone {
+        if self.uses_overlay {
             return;
         }
         // Keep the lease short if recovery waits for it, as with watchdog fencing and in two-node
         // mode.
-        let waits =
+        let recovery_waits =
             self.two_node_phase(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
-        let is_fenced = self.has_device && !waits;
-        if self.is_fenced != is_fenced {
-            self.is_fenced = is_fenced;
-            effects.push(Effect::Presence(presence::Event::Fenced(is_fenced)));
+        let has_fence_protection = self.has_device && !recovery_waits;
+        if self.has_fence_protection != has_fence_protection {
+            self.has_fence_protection = has_fence_protection;
+            effects.push(Effect::Presence(presence::Event::Fenced(
+                has_fence_protection,
+            )));
         }
-        let mut pledge = convert::lease_expiry_policy(&self.cib, self.watchdog_ms, self.disks);
-        pledge.lets_go &= self.two_node_phase(now).is_none();
-        if self.pledged == Some(pledge) {
+        let mut expiry_policy =
+            convert::lease_expiry_policy(&self.cib, self.watchdog_ms, self.disks);
+        expiry_policy.lets_go &= self.two_node_phase(now).is_none();
+        if self.published_policy == Some(expiry_policy) {
             return;
         }
-        self.pledged = Some(pledge);
+        self.published_policy = Some(expiry_policy);
         self.send_lease_to_guard(now, effects);
-        effects.push(Effect::Presence(presence::Event::Pledge(pledge)));
+        effects.push(Effect::Presence(presence::Event::Pledge(expiry_policy)));
     }
 
     /// Sends the lease expiry to the guard.
@@ -187,18 +190,23 @@ impl Machine {
     pub(super) fn on_two_node_request(
         &self,
         now: &Now,
-        want: TwoNodeRequest,
+        two_node_request: TwoNodeRequest,
         effects: &mut Vec<Effect>,
     ) {
-        let TwoNodeRequest::Fence { number, peer, led } = want;
+        let TwoNodeRequest::Fence { number, peer, led } = two_node_request;
         let Some(member) = self.members.iter().find(|m| m.id == peer) else {
             return;
         };
         // A powered-off peer cannot fence this node, so no delay is needed.
         let is_off = self.takeover.as_ref().is_some_and(|it| it.peer_is_off);
-        let shot = (number, led && !is_off);
-        let request =
-            two_node::build_fence_request(&now.cib, &now.policy_input(), peer, &member.name, shot);
+        let attempt = (number, led && !is_off);
+        let request = two_node::build_fence_request(
+            &now.cib,
+            &now.policy_input(),
+            peer,
+            &member.name,
+            attempt,
+        );
         // No other node can run the device, and watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));
@@ -221,25 +229,25 @@ impl Machine {
             return;
         };
         // Report it only once, because the peer may rejoin.
-        if self.loss_told.replace(loss.number) == Some(loss.number) {
+        if self.reported_peer_loss.replace(loss.number) == Some(loss.number) {
             return;
         }
         let Some(member) = self.members.iter().find(|m| m.id == loss.peer) else {
             return;
         };
         let states = self.cib.status().into_iter().flat_map(Element::children);
-        let left = states
+        let is_down = states
             .filter(|s| s.is("node_state") && s.id() == Some(loss.peer.to_string().as_str()))
             .any(|s| s.get("expected") == Some("down"));
-        if left {
+        if is_down {
             return; // The CIB already records the peer as down.
         }
         let (target, by) = (member.name.clone(), loss.by.clone());
-        let outside = coordinator::Event::FencedOutside { target, by };
-        effects.push(Effect::Coordinator(outside));
+        let event = coordinator::Event::FencedOutside { target, by };
+        effects.push(Effect::Coordinator(event));
     }
 
     pub(super) fn term(&self) -> Term {
-        self.knowledge.leadership.term
+        self.authority_inputs.leadership.term
     }
 }

@@ -30,9 +30,9 @@ const OWNERSHIP_CLIENT: &str = "executor";
 /// Returns how long a node may be unresponsive before it counts as lost, in milliseconds.
 #[doc(hidden)]
 pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
-    let configured = options::value(cib, "node-loss-timeout");
-    let configured = configured.and_then(|text| crate::terms::span::parse_ms(text).ok());
-    configured.unwrap_or(match *timing == Timing::FAST {
+    let option = options::value(cib, "node-loss-timeout");
+    let option = option.and_then(|text| crate::terms::span::parse_ms(text).ok());
+    option.unwrap_or(match *timing == Timing::FAST {
         true => timing.suspect_ms,
         false => DEFAULT_LOSS_TIMEOUT_MS,
     })
@@ -45,7 +45,7 @@ pub(super) struct TakeoverState {
     planner: StopPlanner,
     /// The inputs of the current stop rules besides the configuration: the node's protection and
     /// its transient `maintenance` attribute.
-    rules_for: Option<(NodeProtection, Option<String>)>,
+    rules_inputs: Option<(NodeProtection, Option<String>)>,
     /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
     /// Nodes with addresses under the short lease, as last sent to the lease module.
@@ -88,22 +88,23 @@ impl Machine {
     pub(super) fn update_takeover_config(
         &mut self,
         now: &Now,
-        configured: bool,
+        config_changed: bool,
         effects: &mut Vec<Effect>,
     ) {
-        let (timing, is_fenced) = (
+        let (timing, has_fence_protection) = (
             self.settings.timing,
-            self.is_fenced || self.two_node_phase(now).is_some(),
+            self.has_fence_protection || self.two_node_phase(now).is_some(),
         );
         let Some(takeover) = &mut self.takeover else {
             return;
         };
-        if self.alone && takeover.rules_for.is_some() {
+        if self.uses_overlay && takeover.rules_inputs.is_some() {
             return;
         }
         let loss_ms = loss_timeout_ms(&self.cib, &timing);
         if std::mem::replace(&mut takeover.loss_ms, loss_ms) != loss_ms {
-            self.knowledge.patience_ms = timing.run_lease_ms(loss_ms) + 2 * timing.suspect_ms;
+            self.authority_inputs.first_lease_timeout_ms =
+                timing.run_lease_ms(loss_ms) + 2 * timing.suspect_ms;
             effects.push(Effect::Presence(presence::Event::LossTimeout(loss_ms)));
             effects.push(Effect::LossTimeout(loss_ms));
         }
@@ -113,7 +114,7 @@ impl Machine {
         let has_short =
             !devices::fencing_enabled(&self.cib) && timing.run_lease_ms(loss_ms) > timing.lease_ms;
         let protection = NodeProtection {
-            has_device: is_fenced,
+            has_device: has_fence_protection,
             short_lease_ms: has_short.then_some(timing.lease_ms),
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
@@ -122,7 +123,7 @@ impl Machine {
             .into_iter()
             .flat_map(|it| it.descendants());
         let maintenance = attributes.find(|pair| pair.get("name") == Some("maintenance"));
-        let basis = Some((
+        let inputs = Some((
             protection,
             maintenance
                 .and_then(|pair| pair.get("value"))
@@ -133,8 +134,8 @@ impl Machine {
             .rules
             .recheck_by
             .is_some_and(|at| now.wall_s > at);
-        if configured || is_due || takeover.rules_for != basis {
-            takeover.rules_for = basis;
+        if config_changed || is_due || takeover.rules_inputs != inputs {
+            takeover.rules_inputs = inputs;
             let rules = StopRules::evaluate(
                 &self.cib,
                 &now.policy_input(),
@@ -172,17 +173,17 @@ impl Machine {
             Arc::clone(&planner.plan),
             Arc::clone(&planner.rules),
         ));
-        let Some(life) = self
-            .knowledge
-            .life
-            .filter(|_| self.knowledge.held == Some(true))
+        let Some(incarnation) = self
+            .authority_inputs
+            .incarnation
+            .filter(|_| self.authority_inputs.held == Some(true))
         else {
             return;
         };
         let mut commands = planner.next_writes(&self.cib, &id);
         if !commands.is_empty() {
-            let place = NodeIdentity::new(self.settings.me, self.settings.name.clone());
-            commands.insert(0, record::in_life(&place, life));
+            let identity = NodeIdentity::new(self.settings.me, self.settings.name.clone());
+            commands.insert(0, record::in_life(&identity, incarnation));
             let mut command = self.with_origin(now, Command::transaction(commands));
             command.origin.client = OWNERSHIP_CLIENT.into();
             effects.push(Effect::Write(STOP_PLAN_WRITE_ID, None, command));
@@ -201,12 +202,13 @@ impl Machine {
     pub(super) fn takeover_tick(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.update_takeover_config(now, false, effects);
         self.withdraw_obsolete_fencing(now, effects);
-        let is_leased = !self.alone && self.knowledge.held != Some(false);
+        let is_leased = !self.uses_overlay && self.authority_inputs.held != Some(false);
         let Some(takeover) = &mut self.takeover else {
             return;
         };
-        let life = self.knowledge.life;
-        if !takeover.planner.has_caught_up && convert::has_joined(&self.cib, self.settings.me, life)
+        let incarnation = self.authority_inputs.incarnation;
+        if !takeover.planner.has_caught_up
+            && convert::has_joined(&self.cib, self.settings.me, incarnation)
         {
             takeover.planner.has_caught_up = true;
             takeover.is_stale = true;
@@ -355,8 +357,8 @@ impl Machine {
             .as_ref()
             .filter(|_| !self.keeps_running_without_lease(now))
         {
-            let bound = takeover.planner.lease_bound_resources();
-            effects.push(Effect::Executor(executor::Event::Interrupt(bound)));
+            let resources = takeover.planner.lease_bound_resources();
+            effects.push(Effect::Executor(executor::Event::Interrupt(resources)));
         }
     }
 
@@ -379,7 +381,7 @@ impl Machine {
     /// separately.
     fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
         let boots = boot.as_deref().zip(node_boot_id(&self.cib, target));
-        boots.is_some_and(|(then, now)| then != now)
+        boots.is_some_and(|(old_boot, new_boot)| old_boot != new_boot)
     }
 
     /// Stops tracking a finished fencing operation and returns whether its result applies. It does

@@ -1,7 +1,7 @@
 //! Tests for the node's effects and their order.
 
 use super::*;
-use crate::coordinator::{Effect as Wanted, PeerLiveness, WriteId};
+use crate::coordinator::{Effect as CoordinatorEffect, PeerLiveness, WriteId};
 use crate::node::Lease;
 use crate::presence::{LeaseSnapshot, Timing};
 use crate::raft::{PeerLoss, TwoNodePhase, TwoNodeRequest};
@@ -69,8 +69,8 @@ impl Node {
     }
 
     /// Returns the effects of an event, except those used only for logs and displays.
-    fn does(&mut self, event: Event) -> Vec<String> {
-        self.step(event).iter().filter_map(brief).collect()
+    fn effects_of(&mut self, event: Event) -> Vec<String> {
+        self.step(event).iter().filter_map(describe).collect()
     }
 
     /// Gives the node a one-second lease in incarnation 7.
@@ -85,28 +85,28 @@ impl Node {
 
     /// Makes the node the leader of term 4, acknowledged by its coordinator, with node 2 alive and
     /// node 3 expired.
-    fn that_leads(self) -> Self {
+    fn into_leader(self) -> Self {
         let mut node = self.with_lease();
         let alive = PeerState::Alive { incarnation: 3 };
-        let gone = PeerState::Expired;
-        node.now.presence.peers = vec![(NodeId(2), alive, 0), (NodeId(3), gone, 5_000)];
-        node.step(leads(4));
+        let expired = PeerState::Expired;
+        node.now.presence.peers = vec![(NodeId(2), alive, 0), (NodeId(3), expired, 5_000)];
+        node.step(leadership_event(4));
         node.step(Event::CaughtUp(Term(4)));
-        node.step(Event::Coordinator(Wanted::Heard));
+        node.step(Event::Coordinator(CoordinatorEffect::Heard));
         assert_eq!(node.machine.authority(), CommandAuthority::Leader(Term(4)));
         node
     }
 
     /// Expires the lease.
-    fn lost(&mut self) -> Vec<String> {
+    fn expire_lease(&mut self) -> Vec<String> {
         let at = self.now.presence.until;
         self.now.mono = at;
         self.now.presence.held = false;
-        self.does(Event::Presence(presence::Effect::LeaseLost(at)))
+        self.effects_of(Event::Presence(presence::Effect::LeaseLost(at)))
     }
 }
 
-fn leads(term: u64) -> Event {
+fn leadership_event(term: u64) -> Event {
     let leadership = Leadership {
         term: Term(term),
         leader: Some(NodeId(1)),
@@ -119,7 +119,7 @@ fn key(action: i32) -> TransitionKey {
     format!("{action}:1:0:u").parse().expect("a key")
 }
 
-fn brief(effect: &Effect) -> Option<String> {
+fn describe(effect: &Effect) -> Option<String> {
     Some(match effect {
         Effect::Coordinator(coordinator::Event::Authority(authority, _)) => {
             format!("coordinator: {authority:?}")
@@ -134,7 +134,9 @@ fn brief(effect: &Effect) -> Option<String> {
         Effect::Presence(event) => format!("presence: {event:?}"),
         Effect::Guard(Lease { until, keep, .. }) => format!("guard: {until} {keep}"),
         Effect::Write(id, term, _) => format!("write {} in {term:?}", id.0),
-        Effect::Record(life, reports) => format!("record {} of {life:?}", reports.len()),
+        Effect::Record(incarnation, reports) => {
+            format!("record {} of {incarnation:?}", reports.len())
+        }
         Effect::Attributes(_)
         | Effect::TermForRemotes(_)
         | Effect::Overlay(_)
@@ -145,119 +147,131 @@ fn brief(effect: &Effect) -> Option<String> {
     })
 }
 
-fn place(told: &[String], what: &str) -> usize {
-    let found = told.iter().position(|one| one.starts_with(what));
-    found.unwrap_or_else(|| panic!("{what} is not in {told:#?}"))
+fn position_of(emitted: &[String], prefix: &str) -> usize {
+    let found = emitted.iter().position(|effect| effect.starts_with(prefix));
+    found.unwrap_or_else(|| panic!("{prefix} is not in {emitted:#?}"))
 }
 
 #[test]
 fn the_guard_knows_a_lease_before_anything_starts_under_it() {
     let mut node = Node::new();
     let held = presence::Effect::LeaseHeld(Mono(2_000), 7);
-    let told = node.does(Event::Presence(held));
-    let wanted = [
+    let emitted = node.effects_of(Event::Presence(held));
+    let expected = [
         "guard: 2000 false",
         "executor: Lease(Mono(2000))",
         "TakeOrders(true)",
     ];
-    assert_eq!(told, wanted);
+    assert_eq!(emitted, expected);
 }
 
 #[test]
 fn guard_gets_expiry_policy_before_leader_and_only_once() {
     let mut node = Node::new().with_lease();
     let freeze = r#"<nvpair id="q" name="no-quorum-policy" value="freeze"/>"#;
-    let told = node.does(Event::Changed(11, cib(freeze)));
-    assert!(place(&told, "guard") < place(&told, "presence: Pledge"));
+    let emitted = node.effects_of(Event::Changed(11, cib(freeze)));
+    assert!(position_of(&emitted, "guard") < position_of(&emitted, "presence: Pledge"));
     let tick = Event::Tick {
         active: false,
         busy: false,
     };
-    let told = node.does(tick);
-    assert!(!told.iter().any(|one| one.contains("Pledge")), "{told:?}");
+    let emitted = node.effects_of(tick);
+    assert!(
+        !emitted.iter().any(|effect| effect.contains("Pledge")),
+        "{emitted:?}"
+    );
 }
 
 /// In two-node mode each node keeps feeding its watchdog until it is fenced, so the watchdog proves
 /// nothing.
 #[test]
-fn in_two_node_mode_no_watchdog_counts() {
+fn watchdog_fencing_is_disabled_in_two_node_mode() {
     let mut node = Node::new();
-    let told = node.does(Event::Began);
-    assert!(told.contains(&"fencer: 1 watchdogs".into()), "{told:?}");
+    let emitted = node.effects_of(Event::Began);
+    assert!(
+        emitted.contains(&"fencer: 1 watchdogs".into()),
+        "{emitted:?}"
+    );
     node.now.two_node = Some(TwoNodePhase::Together);
-    let told = node.does(Event::Began);
-    assert!(told.contains(&"fencer: 0 watchdogs".into()), "{told:?}");
-    let want = TwoNodeRequest::Fence {
+    let emitted = node.effects_of(Event::Began);
+    assert!(
+        emitted.contains(&"fencer: 0 watchdogs".into()),
+        "{emitted:?}"
+    );
+    let request = TwoNodeRequest::Fence {
         number: 1,
         peer: NodeId(2),
         led: false,
     };
-    let told = node.does(Event::Want(want));
+    let emitted = node.effects_of(Event::Want(request));
     // No other node can run the device.
-    assert_eq!(told[0], r#"fencer: Peers({"h1"})"#);
-    assert_eq!(told[1], "fencer: 0 watchdogs");
-    assert!(told[2].starts_with("fencer: Command(Fence("), "{told:?}");
+    assert_eq!(emitted[0], r#"fencer: Peers({"h1"})"#);
+    assert_eq!(emitted[1], "fencer: 0 watchdogs");
+    assert!(
+        emitted[2].starts_with("fencer: Command(Fence("),
+        "{emitted:?}"
+    );
 }
 
 #[test]
 fn follower_queries_all_fencers_and_leader_only_live_ones() {
     let mut node = Node::new();
     let all = r#"fencer: Peers({"h1", "h2", "h3"})"#;
-    let told = node.does(Event::Leadership(Leadership::default(), Vec::new()));
-    assert_eq!(told[1], all);
-    let mut node = node.that_leads();
-    let silent = presence::Effect::Peer(NodeId(3), PeerState::Expired);
-    let told = node.does(Event::Presence(silent));
-    assert_eq!(told[1], r#"fencer: Peers({"h1", "h2"})"#);
+    let emitted = node.effects_of(Event::Leadership(Leadership::default(), Vec::new()));
+    assert_eq!(emitted[1], all);
+    let mut node = node.into_leader();
+    let expired = presence::Effect::Peer(NodeId(3), PeerState::Expired);
+    let emitted = node.effects_of(Event::Presence(expired));
+    assert_eq!(emitted[1], r#"fencer: Peers({"h1", "h2"})"#);
 }
 
 #[test]
 fn newer_term_is_forwarded_immediately_and_once() {
     let mut node = Node::new();
-    let told = node.does(Event::TermSeen(Term(5)));
+    let emitted = node.effects_of(Event::TermSeen(Term(5)));
     assert_eq!(
-        told,
+        emitted,
         ["executor: TermSeen(Term(5))", "fencer: TermSeen(Term(5))"]
     );
-    assert!(node.does(Event::TermSeen(Term(5))).is_empty());
-    assert!(node.does(Event::TermSeen(Term(4))).is_empty());
+    assert!(node.effects_of(Event::TermSeen(Term(5))).is_empty());
+    assert!(node.effects_of(Event::TermSeen(Term(4))).is_empty());
 }
 
 #[test]
 fn shutdown_without_cluster_stops_resources_first() {
     let mut node = Node::new().with_lease();
-    let told = node.does(Event::LeaveAlone);
-    let alone = [
+    let emitted = node.effects_of(Event::LeaveAlone);
+    let expected = [
         "TakeOrders(false)",
         "Abandon",
         "executor: Alone",
         "coordinator: Alone(Term(0))",
     ];
-    assert_eq!(told, alone);
+    assert_eq!(emitted, expected);
     let text = node.machine.cib().root().to_string();
     assert!(text.contains("stop-all-resources"), "{text}");
     let tick = |active, busy| Event::Tick { active, busy };
-    let left = "MayLeave".to_owned();
-    assert!(!node.does(tick(true, false)).contains(&left));
-    assert!(!node.does(tick(false, true)).contains(&left));
-    assert!(node.does(tick(false, false)).contains(&left));
+    let may_leave = "MayLeave".to_owned();
+    assert!(!node.effects_of(tick(true, false)).contains(&may_leave));
+    assert!(!node.effects_of(tick(false, true)).contains(&may_leave));
+    assert!(node.effects_of(tick(false, false)).contains(&may_leave));
     let held = presence::Effect::LeaseHeld(Mono(3_000), 8);
-    let told = node.does(Event::Presence(held));
-    assert!(told.contains(&"TakeOrders(false)".into()), "{told:?}");
+    let emitted = node.effects_of(Event::Presence(held));
+    assert!(emitted.contains(&"TakeOrders(false)".into()), "{emitted:?}");
 }
 
 /// With `freeze`, the resources would run forever and block the daemon's shutdown.
 #[test]
 fn shutdown_after_quorum_loss_also_stops_resources() {
     let mut node = Node::new().with_lease();
-    node.lost();
+    node.expire_lease();
     let stops = |node: &Node| {
         let text = node.machine.cib().root().to_string();
         text.contains("stop-all-resources")
     };
     assert!(!stops(&node));
-    let told = node.does(Event::LeaveAlone);
-    place(&told, "coordinator: CIB");
+    let emitted = node.effects_of(Event::LeaveAlone);
+    position_of(&emitted, "coordinator: CIB");
     assert!(stops(&node));
 }
 
@@ -265,53 +279,53 @@ fn shutdown_after_quorum_loss_also_stops_resources() {
 fn coordinator_gets_authority_before_peer_states() {
     let mut node = Node::new().with_lease();
     node.now.presence.peers = vec![(NodeId(2), PeerState::Expired, 5_000)];
-    let told = node.does(leads(4));
-    assert_eq!(told.last().map(String::as_str), Some("CatchUp(Term(4))"));
-    let told = node.does(Event::CaughtUp(Term(4)));
+    let emitted = node.effects_of(leadership_event(4));
+    assert_eq!(emitted.last().map(String::as_str), Some("CatchUp(Term(4))"));
+    let emitted = node.effects_of(Event::CaughtUp(Term(4)));
     let peer = |id, peer: PeerLiveness| format!("coordinator: Peer(NodeId({id}), {peer:?})");
-    assert_eq!(told[0], "coordinator: Leader(Term(4))");
-    assert_eq!(told[1], peer(1, PeerLiveness::Alive { incarnation: 7 }));
-    assert_eq!(told[2], peer(2, PeerLiveness::Expired));
+    assert_eq!(emitted[0], "coordinator: Leader(Term(4))");
+    assert_eq!(emitted[1], peer(1, PeerLiveness::Alive { incarnation: 7 }));
+    assert_eq!(emitted[2], peer(2, PeerLiveness::Expired));
 }
 
 #[test]
 fn effects_of_previous_authority_are_discarded() {
-    let mut node = Node::new().that_leads();
+    let mut node = Node::new().into_leader();
     let write = |id| {
         let command = Command::delete_xpath("//rsc_location");
-        Event::Coordinator(Wanted::Write(WriteId(id), command))
+        Event::Coordinator(CoordinatorEffect::Write(WriteId(id), command))
     };
-    assert_eq!(node.does(write(1)), ["write 1 in Some(Term(4))"]);
-    node.lost();
+    assert_eq!(node.effects_of(write(1)), ["write 1 in Some(Term(4))"]);
+    node.expire_lease();
     assert!(
-        node.does(write(2)).is_empty(),
+        node.effects_of(write(2)).is_empty(),
         "the write was decided under the previous authority"
     );
-    node.step(Event::Coordinator(Wanted::Heard));
-    let told = node.does(write(3));
+    node.step(Event::Coordinator(CoordinatorEffect::Heard));
+    let emitted = node.effects_of(write(3));
     assert!(
-        told.last().unwrap().starts_with("coordinator: Written"),
-        "{told:?}"
+        emitted.last().unwrap().starts_with("coordinator: Written"),
+        "{emitted:?}"
     );
 }
 
 #[test]
 fn node_without_quorum_uses_overlay_until_it_rejoins() {
-    let mut node = Node::new().that_leads();
-    let told = node.lost();
-    let alone = [
+    let mut node = Node::new().into_leader();
+    let emitted = node.expire_lease();
+    let expected = [
         "TakeOrders(false)",
         "fencer: LeaseLost",
         "Abandon",
         "executor: Alone",
         "coordinator: Alone(Term(4))",
     ];
-    assert_eq!(told, alone);
+    assert_eq!(emitted, expected);
     let without_quorum = |node: &Node| node.machine.cib().root().get("have-quorum") == Some("0");
     assert!(node.machine.is_alone() && without_quorum(&node));
     // Replicated changes are applied only after rejoining.
     node.now.index = 12;
-    assert!(node.does(Event::Changed(12, cib(""))).is_empty());
+    assert!(node.effects_of(Event::Changed(12, cib(""))).is_empty());
     let node = node.with_lease();
     assert!(!node.machine.is_alone() && !without_quorum(&node));
 }
@@ -320,33 +334,36 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
 fn unexecuted_action_is_reported_with_and_without_quorum() {
     let mut node = Node::new().with_lease();
     let refused = || {
-        let why = "no".to_owned();
-        Event::Reports(vec![executor::Report::NotDone { key: key(1), why }])
+        let reason = "no".to_owned();
+        Event::Reports(vec![executor::Report::NotDone {
+            key: key(1),
+            why: reason,
+        }])
     };
-    let told = node.does(refused());
-    assert!(told[0].ends_with("alone: false }"), "{told:?}");
-    assert_eq!(told[1], "record 1 of Some(7)");
-    node.lost();
-    let told = node.does(refused());
-    assert_eq!(told.len(), 1);
-    assert!(told[0].starts_with("NotDone") && told[0].ends_with("alone: true }"));
+    let emitted = node.effects_of(refused());
+    assert!(emitted[0].ends_with("alone: false }"), "{emitted:?}");
+    assert_eq!(emitted[1], "record 1 of Some(7)");
+    node.expire_lease();
+    let emitted = node.effects_of(refused());
+    assert_eq!(emitted.len(), 1);
+    assert!(emitted[0].starts_with("NotDone") && emitted[0].ends_with("alone: true }"));
 }
 
 #[test]
 fn remaining_resources_are_killed_before_stop_deadline() {
     let mut node = Node::new().with_lease();
-    node.lost();
+    node.expire_lease();
     let tick = || Event::Tick {
         active: true,
         busy: true,
     };
     let killed = "executor: KillAll".to_owned();
     node.now.mono = node.now.mono.plus(399);
-    assert!(!node.does(tick()).contains(&killed));
+    assert!(!node.effects_of(tick()).contains(&killed));
     node.now.mono = node.now.mono.plus(1);
-    assert!(node.does(tick()).contains(&killed));
+    assert!(node.effects_of(tick()).contains(&killed));
     assert!(
-        !node.does(tick()).contains(&killed),
+        !node.effects_of(tick()).contains(&killed),
         "resources are killed only once"
     );
 }
@@ -361,14 +378,19 @@ fn two_node_peer_loss_is_reported_to_coordinator_once() {
         by: "power".into(),
     });
     node = node.with_lease();
-    node.step(leads(4));
-    let died = "coordinator: FencedOutside".to_owned();
-    let told = node.does(Event::CaughtUp(Term(4)));
-    place(&told, &died);
-    node.step(leads(5));
-    let told = node.does(Event::CaughtUp(Term(5)));
-    place(&told, "coordinator: Leader(Term(5))");
-    assert!(!told.iter().any(|one| one.starts_with(&died)), "{told:?}");
+    node.step(leadership_event(4));
+    let fenced_event = "coordinator: FencedOutside".to_owned();
+    let emitted = node.effects_of(Event::CaughtUp(Term(4)));
+    position_of(&emitted, &fenced_event);
+    node.step(leadership_event(5));
+    let emitted = node.effects_of(Event::CaughtUp(Term(5)));
+    position_of(&emitted, "coordinator: Leader(Term(5))");
+    assert!(
+        !emitted
+            .iter()
+            .any(|effect| effect.starts_with(&fenced_event)),
+        "{emitted:?}"
+    );
 }
 
 #[test]
@@ -379,8 +401,9 @@ fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
         let mut tick_in = |phase| {
             node.now.two_node = Some(phase);
             let (active, busy) = (false, false);
-            let told = node.step(Event::Tick { active, busy });
-            told.iter()
+            let emitted = node.step(Event::Tick { active, busy });
+            emitted
+                .iter()
                 .any(|it| matches!(it, Effect::Fencer(crate::fencer::Event::Withdraw(_))))
         };
         assert!(!tick_in(TwoNodePhase::Fencing));

@@ -20,7 +20,7 @@ fn sizes(reports: Vec<Report>) -> Vec<usize> {
 }
 
 #[test]
-fn a_result_is_never_written_together_with_what_hides_it() {
+fn result_is_not_batched_with_a_report_that_overwrites_it() {
     assert_eq!(
         sizes(vec![result("a_start_0", 0), result("b_start_0", 0)]),
         [2],
@@ -51,7 +51,7 @@ fn every_result_shows_in_some_version_of_the_document() {
     ]);
     let name = NodeName::from("h1");
     let mut cib = Cib::empty();
-    let mut seen = Vec::new();
+    let mut exit_codes = Vec::new();
     while let Some(batch) = ReportBatch::take_next(&mut waiting, NodeId(1), &name) {
         let applied = apply(
             &cib,
@@ -60,16 +60,16 @@ fn every_result_shows_in_some_version_of_the_document() {
         applied.answer.expect("the write is accepted");
         cib = applied.cib;
         let entry = cib.root().find_id("a_last_0");
-        seen.push(entry.and_then(|op| op.get("rc-code")).map(str::to_owned));
+        exit_codes.push(entry.and_then(|op| op.get("rc-code")).map(str::to_owned));
     }
-    assert_eq!(seen, [Some("7".to_owned()), Some("0".to_owned())]);
+    assert_eq!(exit_codes, [Some("7".to_owned()), Some("0".to_owned())]);
 }
 
 #[test]
 fn unexecuted_action_is_not_written_to_cib() {
     let key = execution("a_start_0", 0).key;
-    let why = "a_start_0: leaves".to_owned();
-    let reports = vec![Report::NotDone { key, why }];
+    let reason = "a_start_0: leaves".to_owned();
+    let reports = vec![Report::NotDone { key, why: reason }];
     assert_eq!(rejected_actions(&reports).count(), 1);
     let name = NodeName::from("h1");
     let batch = ReportBatch::take_next(&mut reports.into(), NodeId(1), &name).expect("a batch");
@@ -78,9 +78,9 @@ fn unexecuted_action_is_not_written_to_cib() {
 
 #[test]
 fn result_of_earlier_incarnation_is_rejected() {
-    let entry = |life: &str| {
+    let entry = |incarnation: &str| {
         let text = format!(
-            r#"<cib><configuration/><status><node_state id="1" uname="h1" incarnation="{life}"/></status></cib>"#
+            r#"<cib><configuration/><status><node_state id="1" uname="h1" incarnation="{incarnation}"/></status></cib>"#
         );
         Cib::parse(&text, &crate::xml::Limits::default()).expect("a CIB")
     };

@@ -29,7 +29,7 @@ enum Step {
     /// The target applies the committed log.
     CatchUp,
     /// The target updates its guard and proposes its writes.
-    Review,
+    UpdatePlan,
     /// The target's writes are committed.
     Commit,
     /// The target's daemon restarts with an outdated CIB. Its guard keeps running.
@@ -40,7 +40,7 @@ const STEPS: [Step; 6] = [
     Step::Claim,
     Step::Release,
     Step::CatchUp,
-    Step::Review,
+    Step::UpdatePlan,
     Step::Commit,
     Step::Restart,
 ];
@@ -101,7 +101,7 @@ impl World {
                     next.proposed.clear();
                 }
             }
-            Step::Review => {
+            Step::UpdatePlan => {
                 next.planner.recompute(&self.local, TARGET);
                 let step = next.planner.plan[&RscId::from(VM)].clone();
                 next.guard = Some(step.merged_after(self.guard.as_ref()));

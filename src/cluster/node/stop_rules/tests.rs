@@ -51,7 +51,7 @@ fn rules(
     StopRules::evaluate(&cib, &Input::at(1_800_000_000), &"h1".into(), protection)
 }
 
-fn undertaking(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryCommitment {
+fn commitment_of(rules: &StopRules, local: &[(&str, bool)], id: &str) -> ExpiryCommitment {
     let local = local
         .iter()
         .map(|(id, contained)| (RscId::from(*id), *contained));
@@ -65,7 +65,7 @@ fn only_a_contained_service_gets_the_short_grace() {
         + &primitive("db", "heartbeat:pgsql", &[("stop-grace", "9s")]);
     let unfenced = rules(&[], &resources, "", UNFENCED);
     let budget = |rules, id, contained| {
-        undertaking(rules, &[(id, contained)], id).budget_ms - KILL_RESERVE_MS
+        commitment_of(rules, &[(id, contained)], id).budget_ms - KILL_RESERVE_MS
     };
     assert_eq!(budget(&unfenced, "web", true), 2_000);
     assert_eq!(budget(&unfenced, "web", false), 30_000);
@@ -89,7 +89,7 @@ fn only_a_contained_service_gets_the_short_grace() {
 fn invalid_stop_grace_falls_back_to_the_stop_timeout() {
     let resources = primitive("db", "heartbeat:pgsql", &[("stop-grace", "long")]);
     let rules = rules(&[], &resources, "", UNFENCED);
-    let budget_ms = undertaking(&rules, &[("db", true)], "db").budget_ms;
+    let budget_ms = commitment_of(&rules, &[("db", true)], "db").budget_ms;
     assert_eq!(budget_ms, 30_000 + KILL_RESERVE_MS);
 }
 
@@ -108,10 +108,10 @@ fn budgets_add_up_along_the_chain_of_what_runs_here() {
         UNFENCED,
     );
     let all = [("fs", false), ("db", true), ("app", true)];
-    let budgets = all.map(|(id, _)| undertaking(&rules, &all, id).budget_ms - KILL_RESERVE_MS);
+    let budgets = all.map(|(id, _)| commitment_of(&rules, &all, id).budget_ms - KILL_RESERVE_MS);
     assert_eq!(budgets, [34_000, 4_000, 2_000]);
     assert_eq!(
-        undertaking(&rules, &all[..2], "fs").budget_ms - KILL_RESERVE_MS,
+        commitment_of(&rules, &all[..2], "fs").budget_ms - KILL_RESERVE_MS,
         32_000
     );
 }

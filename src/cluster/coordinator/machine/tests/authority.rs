@@ -15,28 +15,35 @@ fn command_targets_incarnation_known_at_decision_time() {
     let mut w = World::new(&[]);
     w.lead();
     let peer = |peer| Event::Peer(NodeId(2), peer);
-    let said = effects(
+    let emitted = effects(
         &mut w.machine,
         peer(PeerLiveness::Alive { incarnation: 21 }),
     );
-    let life = |effect: &Effect| match effect {
-        Effect::Life(id, life) => Some((*id, *life)),
+    let target_incarnation = |effect: &Effect| match effect {
+        Effect::Life(id, target_incarnation) => Some((*id, *target_incarnation)),
         _ => None,
     };
     assert_eq!(
-        said.first().and_then(life),
+        emitted.first().and_then(target_incarnation),
         Some((NodeId(2), Some(21))),
         "the incarnation is announced before any command"
     );
-    let said = effects(&mut w.machine, peer(PeerLiveness::Silent { heard: true }));
-    assert!(!said.iter().any(|effect| life(effect).is_some()));
-    let said = effects(&mut w.machine, peer(PeerLiveness::Expired));
-    assert_eq!(said.iter().find_map(life), Some((NodeId(2), None)));
-    let (mut w, key) = World::shooting_h2();
-    let result = Ok("power".into());
-    let said = effects(&mut w.machine, Event::Fenced { key, result });
+    let emitted = effects(&mut w.machine, peer(PeerLiveness::Silent { heard: true }));
+    assert!(
+        !emitted
+            .iter()
+            .any(|effect| target_incarnation(effect).is_some())
+    );
+    let emitted = effects(&mut w.machine, peer(PeerLiveness::Expired));
     assert_eq!(
-        said.iter().find_map(life),
+        emitted.iter().find_map(target_incarnation),
+        Some((NodeId(2), None))
+    );
+    let (mut w, key) = World::fencing_h2();
+    let result = Ok("power".into());
+    let emitted = effects(&mut w.machine, Event::Fenced { key, result });
+    assert_eq!(
+        emitted.iter().find_map(target_incarnation),
         Some((NodeId(2), None)),
         "commands are dropped once the node is fenced, even if its lease is still valid"
     );
@@ -52,10 +59,13 @@ fn authority_event_is_acknowledged_before_other_effects() {
         CommandAuthority::Alone(Term(1)),
         CommandAuthority::None,
     ] {
-        let said = effects(&mut w.machine, Event::Authority(authority, w.cib.clone()));
-        assert!(matches!(said.first(), Some(Effect::Heard)), "{said:?}");
-        let heard = said.iter().filter(|it| matches!(it, Effect::Heard));
-        assert_eq!(heard.count(), 1);
+        let emitted = effects(&mut w.machine, Event::Authority(authority, w.cib.clone()));
+        assert!(
+            matches!(emitted.first(), Some(Effect::Heard)),
+            "{emitted:?}"
+        );
+        let acknowledgements = emitted.iter().filter(|it| matches!(it, Effect::Heard));
+        assert_eq!(acknowledgements.count(), 1);
     }
 }
 
@@ -76,7 +86,7 @@ fn regaining_leadership_discards_peer_states() {
     let joined =
         MembershipUpdate::joined(30).command(&NodeIdentity::new("3", NodeName::from("h3")), 5);
     w.write(&joined); // written by another coordinator meanwhile
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.step(Event::Authority(
         CommandAuthority::Leader(Term(5)),
         w.cib.clone(),
@@ -86,8 +96,8 @@ fn regaining_leadership_discards_peer_states() {
         w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
     }
     assert_eq!(
-        w.asked.len(),
-        questions,
+        w.plan_requests.len(),
+        plans_before,
         "no plan is requested until the state of h3 is known"
     );
     let h3 = w
@@ -102,7 +112,7 @@ fn regaining_leadership_discards_peer_states() {
         NodeId(3),
         PeerLiveness::Alive { incarnation: 30 },
     ));
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
 }
 
 /// A node without quorum has little time for its stops, and may have a thousand probes to run.
@@ -117,7 +127,7 @@ fn stops_are_dispatched_before_probes() {
     let mut graph: Vec<_> = (1..=20).map(|id| run(id, "monitor", 1, &[])).collect();
     graph.push(run(21, "stop", 1, &[]));
     w.plan(graph);
-    let tasks: Vec<&str> = w.orders.iter().map(|o| o.action.task.as_str()).collect();
+    let tasks: Vec<&str> = w.commands.iter().map(|o| o.action.task.as_str()).collect();
     assert_eq!(tasks, ["stop", "monitor", "monitor", "monitor"]);
 }
 
@@ -127,9 +137,9 @@ fn losing_authority_discards_transition() {
     w.lead();
     w.plan(vec![run(1, "stop", 1, &[]), run(2, "start", 2, &[1])]);
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
-    let stop = Arc::clone(&w.orders[0]);
+    let stop = Arc::clone(&w.commands[0]);
     w.result(&stop, 0);
-    assert_eq!(w.orders.len(), 1);
+    assert_eq!(w.commands.len(), 1);
 }
 
 #[test]
@@ -137,18 +147,21 @@ fn without_quorum_only_local_actions_run_and_no_fencing() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
-    let alone = crate::coordinator::alone(&w.cib, NodeId(1));
-    assert_eq!(alone.root().get("have-quorum"), Some("0"));
-    w.cib = alone.clone();
-    w.step(Event::Authority(CommandAuthority::Alone(Term(3)), alone));
+    let isolated_cib = crate::coordinator::alone(&w.cib, NodeId(1));
+    assert_eq!(isolated_cib.root().get("have-quorum"), Some("0"));
+    w.cib = isolated_cib.clone();
+    w.step(Event::Authority(
+        CommandAuthority::Alone(Term(3)),
+        isolated_cib,
+    ));
     w.plan(vec![
         run(1, "stop", 1, &[]),
         run(2, "stop", 2, &[]),
         synapse(3, ActionKind::Cluster, "stonith", 2, &[]),
     ]);
-    assert_eq!(w.orders.len(), 1);
+    assert_eq!(w.commands.len(), 1);
     assert_eq!(
-        w.orders[0].action.node.as_ref().map(|n| n.name.as_str()),
+        w.commands[0].action.node.as_ref().map(|n| n.name.as_str()),
         Some("h1")
     );
     assert!(w.fenced.is_empty());

@@ -10,17 +10,17 @@ fn vip_then_web() -> World {
         let text = format!(r#"<primitive id="{id}" class="ocf" provider="systole" type="Dummy"/>"#);
         w.write(&Command::modify("resources", read(&text)).or_create());
     }
-    let order = read(r#"<rsc_order id="vip-web" first="vip" then="web"/>"#);
-    w.write(&Command::modify("constraints", order).or_create());
+    let command = read(r#"<rsc_order id="vip-web" first="vip" then="web"/>"#);
+    w.write(&Command::modify("constraints", command).or_create());
     w.lead();
     w
 }
 
 impl World {
     /// Regains leadership after another coordinator left this operation pending.
-    fn leads_again_while(&mut self, going: &ActionCommand) {
+    fn regain_leadership_with_pending(&mut self, pending: &ActionCommand) {
         self.step(Event::Authority(CommandAuthority::None, self.cib.clone()));
-        self.reported(going, ExecStatus::Pending, 193);
+        self.report_status(pending, ExecStatus::Pending, 193);
         let authority = CommandAuthority::Leader(Term(4));
         self.step(Event::Authority(authority, self.cib.clone()));
         for id in 1..=3 {
@@ -30,10 +30,10 @@ impl World {
     }
 
     /// Returns the resources of all commands from this index on.
-    fn ordered_from(&self, first: usize) -> Vec<String> {
-        let all = self.orders[first..].iter();
-        all.map(|order| {
-            order
+    fn commanded_resources_from(&self, first: usize) -> Vec<String> {
+        let all = self.commands[first..].iter();
+        all.map(|command| {
+            command
                 .action
                 .rsc
                 .as_ref()
@@ -56,110 +56,113 @@ fn start(id: u32, rsc: &str) -> Synapse {
 fn dependent_waits_for_stop_of_previous_coordinator() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 1, &[])]);
-    let up = Arc::clone(&w.orders[0]);
-    w.result(&up, 0);
+    let vip_start = Arc::clone(&w.commands[0]);
+    w.result(&vip_start, 0);
     w.plan(vec![run(1, "stop", 1, &[])]);
-    let stop = Arc::clone(&w.orders[1]);
-    w.leads_again_while(&stop);
+    let stop = Arc::clone(&w.commands[1]);
+    w.regain_leadership_with_pending(&stop);
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(
-        w.ordered_from(2),
+        w.commanded_resources_from(2),
         ["other"],
         "web waits although the plan leaves vip running"
     );
-    let (other, questions) = (Arc::clone(&w.orders[2]), w.asked.len());
+    let (other, plans_before) = (Arc::clone(&w.commands[2]), w.plan_requests.len());
     w.result(&other, 0);
     assert_eq!(
-        w.asked.len(),
-        questions,
+        w.plan_requests.len(),
+        plans_before,
         "the transition waits for the stop"
     );
     w.result(&stop, 0);
     assert_eq!(
-        w.asked.len(),
-        questions + 1,
+        w.plan_requests.len(),
+        plans_before + 1,
         "the outcome triggers a new plan"
     );
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(2), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }
 
 /// A previous coordinator's start of `vip` is pending on h2, and the plan starts `web`.
-fn start_under_way() -> (World, Arc<ActionCommand>) {
+fn pending_foreign_start() -> (World, Arc<ActionCommand>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let up = Arc::clone(&w.orders[0]);
-    w.leads_again_while(&up);
+    let vip_start = Arc::clone(&w.commands[0]);
+    w.regain_leadership_with_pending(&vip_start);
     w.plan(vec![start(1, "web"), start(2, "other")]);
     assert_eq!(
-        w.ordered_from(1),
+        w.commanded_resources_from(1),
         ["other"],
         "web waits although the plan treats vip as started"
     );
-    let other = Arc::clone(&w.orders[1]);
+    let other = Arc::clone(&w.commands[1]);
     w.result(&other, 0);
-    (w, up)
+    (w, vip_start)
 }
 
 #[test]
 fn dependent_waits_for_start_of_previous_coordinator() {
-    let (mut w, up) = start_under_way();
-    let questions = w.asked.len();
-    w.result(&up, 0);
+    let (mut w, vip_start) = pending_foreign_start();
+    let plans_before = w.plan_requests.len();
+    w.result(&vip_start, 0);
     assert_eq!(
-        w.asked.len(),
-        questions + 1,
+        w.plan_requests.len(),
+        plans_before + 1,
         "the outcome triggers a new plan"
     );
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(1), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(1), ["other", "web"]);
 }
 
 #[test]
 fn dependent_waits_until_pending_start_is_withdrawn() {
-    let (mut w, up) = start_under_way();
-    let questions = w.asked.len();
+    let (mut w, vip_start) = pending_foreign_start();
+    let plans_before = w.plan_requests.len();
     let op = OpKey::new("vip", "start", 0);
     let h2 = NodeIdentity::new("2", NodeName::from("h2"));
-    w.write(&record::withdrawn(&h2, &op, &up.key));
+    w.write(&record::withdrawn(&h2, &op, &vip_start.key));
     assert_eq!(
-        w.asked.len(),
-        questions + 1,
+        w.plan_requests.len(),
+        plans_before + 1,
         "the outcome triggers a new plan"
     );
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(1), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(1), ["other", "web"]);
 }
 
 #[test]
 fn later_probe_result_ends_the_wait() {
-    let (mut w, up) = start_under_way();
-    let mut probe = (*up).clone();
+    let (mut w, vip_start) = pending_foreign_start();
+    let mut probe = (*vip_start).clone();
     probe.action.task = Task::Resource(Verb::Monitor);
     probe.key.target_rc = 7;
     w.result(&probe, 7); // only the net result of several changes is visible
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(1), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(1), ["other", "web"]);
 }
 
 #[test]
 fn node_is_queried_about_foreign_pending_entry() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let mut foreign = (*w.orders[0]).clone();
+    let mut foreign = (*w.commands[0]).clone();
     foreign.key.uuid = "other-coordinator".into();
-    let told = w.told.len();
-    w.reported(&foreign, ExecStatus::Pending, 193);
+    let requests_before = w.node_requests.len();
+    w.report_status(&foreign, ExecStatus::Pending, 193);
     let op = OpKey::new("vip", "start", 0);
-    assert_eq!(w.told[told..], [(NodeId(2), NodeLevelAction::Account(op))]);
+    assert_eq!(
+        w.node_requests[requests_before..],
+        [(NodeId(2), NodeLevelAction::Account(op))]
+    );
 }
 
 #[test]
 fn stop_on_remote_node_is_awaited_only_while_connected() {
     let mut w = vip_then_web();
     w.plan(vec![remote::run_on_remote(1, "stop")]);
-    let stop = Arc::clone(&w.orders[0]);
-    w.leads_again_while(&stop);
+    let stop = Arc::clone(&w.commands[0]);
+    w.regain_leadership_with_pending(&stop);
     let connected = |w: &mut World, since: &str| {
         let state = Element::new("node_state")
             .with("id", "r")
@@ -169,11 +172,11 @@ fn stop_on_remote_node_is_awaited_only_while_connected() {
     };
     connected(&mut w, "1700000000");
     w.plan(vec![start(1, "web"), start(2, "other")]);
-    assert_eq!(w.ordered_from(1), ["other"]);
+    assert_eq!(w.commanded_resources_from(1), ["other"]);
     connected(&mut w, "0");
     w.plan(vec![start(1, "web")]);
     assert_eq!(
-        w.ordered_from(1),
+        w.commanded_resources_from(1),
         ["other", "web"],
         "a disconnected node reports no result, so it is not awaited"
     );
@@ -183,7 +186,7 @@ fn stop_on_remote_node_is_awaited_only_while_connected() {
 fn dependent_waits_for_abandoned_start() {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let up = Arc::clone(&w.orders[0]);
+    let vip_start = Arc::clone(&w.commands[0]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(
         NodeId(2),
@@ -191,23 +194,23 @@ fn dependent_waits_for_abandoned_start() {
     ));
     w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
-    assert_eq!(w.ordered_from(1), ["other"]);
-    w.result(&up, 0);
-    let other = Arc::clone(&w.orders[1]);
+    assert_eq!(w.commanded_resources_from(1), ["other"]);
+    w.result(&vip_start, 0);
+    let other = Arc::clone(&w.commands[1]);
     w.result(&other, 0);
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(1), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(1), ["other", "web"]);
 }
 
 /// h2 is briefly unresponsive while a stop of `vip` is in flight there, and the next plan leaves
 /// `vip` on h2.
-fn stop_given_up() -> (World, Arc<ActionCommand>) {
+fn abandoned_stop() -> (World, Arc<ActionCommand>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);
-    let up = Arc::clone(&w.orders[0]);
-    w.result(&up, 0);
+    let vip_start = Arc::clone(&w.commands[0]);
+    w.result(&vip_start, 0);
     w.plan(vec![run(1, "stop", 2, &[])]);
-    let stop = Arc::clone(&w.orders[1]);
+    let stop = Arc::clone(&w.commands[1]);
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(
         NodeId(2),
@@ -215,34 +218,34 @@ fn stop_given_up() -> (World, Arc<ActionCommand>) {
     ));
     w.plan(vec![]); // requested before the node responded again
     w.plan(vec![start(1, "web"), start(2, "other")]);
-    assert_eq!(w.ordered_from(2), ["other"]);
+    assert_eq!(w.commanded_resources_from(2), ["other"]);
     (w, stop)
 }
 
 #[test]
 fn abandoned_stop_is_awaited_when_node_responds_again() {
-    let (mut w, stop) = stop_given_up();
+    let (mut w, stop) = abandoned_stop();
     let op = OpKey::new("vip", "stop", 0);
-    assert_eq!(w.told, [(NodeId(2), NodeLevelAction::Account(op))]);
-    let questions = w.asked.len();
+    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Account(op))]);
+    let plans_before = w.plan_requests.len();
     w.result(&stop, 0);
-    let other = Arc::clone(&w.orders[2]);
+    let other = Arc::clone(&w.commands[2]);
     w.result(&other, 0);
     assert_eq!(
-        w.asked.len(),
-        questions + 1,
+        w.plan_requests.len(),
+        plans_before + 1,
         "the outcome triggers a new plan"
     );
     w.plan(vec![start(1, "web")]);
-    assert_eq!(w.ordered_from(2), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }
 
 #[test]
 fn undelivered_abandoned_stop_blocks_nothing() {
-    let (mut w, stop) = stop_given_up();
+    let (mut w, stop) = abandoned_stop();
     w.step(Event::NotDone {
         key: stop.key.clone(),
         why: "unknown operation".into(),
     });
-    assert_eq!(w.ordered_from(2), ["other", "web"]);
+    assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }

@@ -4,26 +4,30 @@ use super::*;
 
 #[test]
 fn fencing_does_not_apply_to_later_incarnation() {
-    let (mut w, key) = World::shooting_h2();
+    let (mut w, key) = World::fencing_h2();
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },
     ));
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.step(Event::Fenced {
         key,
         result: Ok("power".into()),
     });
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
     assert_eq!(w.state("2", "fenced-incarnation"), None);
-    assert!(w.condemned.is_empty());
-    assert_eq!(w.asked.len(), questions + 1, "a new plan is requested");
+    assert!(w.denied_leases.is_empty());
+    assert_eq!(
+        w.plan_requests.len(),
+        plans_before + 1,
+        "a new plan is requested"
+    );
 }
 
 #[test]
 fn delayed_heartbeats_are_ignored_before_fencing_is_recorded() {
-    let (mut w, key) = World::shooting_h2();
-    w.slow = Some(Vec::new());
+    let (mut w, key) = World::fencing_h2();
+    w.delayed_writes = Some(Vec::new());
     w.step(Event::Fenced {
         key,
         result: Ok("power".into()),
@@ -32,7 +36,7 @@ fn delayed_heartbeats_are_ignored_before_fencing_is_recorded() {
         NodeId(2),
         PeerLiveness::Alive { incarnation: 20 },
     ));
-    w.commit_slow();
+    w.commit_delayed_writes();
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
     // A new incarnation may join.
@@ -53,10 +57,10 @@ fn new_leader_denies_lease_to_previously_fenced_incarnation() {
         by: "power".into(),
     });
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
-    w.condemned.clear();
+    w.denied_leases.clear();
     w.lead();
-    assert!(w.condemned.contains(&(NodeId(2), 20)));
-    assert!(w.condemned.iter().all(|dead| *dead == (NodeId(2), 20)));
+    assert!(w.denied_leases.contains(&(NodeId(2), 20)));
+    assert!(w.denied_leases.iter().all(|dead| *dead == (NodeId(2), 20)));
 }
 
 #[test]
@@ -69,17 +73,17 @@ fn coordinator_confirmed_as_fenced_loses_its_lease() {
         by: "a human".into(),
     });
     assert_eq!(w.state("1", "fenced-incarnation").as_deref(), Some("10"));
-    assert!(w.condemned.contains(&(NodeId(1), 10)));
+    assert!(w.denied_leases.contains(&(NodeId(1), 10)));
     w.step(Event::Peer(
         NodeId(1),
         PeerLiveness::Alive { incarnation: 11 },
     ));
     assert_eq!(w.state("1", "incarnation").as_deref(), Some("11"));
     assert_eq!(w.state("1", "probe-all").as_deref(), Some("true"));
-    w.condemned.clear();
+    w.denied_leases.clear();
     w.step(Event::Tick);
     assert!(
-        w.condemned.is_empty(),
+        w.denied_leases.is_empty(),
         "the new incarnation is not denied a lease"
     );
 }
@@ -89,14 +93,14 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.slow = Some(Vec::new());
+    w.delayed_writes = Some(Vec::new());
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },
     ));
     w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
-    w.commit_slow();
+    w.commit_delayed_writes();
     assert_eq!(w.state("2", "incarnation").as_deref(), Some("20"));
     w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
     let (key, _) = w.fenced.pop().expect("fencing was requested");
@@ -105,7 +109,7 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
         result: Ok("power".into()),
     });
     assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
-    assert_eq!(w.condemned, [(NodeId(2), 21)]);
+    assert_eq!(w.denied_leases, [(NodeId(2), 21)]);
     // Its delayed heartbeats do not make it a member, so it is not fenced again.
     w.step(Event::Peer(
         NodeId(2),
@@ -127,7 +131,7 @@ fn h4_joins() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.plan(vec![]);
-    w.step(Event::Members(four()));
+    w.step(Event::Members(four_members()));
     w.step(Event::Peer(
         NodeId(4),
         PeerLiveness::Silent { heard: false },
@@ -135,7 +139,7 @@ fn h4_joins() -> World {
     w
 }
 
-fn four() -> Vec<(NodeId, NodeName)> {
+fn four_members() -> Vec<(NodeId, NodeName)> {
     let names = ["h1", "h2", "h3", "h4"].map(NodeName::from);
     (1..).map(NodeId).zip(names).collect()
 }
@@ -200,7 +204,7 @@ fn unseen_node_is_unclean_if_leader_missed_its_join() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
     w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
-    w.step(Event::Members(four()));
+    w.step(Event::Members(four_members()));
     new_leader(&mut w);
     assert!(is_unclean(&w, "h4"));
 }
@@ -239,8 +243,8 @@ fn quorum_and_dc_are_restored_after_overwrite() {
         .with("dc-uuid", "77");
     w.write(&Command::modify("cib", other));
     let root = w.cib.root();
-    let said = (root.get("have-quorum"), root.get("dc-uuid"));
-    assert_eq!(said, (Some("1"), Some("1")));
+    let values = (root.get("have-quorum"), root.get("dc-uuid"));
+    assert_eq!(values, (Some("1"), Some("1")));
 }
 
 #[test]
@@ -248,15 +252,18 @@ fn rejoined_node_is_not_marked_as_shutting_down() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
-    let leaves = |w: &mut World, mut state: Element| {
+    let mark_down = |w: &mut World, mut state: Element| {
         state.set("expected", "down");
         w.write(&Command::modify("status", state));
         w.state("2", "expected")
     };
     // The shutdown was for the previous incarnation, and its write arrived late.
     let late = Element::new("node_state").with("id", "2");
-    assert_eq!(leaves(&mut w, late).as_deref(), Some("member"));
-    assert_eq!(leaves(&mut w, asks_for_leave("2")).as_deref(), Some("down"));
+    assert_eq!(mark_down(&mut w, late).as_deref(), Some("member"));
+    assert_eq!(
+        mark_down(&mut w, shutdown_requested_state("2")).as_deref(),
+        Some("down")
+    );
 }
 
 #[test]
@@ -264,12 +271,12 @@ fn delete_action_runs_no_agent() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run(1, "stop", 2, &[])]);
-    let stop = Arc::clone(&w.orders[0]);
+    let stop = Arc::clone(&w.commands[0]);
     w.result(&stop, 0);
     w.plan(vec![run(1, "delete", 2, &[])]);
-    assert_eq!(w.orders.len(), 1, "{:?}", w.orders);
+    assert_eq!(w.commands.len(), 1, "{:?}", w.commands);
     assert_eq!(
-        w.told,
+        w.node_requests,
         [(NodeId(2), NodeLevelAction::Forget("vip".to_owned()))]
     );
     let forgotten = |cib: &Cib| {

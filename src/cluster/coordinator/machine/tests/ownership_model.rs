@@ -110,13 +110,13 @@ impl Case {
     fn dispatched_after(self, steps: [Step; 3]) -> Option<usize> {
         let mut w = self.world();
         for (done, step) in (1..).zip(steps) {
-            take(&mut w, step);
+            apply_step(&mut w, step);
             for _ in 0..4 {
-                if w.orders.is_empty() && w.machine.picture().busy {
+                if w.commands.is_empty() && w.machine.picture().busy {
                     w.plan(vec![self.competitor()]);
                 }
             }
-            if !w.orders.is_empty() {
+            if !w.commands.is_empty() {
                 return Some(done);
             }
         }
@@ -124,7 +124,7 @@ impl Case {
     }
 }
 
-fn take(w: &mut World, step: Step) {
+fn apply_step(w: &mut World, step: Step) {
     let lapse = |expired_ms| TimeWithoutLease {
         unrenewed_ms: Some(5_200 + expired_ms),
         expired_ms: Some(expired_ms),
@@ -167,12 +167,12 @@ fn explore() -> Result<(), String> {
 }
 
 #[test]
-fn only_a_passed_stop_budget_releases_an_owner() {
+fn only_elapsed_stop_budget_releases_ownership() {
     assert_eq!(explore(), Ok(()));
 }
 
 #[test]
-fn an_ignored_record_is_found() {
+fn model_detects_ignored_ownership_record() {
     seed(Some(Bug::OwnershipIgnored));
     assert!(explore().is_err_and(|it| it.starts_with("S3")));
 }

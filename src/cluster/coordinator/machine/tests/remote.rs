@@ -14,7 +14,7 @@ pub(super) fn run_on_remote(id: u32, task: &str) -> Synapse {
 }
 
 /// The recurring monitor of the connection to `r`, on h2.
-fn watched(id: u32) -> Synapse {
+fn connection_monitor(id: u32) -> Synapse {
     let mut synapse = run(id, "monitor", 2, &[]);
     let attributes = &mut synapse.action.attributes;
     attributes.push(("CRM_meta_interval".into(), "10000".into()));
@@ -29,15 +29,15 @@ fn watched(id: u32) -> Synapse {
 fn connection_loss_fails_commands_on_remote_node() {
     let mut w = World::new(&[]);
     w.lead();
-    w.plan(vec![watched(1), run_on_remote(2, "start")]);
-    let connection = Arc::clone(&w.orders[0]);
-    assert_eq!(w.orders[1].action.router, Some("h2".into()));
+    w.plan(vec![connection_monitor(1), run_on_remote(2, "start")]);
+    let connection = Arc::clone(&w.commands[0]);
+    assert_eq!(w.commands[1].action.router, Some("h2".into()));
     w.result(&connection, 0);
     assert_eq!(w.machine.picture().in_flight, ["vip_start_0 on r"]);
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     // Reported again because the result changed.
     w.result(&connection, 1);
-    assert_eq!(w.asked.len(), questions + 1);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
     // The start may have begun on the remote node.
     let state = w
         .cib
@@ -56,10 +56,10 @@ fn remote_command_is_queried_over_its_connection() {
     w.step(Event::Missed);
     let op = OpKey::new("vip", "start", 0);
     assert_eq!(
-        w.through,
+        w.remote_requests,
         [(NodeId(2), "r".into(), NodeLevelAction::Account(op))]
     );
-    assert_eq!(w.told, []);
+    assert_eq!(w.node_requests, []);
 }
 
 #[test]
@@ -67,11 +67,11 @@ fn fenced_remote_node_is_marked_and_its_history_cleared() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
-    let start = Arc::clone(&w.orders[0]);
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 0);
-    let mut shot = synapse(1, ActionKind::Cluster, "stonith", 2, &[]);
-    shot.action.node = run_on_remote(1, "x").action.node;
-    w.plan(vec![shot]);
+    let mut fence = synapse(1, ActionKind::Cluster, "stonith", 2, &[]);
+    fence.action.node = run_on_remote(1, "x").action.node;
+    w.plan(vec![fence]);
     let (key, target) = w.fenced[0].clone();
     assert_eq!(target, "r");
     let result = Ok("power".to_owned());
@@ -90,14 +90,14 @@ fn guest_goes_down_with_its_container() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
-    let start = Arc::clone(&w.orders[0]);
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 0);
     let connected = Element::new("node_state").with("id", "r");
     let connected = connected.with("remote_node", "true").with("in_ccm", "1");
     w.write(&Command::modify("status", connected));
-    let mut gone = synapse(1, ActionKind::Pseudo, "stonith", 2, &[]);
-    gone.action.node = run_on_remote(1, "x").action.node;
-    w.plan(vec![gone]);
+    let mut implied_fence = synapse(1, ActionKind::Pseudo, "stonith", 2, &[]);
+    implied_fence.action.node = run_on_remote(1, "x").action.node;
+    w.plan(vec![implied_fence]);
     assert_eq!(w.fenced, [], "a guest node needs no fence agent");
     assert_eq!(w.state("r", "in_ccm").as_deref(), Some("0"));
     assert_eq!(w.state("r", "node_fenced"), None);
@@ -135,7 +135,7 @@ fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
     w.write(&Command::modify("resources", connection).or_create());
     w.lead();
     w.plan(vec![run_on_remote(1, "start")]);
-    let start = Arc::clone(&w.orders[0]);
+    let start = Arc::clone(&w.commands[0]);
     w.result(&start, 0);
     w.write(&Command::modify(
         "status",
@@ -143,20 +143,20 @@ fn resource_on_unreachable_remote_node_is_not_started_elsewhere() {
             .with("id", "r")
             .with("remote_node", "true"),
     ));
-    let questions = w.asked.len();
+    let plans_before = w.plan_requests.len();
     w.plan(vec![run(1, "start", 3, &[])]);
-    assert_eq!(w.orders.len(), 1, "only the first start was ordered");
+    assert_eq!(w.commands.len(), 1, "only the first start was ordered");
     assert_eq!(
-        w.asked.len(),
-        questions,
+        w.plan_requests.len(),
+        plans_before,
         "replanning would return the same graph"
     );
-    assert!(w.said.iter().any(|text| text.contains("remote node r")));
+    assert!(w.messages.iter().any(|text| text.contains("remote node r")));
     // An operator confirms that the node is off.
     w.step(Event::FencedOutside {
         target: "r".into(),
         by: "a person".into(),
     });
     w.plan(vec![run(1, "start", 3, &[])]);
-    assert_eq!(w.orders.len(), 2);
+    assert_eq!(w.commands.len(), 2);
 }

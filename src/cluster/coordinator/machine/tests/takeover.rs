@@ -12,17 +12,17 @@ const STOPS: ExpiryCommitment = ExpiryCommitment {
 };
 
 /// An idle cluster in which h2 owns `vip`.
-fn owned(fencing: &str, undertaking: ExpiryCommitment) -> World {
+fn owned(fencing: &str, commitment: ExpiryCommitment) -> World {
     let mut w = World::new(&[("stonith-enabled", fencing)]);
     w.step(Event::OwnershipKept);
     w.lead();
-    let pledge = LeaseExpiryPolicy {
+    let expiry_policy = LeaseExpiryPolicy {
         lets_go: true,
         watchdog_ms: 0,
         disks: Disks::NONE,
     };
-    w.step(Event::Pledged(H2, pledge));
-    w.write(&ownership::merge(undertaking.write_to(
+    w.step(Event::Pledged(H2, expiry_policy));
+    w.write(&ownership::merge(commitment.write_to(
         ownership::identity_element("2", "vip").with("node", "h2"),
     )));
     w.settle();
@@ -68,9 +68,9 @@ fn a_start_waits_for_the_stop_budget_of_a_lost_node() {
     let mut w = owned("false", STOPS);
     w.recover();
     w.lapsed(7_399, Some(2_199));
-    assert!(w.orders.is_empty() && w.is_owned());
+    assert!(w.commands.is_empty() && w.is_owned());
     w.lapsed(7_400, Some(2_200));
-    assert_eq!((w.orders.len(), w.is_owned()), (1, false));
+    assert_eq!((w.commands.len(), w.is_owned()), (1, false));
 }
 
 #[test]
@@ -79,29 +79,29 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
         on_loss: LeaseExpiryAction::Keep,
         ..STOPS
     };
-    for (undertaking, failed) in [(kept, "false"), (STOPS, "true")] {
-        let mut w = owned("false", undertaking);
+    for (commitment, failed) in [(kept, "false"), (STOPS, "true")] {
+        let mut w = owned("false", commitment);
         w.write(&ownership::merge(
             ownership::identity_element("2", "vip").with("stop-failed", failed),
         ));
         w.recover();
         w.lapsed(u64::MAX, Some(u64::MAX));
-        assert!(w.orders.is_empty() && !w.machine.picture().busy);
+        assert!(w.commands.is_empty() && !w.machine.picture().busy);
         assert!(
-            w.said
+            w.messages
                 .iter()
                 .any(|it| it.contains("crm node clearstate h2")),
             "{:?}",
-            w.said
+            w.messages
         );
         let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
         w.step(Event::FencedOutside { target, by });
         // The first plan may have been requested before the confirmation was written, in which case
         // it is discarded.
-        while w.orders.is_empty() && w.machine.picture().busy {
+        while w.commands.is_empty() && w.machine.picture().busy {
             w.plan(vec![run(1, "start", 3, &[])]);
         }
-        assert_eq!(w.orders.len(), 1);
+        assert_eq!(w.commands.len(), 1);
     }
 }
 
@@ -117,7 +117,7 @@ fn neither_a_restart_nor_a_removal_of_the_owner_releases_anything() {
     while w.machine.picture().busy {
         w.plan(vec![run(1, "start", 3, &[])]);
     }
-    assert!(w.orders.is_empty() && w.is_owned());
+    assert!(w.commands.is_empty() && w.is_owned());
 }
 
 #[test]
@@ -159,9 +159,9 @@ fn a_suspected_node_is_not_fenced_and_fencing_is_withdrawn_when_it_responds() {
 #[test]
 fn reload_keeps_transient_attributes_and_reboot_clears_them_and_ownership() {
     let mut w = owned("false", STOPS);
-    let place = NodeIdentity::new(2, "h2");
+    let identity = NodeIdentity::new(2, "h2");
     w.write(&crate::cib::status::attribute::set(
-        &place,
+        &identity,
         None,
         "pingd",
         Some("1"),
@@ -196,12 +196,12 @@ fn tickets_are_dropped_only_when_no_member_stayed_up() {
 }
 
 #[test]
-fn a_node_that_was_cut_off_from_its_storage_rejoins_only_after_a_reboot() {
+fn fabric_fenced_node_rejoins_only_after_reboot() {
     let mut w = owned("true", STOPS);
     w.restart(2, 21, 5, true);
-    let place = NodeIdentity::new(2, "h2");
+    let identity = NodeIdentity::new(2, "h2");
     w.write(&crate::cib::status::attribute::set(
-        &place,
+        &identity,
         None,
         "#node-unfenced",
         Some("17"),
@@ -220,13 +220,20 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
     w.lead();
     let mut handed_over = false;
     for _ in 0..3 {
-        let (plan, why) = (*w.asked.last().expect("a request"), "injected".to_owned());
+        let (plan, reason) = (
+            *w.plan_requests.last().expect("a request"),
+            "injected".to_owned(),
+        );
         let mut effects = Vec::new();
-        w.machine
-            .step(w.now, 0, Event::PlanFailed { plan, why }, &mut effects);
+        w.machine.step(
+            w.now,
+            0,
+            Event::PlanFailed { plan, why: reason },
+            &mut effects,
+        );
         for effect in effects {
             match effect {
-                Effect::Plan { plan, .. } => w.asked.push(plan),
+                Effect::Plan { plan, .. } => w.plan_requests.push(plan),
                 effect => handed_over |= matches!(effect, Effect::HandOver),
             }
         }
@@ -241,7 +248,7 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
 }
 
 #[test]
-fn the_boot_of_a_node_that_has_already_joined_is_recorded() {
+fn boot_id_of_already_joined_node_is_recorded() {
     let mut w = World::new(&[]);
     w.lead();
     let (boot, resumed) = (77, false);

@@ -60,11 +60,11 @@ fn bus() -> Option<Bus> {
 #[derive(Clone, Default)]
 struct World {
     states: Arc<Mutex<BTreeMap<String, String>>>,
-    asked: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
     /// The drop-in directory. The cluster is stopping, so a unit with a drop-in waits for it.
     drop_ins: PathBuf,
     /// A unit whose start is waiting for the cluster to stop.
-    waits: Arc<Mutex<Option<String>>>,
+    blocked_start: Arc<Mutex<Option<String>>>,
 }
 
 impl World {
@@ -86,11 +86,11 @@ impl World {
         self.drop_ins.join(format!("{unit}.d")).exists()
     }
 
-    fn note(&self, what: String) {
-        self.asked
+    fn record_request(&self, request: String) {
+        self.requests
             .lock()
             .expect("the lock is not poisoned")
-            .push(what);
+            .push(request);
     }
 }
 
@@ -122,7 +122,11 @@ impl FakeManager {
             _ if self.0.state("systole.service").as_deref() == Some("deactivating")
                 && self.0.is_held(unit) =>
             {
-                *self.0.waits.lock().expect("the lock is not poisoned") = Some(unit.to_owned());
+                *self
+                    .0
+                    .blocked_start
+                    .lock()
+                    .expect("the lock is not poisoned") = Some(unit.to_owned());
                 return Ok(job.into());
             }
             "skipped.service" => "done",
@@ -156,7 +160,7 @@ impl FakeManager {
         mode: &str,
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<OwnedObjectPath> {
-        self.0.note(format!("start {name} {mode}"));
+        self.0.record_request(format!("start {name} {mode}"));
         self.end_job(emitter, name, "active").await
     }
 
@@ -166,26 +170,27 @@ impl FakeManager {
         mode: &str,
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<OwnedObjectPath> {
-        self.0.note(format!("stop {name} {mode}"));
+        self.0.record_request(format!("stop {name} {mode}"));
         self.end_job(emitter, name, "inactive").await
     }
 
     fn kill_unit(&self, name: &str, whom: &str, signal: i32) {
-        self.0.note(format!("kill {name} {whom} {signal}"));
+        self.0
+            .record_request(format!("kill {name} {whom} {signal}"));
     }
 
     async fn reload(
         &self,
         #[zbus(signal_emitter)] emitter: SignalEmitter<'_>,
     ) -> zbus::fdo::Result<()> {
-        self.0.note("reload".to_owned());
-        let waits = self
+        self.0.record_request("reload".to_owned());
+        let blocked_start = self
             .0
-            .waits
+            .blocked_start
             .lock()
             .expect("the lock is not poisoned")
             .take();
-        if let Some(unit) = waits.filter(|unit| !self.0.is_held(unit)) {
+        if let Some(unit) = blocked_start.filter(|unit| !self.0.is_held(unit)) {
             self.end_job(emitter, &unit, "active").await?;
         }
         Ok(())
@@ -232,15 +237,15 @@ impl FakeUnit {
     }
 }
 
-struct Lab {
+struct Fixture {
     _bus: Bus,
     _server: zbus::Connection,
     world: World,
-    place: AgentEnvironment,
+    agent_env: AgentEnvironment,
     dir: tempfile::TempDir,
 }
 
-impl Lab {
+impl Fixture {
     async fn new() -> Option<Self> {
         let bus = bus()?;
         let dir = tempfile::tempdir().expect("temporary directory");
@@ -260,7 +265,7 @@ impl Lab {
             .build()
             .await
             .expect("the bus is running");
-        let place = AgentEnvironment {
+        let agent_env = AgentEnvironment {
             node: NodeName::from("h1"),
             ocf_root: PathBuf::new(),
             own_agents: PathBuf::new(),
@@ -276,7 +281,7 @@ impl Lab {
             _bus: bus,
             _server: server,
             world,
-            place,
+            agent_env,
             dir,
         })
     }
@@ -291,7 +296,7 @@ impl Lab {
             timeout_ms: 2_000,
             kill_process_only: false,
         };
-        let outcome = run(&self.place, &call, std::future::pending()).await;
+        let outcome = run(&self.agent_env, &call, std::future::pending()).await;
         let reason = outcome.reason.unwrap_or_default();
         (outcome.status, outcome.rc.0, reason)
     }
@@ -304,25 +309,27 @@ impl Lab {
 
 #[tokio::test]
 async fn starts_monitors_and_stops_unit() {
-    let Some(lab) = Lab::new().await else { return };
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
     let done = |rc: i32, reason: &str| (ExecStatus::Done, rc, reason.to_owned());
-    assert_eq!(lab.run("web", "monitor").await, done(7, "inactive"));
-    assert_eq!(lab.run("web", "start").await, done(0, ""));
-    let drop_in = lab
+    assert_eq!(fixture.run("web", "monitor").await, done(7, "inactive"));
+    assert_eq!(fixture.run("web", "start").await, done(0, ""));
+    let drop_in = fixture
         .drop_in("web.service")
         .expect("written before the start");
     assert!(drop_in.contains("Restart=no"), "{drop_in}");
-    assert_eq!(lab.run("web.service", "monitor").await, done(0, ""));
-    assert_eq!(lab.run("web", "stop").await, done(0, ""));
-    assert_eq!(lab.drop_in("web.service"), None);
-    let asked = lab
+    assert_eq!(fixture.run("web.service", "monitor").await, done(0, ""));
+    assert_eq!(fixture.run("web", "stop").await, done(0, ""));
+    assert_eq!(fixture.drop_in("web.service"), None);
+    let requests = fixture
         .world
-        .asked
+        .requests
         .lock()
         .expect("the lock is not poisoned")
         .join(", ");
     assert_eq!(
-        asked,
+        requests,
         "reload, start web.service replace, reload, stop web.service replace"
     );
 }
@@ -330,87 +337,96 @@ async fn starts_monitors_and_stops_unit() {
 /// The start and the cluster's stop would otherwise deadlock.
 #[tokio::test]
 async fn start_completes_while_cluster_is_stopping() {
-    let Some(lab) = Lab::new().await else { return };
-    lab.world.set("systole.service", "deactivating");
-    assert_eq!(lab.run("web", "start").await.1, 0);
-    assert_eq!(lab.drop_in("web.service"), None);
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.set("systole.service", "deactivating");
+    assert_eq!(fixture.run("web", "start").await.1, 0);
+    assert_eq!(fixture.drop_in("web.service"), None);
 }
 
 #[tokio::test]
 async fn monitor_handles_transitional_and_failed_states() {
-    let Some(lab) = Lab::new().await else { return };
-    lab.world.set("web.service", "activating");
-    assert_eq!(lab.run("web", "monitor").await.1, 0);
-    lab.world.set("web.service", "failed");
-    let failed = lab.run("web", "monitor").await;
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.set("web.service", "activating");
+    assert_eq!(fixture.run("web", "monitor").await.1, 0);
+    fixture.world.set("web.service", "failed");
+    let failed = fixture.run("web", "monitor").await;
     assert_eq!(failed, (ExecStatus::Done, 7, "failed".to_owned()));
-    lab.world.set("web.service", "refreshing");
-    assert_eq!(lab.run("web", "monitor").await.1, 0);
-    lab.world.set("web.service", "hibernating");
-    let (status, rc, reason) = lab.run("web", "monitor").await;
+    fixture.world.set("web.service", "refreshing");
+    assert_eq!(fixture.run("web", "monitor").await.1, 0);
+    fixture.world.set("web.service", "hibernating");
+    let (status, rc, reason) = fixture.run("web", "monitor").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1), "{reason}");
 }
 
 #[tokio::test]
 async fn maps_job_results() {
-    let Some(lab) = Lab::new().await else { return };
-    let (status, rc, reason) = lab.run("bad", "start").await;
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    let (status, rc, reason) = fixture.run("bad", "start").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
     assert_eq!(
         reason,
         "systemd start job for bad.service failed with result 'failed'"
     );
-    let (status, rc, reason) = lab.run("late", "stop").await;
+    let (status, rc, reason) = fixture.run("late", "stop").await;
     assert_eq!((status, rc), (ExecStatus::TimedOut, 1));
     assert_eq!(reason, "systemd stop job for late.service timed out");
-    let (status, rc, _) = lab.run("never", "stop").await;
+    let (status, rc, _) = fixture.run("never", "stop").await;
     assert_eq!((status, rc), (ExecStatus::TimedOut, 1));
-    let (status, rc, reason) = lab.run("skipped", "start").await;
+    let (status, rc, reason) = fixture.run("skipped", "start").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
     assert!(reason.contains("a condition in its file"), "{reason}");
     // An inactive unit is no longer loaded.
-    assert_eq!(lab.run("web", KILL).await.1, 0);
+    assert_eq!(fixture.run("web", KILL).await.1, 0);
     assert!(
-        !lab.world
-            .asked
+        !fixture
+            .world
+            .requests
             .lock()
             .expect("the lock is not poisoned")
             .join(", ")
             .contains("kill")
     );
-    lab.world.set("web.service", "deactivating");
-    assert_eq!(lab.run("web", KILL).await.1, 0);
-    let asked = lab
+    fixture.world.set("web.service", "deactivating");
+    assert_eq!(fixture.run("web", KILL).await.1, 0);
+    let requests = fixture
         .world
-        .asked
+        .requests
         .lock()
         .expect("the lock is not poisoned")
         .join(", ");
     assert!(
-        asked.contains("kill web.service all 9, stop web.service"),
-        "{asked}"
+        requests.contains("kill web.service all 9, stop web.service"),
+        "{requests}"
     );
 }
 
 #[tokio::test]
 async fn reports_missing_unit_action_and_bus() {
-    let Some(lab) = Lab::new().await else { return };
-    let (status, rc, reason) = lab.run("none", "start").await;
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    let (status, rc, reason) = fixture.run("none", "start").await;
     assert_eq!((status, rc), (ExecStatus::NotInstalled, 5));
     assert!(reason.contains("none.service does not exist"), "{reason}");
-    assert_eq!(lab.run("none", "monitor").await.1, 5);
-    assert_eq!(lab.run("none", "stop").await.1, 0);
-    let (status, rc, _) = lab.run("web", "promote").await;
+    assert_eq!(fixture.run("none", "monitor").await.1, 5);
+    assert_eq!(fixture.run("none", "stop").await.1, 0);
+    let (status, rc, _) = fixture.run("web", "promote").await;
     assert_eq!((status, rc), (ExecStatus::Error, 3));
     // No bus at all.
-    let nowhere = Lab {
-        place: AgentEnvironment {
+    let without_bus = Fixture {
+        agent_env: AgentEnvironment {
             bus: Some("unix:path=/nonexistent".into()),
-            ..lab.place.clone()
+            ..fixture.agent_env.clone()
         },
-        ..lab
+        ..fixture
     };
-    let (status, rc, reason) = nowhere.run("web", "monitor").await;
+    let (status, rc, reason) = without_bus.run("web", "monitor").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
     assert!(
         reason.contains("systemd request for web.service failed"),
@@ -420,13 +436,15 @@ async fn reports_missing_unit_action_and_bus() {
 
 #[tokio::test]
 async fn an_active_unit_that_fails_to_load_is_monitored_and_stopped() {
-    let Some(lab) = Lab::new().await else { return };
-    lab.world.set("invalid.service", "active");
-    assert_eq!(lab.run("invalid", "monitor").await.1, 0);
-    assert_eq!(lab.run("invalid", "stop").await.1, 0);
-    let state = lab.world.state("invalid.service");
+    let Some(fixture) = Fixture::new().await else {
+        return;
+    };
+    fixture.world.set("invalid.service", "active");
+    assert_eq!(fixture.run("invalid", "monitor").await.1, 0);
+    assert_eq!(fixture.run("invalid", "stop").await.1, 0);
+    let state = fixture.world.state("invalid.service");
     assert_eq!(state.as_deref(), Some("inactive"));
-    let (_, rc, reason) = lab.run("invalid", "monitor").await;
+    let (_, rc, reason) = fixture.run("invalid", "monitor").await;
     assert!(rc == 5 && reason.contains("bad-setting"), "{reason}");
 }
 

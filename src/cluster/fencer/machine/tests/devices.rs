@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn retries_pause_with_a_backoff() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let params = &[
         ("pcmk_host_list", "h2"),
         ("pcmk_off_retries", "4"),
@@ -14,20 +14,20 @@ fn retries_pause_with_a_backoff() {
     net.fence("h1", "h2", Action::Off);
     net.log();
     for retry_ms in [1_000, 3_000, 7_000] {
-        net.end(1);
+        net.finish_run(1);
         assert_eq!(net.log(), "");
         assert_eq!(
             net.nodes["h1"].next_wake(Mono(net.ms)),
             Some(Mono(retry_ms))
         );
-        net.at(retry_ms);
+        net.advance_to(retry_ms);
         assert_eq!(net.log(), "h1: f off h2");
     }
 }
 
 #[test]
 fn registering_a_level_again_appends_its_devices() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("a", ALL), ("b", ALL)], &[]);
     for device in ["a", "b", "a"] {
         let level = Level {
@@ -35,18 +35,18 @@ fn registering_a_level_again_appends_its_devices() {
             index: 1,
             devices: vec![device.into()],
         };
-        net.tell("h1", Event::Asked(1, FencerToolRequest::Level(level)));
+        net.send_event("h1", Event::Asked(1, FencerToolRequest::Level(level)));
     }
     net.log();
     net.fence("h1", "h2", Action::Off);
-    net.end(0);
-    net.end(0);
+    net.finish_run(0);
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: a off h2; h1: b off h2; h1: done h2 by h1");
 }
 
 #[test]
 fn a_device_is_not_used_before_its_metadata_is_read() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.features.actions.remove("reboot");
     let now = Now {
         mono: Mono(0),
@@ -63,7 +63,7 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
     );
     net.fence("h1", "h2", Action::Reboot);
     assert_eq!(net.log(), "");
-    net.tell(
+    net.send_event(
         "h1",
         Event::Features("fence_x".into(), Some(net.features.clone())),
     );
@@ -72,22 +72,22 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
 
 #[test]
 fn unfencing_waits_for_the_target_to_register_the_device() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.features.unfences = true;
     net.features.on_target.insert("on".into());
     net.configure(&["h1"], &[("f", ALL)], &[]);
     net.fence("h1", "h2", Action::On);
     net.configure(&["h2"], &[("f", ALL)], &[]);
     assert_eq!(net.log(), "");
-    net.at(250);
+    net.advance_to(250);
     assert_eq!(net.log(), "h2: f on h2");
 }
 
 #[test]
 fn unfencing_without_a_device_fails() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     net.fence("h1", "h2", Action::On);
-    (1..=8).for_each(|round| net.at(round * 250));
+    (1..=8).for_each(|round| net.advance_to(round * 250));
     let log = net.log();
     assert!(log.contains("no fence device can fence 'h2'"), "{log}");
 }
@@ -95,7 +95,7 @@ fn unfencing_without_a_device_fails() {
 #[test]
 fn the_target_unfences_itself_as_the_last_choice() {
     for (nodes, expected) in [(&["h1", "h2"][..], "h2: f on h1"), (&["h1"], "h1: f on h1")] {
-        let mut net = Net::new(&["h1", "h2"]);
+        let mut net = Network::new(&["h1", "h2"]);
         net.features.unfences = true;
         net.configure(nodes, &[("f", ALL)], &[]);
         net.fence("h1", "h1", Action::On);
@@ -105,11 +105,11 @@ fn the_target_unfences_itself_as_the_last_choice() {
 
 #[test]
 fn a_failure_quotes_the_last_lines_of_the_agent() {
-    let mut net = Net::new(&["h1", "h2"]);
+    let mut net = Network::new(&["h1", "h2"]);
     let params = &[("pcmk_host_list", "h2"), ("pcmk_off_retries", "1")];
     net.configure(&["h1"], &[("f", params)], &[]);
     net.fence("h1", "h2", Action::Off);
-    net.end_with(
+    net.finish_run_with(
         Ok(1),
         "a\nb\n\nc\nERROR: no sbd\nERROR: Please use '-h' for usage\n",
     );

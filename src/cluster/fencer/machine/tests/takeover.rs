@@ -5,19 +5,19 @@ use super::*;
 const DELAYED: &[(&str, &str)] = &[("pcmk_host_list", "h3"), ("pcmk_delay_base", "2s")];
 const CANCELLED: &str = "h1: done h3 failed: fencing was cancelled because the node responds again";
 
-fn cluster() -> Net {
-    let mut net = Net::new(&["h1", "h2", "h3"]);
+fn cluster() -> Network {
+    let mut net = Network::new(&["h1", "h2", "h3"]);
     net.features.actions.insert("status".into());
     net
 }
 
-impl Net {
+impl Network {
     fn query_power(&mut self) -> String {
-        self.tell("h1", Event::QueryPower("h3".into()));
+        self.send_event("h1", Event::QueryPower("h3".into()));
         self.log()
     }
 
-    fn fence_for_silence(&mut self, action: Action) {
+    fn fence_unresponsive(&mut self, action: Action) {
         let request = Request {
             client: UNRESPONSIVE_NODE_CLIENT[0].into(),
             action,
@@ -27,13 +27,13 @@ impl Net {
     }
 
     fn withdraw(&mut self) -> String {
-        self.tell("h1", Event::Withdraw("h3".into()));
+        self.send_event("h1", Event::Withdraw("h3".into()));
         self.log()
     }
 
     fn renewing(&mut self, nodes: &[&str]) {
         let nodes = nodes.iter().map(|node| (*node).into()).collect();
-        self.tell("h1", Event::Renewing(nodes));
+        self.send_event("h1", Event::Renewing(nodes));
     }
 }
 
@@ -42,14 +42,14 @@ fn power_queries_are_rate_limited_and_leave_no_history() {
     let mut net = cluster();
     net.configure(&["h1"], &[("f", ALL)], &[]);
     assert_eq!(net.query_power(), "h1: f status h3");
-    net.end(0);
-    net.at(999);
+    net.finish_run(0);
+    net.advance_to(999);
     assert_eq!(net.query_power(), "");
-    net.at(1_000);
+    net.advance_to(1_000);
     assert_eq!(net.query_power(), "h1: f status h3");
-    net.at(3_000);
+    net.advance_to(3_000);
     assert_eq!(net.query_power(), "", "one is in flight");
-    net.end(2);
+    net.finish_run(2);
     assert_eq!(net.log(), "h1: h3 is off");
     assert_eq!(net.nodes["h1"].history(), []);
 }
@@ -63,10 +63,10 @@ fn all_devices_of_a_level_must_report_off() {
         (2, "h1: b status h3; h1: h3 is off"),
     ] {
         assert_eq!(net.query_power(), "h1: a status h3");
-        net.end(2);
-        net.end(second);
+        net.finish_run(2);
+        net.finish_run(second);
         assert_eq!(net.log(), expected);
-        net.at(net.ms + 1_000);
+        net.advance_to(net.ms + 1_000);
     }
 }
 
@@ -76,10 +76,10 @@ fn power_queries_list_a_device_once_and_skip_fabric_devices() {
     let fabric = &[("pcmk_host_list", "h3"), ("provides", "unfencing")];
     net.configure(&["h1"], &[("a", fabric), ("b", &[])], &[]);
     assert_eq!(net.query_power(), "h1: b list -");
-    net.end_with(Ok(0), "h3");
-    net.end(0);
+    net.finish_run_with(Ok(0), "h3");
+    net.finish_run(0);
     assert_eq!(net.log(), "h1: b status h3");
-    net.at(100_000);
+    net.advance_to(100_000);
     assert_eq!(net.query_power(), "h1: b status h3");
 }
 
@@ -90,7 +90,7 @@ fn fencing_kills_a_power_query() {
     net.query_power();
     net.fence("h1", "h2", Action::Off);
     assert_eq!(net.log(), "h1: kill; h1: f off h2");
-    net.at(1_000);
+    net.advance_to(1_000);
     assert_eq!(net.query_power(), "");
 }
 
@@ -99,9 +99,9 @@ fn withdrawal_cancels_a_delayed_job_on_any_node() {
     for node in ["h1", "h2"] {
         let mut net = cluster();
         net.configure(&[node], &[("f", DELAYED)], &[]);
-        net.fence_for_silence(Action::Off);
+        net.fence_unresponsive(Action::Off);
         assert_eq!(net.withdraw(), CANCELLED);
-        net.at(5_000);
+        net.advance_to(5_000);
         assert_eq!(net.log(), "");
         assert!(net.nodes.values().all(|node| node.history().is_empty()));
     }
@@ -111,19 +111,19 @@ fn withdrawal_cancels_a_delayed_job_on_any_node() {
 fn withdrawal_ends_the_pause_between_tries() {
     let mut net = cluster();
     net.configure(&["h2"], &[("f", ALL)], &[]);
-    net.fence_for_silence(Action::Off);
-    net.end(1);
+    net.fence_unresponsive(Action::Off);
+    net.finish_run(1);
     net.log();
     assert_eq!(net.withdraw(), CANCELLED);
-    net.at(5_000);
+    net.advance_to(5_000);
     assert_eq!(net.log(), "");
 }
 
 #[test]
 fn withdrawal_ends_the_device_query() {
     let mut net = cluster();
-    net.deaf.insert("h2".into());
-    net.fence_for_silence(Action::Off);
+    net.disconnected.insert("h2".into());
+    net.fence_unresponsive(Action::Off);
     assert_eq!(net.withdraw(), CANCELLED);
 }
 
@@ -133,9 +133,9 @@ fn withdrawal_reports_a_running_agent_and_does_not_retry() {
     for (rc, expected) in [(0, "h1: done h3 by h1"), (1, failed)] {
         let mut net = cluster();
         net.configure(&["h1", "h2"], &[("f", ALL)], &[]);
-        net.fence_for_silence(Action::Off);
+        net.fence_unresponsive(Action::Off);
         assert_eq!(net.withdraw(), "h1: f off h3");
-        net.end(rc);
+        net.finish_run(rc);
         assert_eq!(net.log(), expected);
     }
 }
@@ -145,9 +145,9 @@ fn withdrawal_does_not_abandon_a_level_halfway() {
     let mut net = cluster();
     net.configure(&["h1"], &[], &["a,b"]);
     net.configure(&["h2"], &[("a", ALL), ("b", ALL)], &["a,b"]);
-    net.fence_for_silence(Action::Reboot);
+    net.fence_unresponsive(Action::Reboot);
     net.withdraw();
-    (0..4).for_each(|_| net.end(0));
+    (0..4).for_each(|_| net.finish_run(0));
     assert_eq!(
         net.log(),
         "h2: b off h3; h2: a on h3; h2: b on h3; h1: done h3 by h2"
@@ -158,14 +158,14 @@ fn withdrawal_does_not_abandon_a_level_halfway() {
 fn withdrawal_leaves_an_operator_request_alone() {
     let mut net = cluster();
     net.configure(&["h1"], &[("f", DELAYED)], &[]);
-    net.fence_for_silence(Action::Off);
+    net.fence_unresponsive(Action::Off);
     net.fence("h1", "h3", Action::Off);
     assert_eq!(net.withdraw(), "");
-    net.at(2_000);
+    net.advance_to(2_000);
     assert_eq!(net.log(), "h1: f off h3");
 }
 
-fn watchdog_cluster() -> Net {
+fn watchdog_cluster() -> Network {
     let mut net = cluster();
     let event = Event::Configured {
         devices: Vec::new(),
@@ -174,8 +174,8 @@ fn watchdog_cluster() -> Net {
         watchdogs: BTreeMap::from([("h3".into(), 5_000)]),
         slots: BTreeMap::new(),
     };
-    net.tell("h1", event);
-    net.deaf.insert("h3".into());
+    net.send_event("h1", event);
+    net.disconnected.insert("h3".into());
     net
 }
 
@@ -183,13 +183,13 @@ fn watchdog_cluster() -> Net {
 fn the_watchdog_wait_counts_from_the_last_renewal() {
     let mut net = watchdog_cluster();
     net.fence("h1", "h3", Action::Off);
-    net.at(4_000);
+    net.advance_to(4_000);
     net.renewing(&["h3"]);
-    net.at(8_000);
+    net.advance_to(8_000);
     net.renewing(&["h2"]);
-    net.at(12_999);
+    net.advance_to(12_999);
     assert_eq!(net.log(), "");
-    net.at(13_000);
+    net.advance_to(13_000);
     assert_eq!(net.log(), "h1: done h3 by watchdog");
 }
 
@@ -198,9 +198,9 @@ fn watchdog_fencing_fails_for_a_node_that_keeps_renewing() {
     let mut net = watchdog_cluster();
     net.renewing(&["h3"]);
     net.fence("h1", "h3", Action::Off);
-    net.at(19_999);
+    net.advance_to(19_999);
     assert_eq!(net.log(), "");
-    net.at(20_000);
+    net.advance_to(20_000);
     let log = net.log();
     assert!(log.contains("still renews its run lease"), "{log}");
 }
@@ -209,13 +209,13 @@ fn watchdog_fencing_fails_for_a_node_that_keeps_renewing() {
 fn the_self_fence_command_is_repeated() {
     let mut net = watchdog_cluster();
     net.fence("h1", "h3", Action::Off);
-    net.deaf.clear();
+    net.disconnected.clear();
     for ms in [1_000, 2_000] {
-        net.at(ms);
+        net.advance_to(ms);
         assert_eq!(net.log(), "h3: panic");
     }
     // After its reset the node is another incarnation, which the command does not affect.
     net.nodes.insert("h3".into(), Machine::new("h3".into(), 77));
-    net.at(3_000);
+    net.advance_to(3_000);
     assert_eq!(net.log(), "");
 }
