@@ -1,0 +1,229 @@
+//! Tests for how the loss of a node is proven: fencing, lease expiry, watchdogs and SBD.
+
+use super::*;
+
+#[test]
+fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    w.plan(vec![
+        synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
+        run(2, "start", 3, &[1]),
+    ]);
+    let (key, target) = w.fenced.pop().expect("fencing was requested");
+    assert_eq!(target, "h2");
+    assert!(
+        w.commands.is_empty(),
+        "nothing starts before fencing succeeds"
+    );
+    w.step(Event::Fenced {
+        key,
+        result: Ok("power".into()),
+    });
+    assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
+    assert_eq!(w.denied_leases, [(NodeId(2), 20)]);
+    assert_eq!(w.commands.len(), 1);
+}
+
+/// Without the record, the next plan would unfence the node again and restart the resources that
+/// require unfencing.
+// rules/cluster §12.1
+#[test]
+fn unfencing_is_recorded() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let mut on = synapse(1, ActionKind::Cluster, "stonith", 2, &[]);
+    on.action.attributes = vec![
+        (
+            "CRM_meta_digests_all".into(),
+            "scsi:fence_scsi:1234,".into(),
+        ),
+        ("CRM_meta_stonith_action".into(), "on".into()),
+    ];
+    w.plan(vec![on]);
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
+    let result = Ok("scsi".into());
+    w.step(Event::Fenced { key, result });
+    let digests = w.attribute("2", "#digests-all");
+    assert_eq!(digests.as_deref(), Some("scsi:fence_scsi:1234,"));
+    let since = w.attribute("2", "#node-unfenced");
+    assert_eq!(since.as_deref(), Some("1700000000"));
+    assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
+}
+
+#[test]
+fn failed_fencing_blocks_recovery_and_is_retried() {
+    let mut w = World::new(&[("stonith-max-attempts", "2")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    for attempt in 1..=2 {
+        let plans_before = w.plan_requests.len();
+        w.plan(vec![
+            synapse(1, ActionKind::Cluster, "stonith", 2, &[]),
+            run(2, "start", 3, &[1]),
+        ]);
+        let (key, _) = w.fenced.pop().expect("fencing was requested");
+        w.step(Event::Fenced {
+            key,
+            result: Err(FencingFailureReason::Failed("timed out".into())),
+        });
+        assert!(w.commands.is_empty());
+        assert_eq!(
+            w.plan_requests.len(),
+            plans_before + usize::from(attempt == 1),
+            "attempt {attempt}"
+        );
+    }
+}
+
+#[test]
+fn without_fencing_node_is_lost_only_after_lease_expiry() {
+    let mut w = World::new(&[("stonith-enabled", "false")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+}
+
+/// A frozen node does not see that `no-quorum-policy` has changed.
+#[test]
+fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
+    let expiry_policy = |lets_go, watchdog_ms| {
+        let expiry_policy = LeaseExpiryPolicy {
+            lets_go,
+            watchdog_ms,
+            disks: Disks::NONE,
+        };
+        Event::Pledged(NodeId(2), expiry_policy)
+    };
+    let mut w = World::new(&[("stonith-enabled", "false")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(expiry_policy(false, 0));
+    assert_eq!(w.state("2", "lets-go").as_deref(), Some("false"));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    // The next leader uses the recorded policy.
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
+    w.lead();
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 20 },
+    ));
+    w.step(expiry_policy(true, 5_000));
+    assert_eq!(w.state("2", "watchdog-ms").as_deref(), Some("5000"));
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    assert_eq!(w.state("2", "proof").as_deref(), Some("watchdog"));
+}
+
+/// The last reported disks apply while the node is lost, but not after its daemon restarts.
+#[test]
+fn sbd_disks_apply_only_to_reporting_incarnation() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.plan(vec![]);
+    let disks = Disks::new([Some(uuid::Uuid::from_u128(7))]);
+    let expiry_policy = |disks| LeaseExpiryPolicy {
+        lets_go: true,
+        watchdog_ms: 5_000,
+        disks,
+    };
+    let watched_disks = |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::obeyed);
+    w.step(Event::Pledged(NodeId(2), expiry_policy(Disks::NONE)));
+    assert_eq!(
+        w.state("2", "sbd-disks"),
+        None,
+        "most nodes have no such disks"
+    );
+    w.step(Event::Pledged(NodeId(2), expiry_policy(disks)));
+    let (incarnation, recorded) = watched_disks(&w).expect("h2 has an incarnation");
+    assert_eq!(recorded, disks);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+    assert_eq!(watched_disks(&w), Some((incarnation, disks)));
+    // An older release updates the incarnation but not the disks.
+    let mut state = join::state_of(&w.cib, NodeId(2))
+        .expect("h2 has a node_state")
+        .clone();
+    state.set("incarnation", "99");
+    assert_eq!(join::obeyed(&state), Some((99, Disks::NONE)));
+}
+
+#[test]
+fn have_watchdog_follows_node_reports() {
+    let mut w = World::new(&[("have-watchdog", "true")]);
+    let option_values = |w: &World| {
+        let options = w.cib.section("crm_config").expect("there are options");
+        let named = |pair: &&Element| pair.get("name") == Some("have-watchdog");
+        let pairs = options.descendants().filter(named);
+        pairs
+            .filter_map(|p| p.get("value").map(str::to_owned))
+            .collect::<Vec<_>>()
+    };
+    w.lead();
+    assert_eq!(
+        option_values(&w),
+        ["true"],
+        "not all nodes have reported yet"
+    );
+    for id in 1..=3 {
+        let expiry_policy = LeaseExpiryPolicy {
+            lets_go: true,
+            watchdog_ms: 0,
+            disks: Disks::NONE,
+        };
+        w.step(Event::Pledged(NodeId(id), expiry_policy));
+    }
+    assert_eq!(option_values(&w), ["false"]);
+    let expiry_policy = LeaseExpiryPolicy {
+        lets_go: true,
+        watchdog_ms: 5_000,
+        disks: Disks::NONE,
+    };
+    w.step(Event::Pledged(NodeId(3), expiry_policy));
+    assert_eq!(option_values(&w), ["true"]);
+}
+
+#[test]
+fn manual_fencing_confirmation_is_proof() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    let by = || "a human".to_owned();
+    w.step(Event::FencedOutside {
+        target: "h2".into(),
+        by: by(),
+    });
+    assert_eq!(w.state("2", "expected").as_deref(), Some("down"));
+    assert_eq!(w.state("2", "proof").as_deref(), Some("a human"));
+    let version = w.cib.version();
+    w.step(Event::FencedOutside {
+        target: "h2".into(),
+        by: by(),
+    });
+    assert_eq!(
+        w.cib.version(),
+        version,
+        "a repeated confirmation writes nothing"
+    );
+}
+
+#[test]
+fn node_that_ignores_quorum_is_never_lost_without_fencing() {
+    let mut w = World::new(&[("stonith-enabled", "false"), ("no-quorum-policy", "ignore")]);
+    w.lead();
+    w.plan(vec![]);
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+    assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
+}
