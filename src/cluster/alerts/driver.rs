@@ -92,11 +92,11 @@ pub fn start(config: Config) -> Handle {
     if let Some(register) = &config.register {
         if let Err(e) = std::fs::create_dir_all(register) {
             tracing::warn!(
-                           path = %register.display(),
-            error = %e,
-            "failed to create alert agent registry {}: {e}",
-                           register.display()
-                       );
+                path = %register.display(),
+                error = %e,
+                "failed to create alert agent registry {}: {e}",
+                register.display()
+            );
         }
         process::kill_leftovers(register);
     }

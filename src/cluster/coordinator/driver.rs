@@ -139,7 +139,10 @@ fn start_planner(
                     let text = panic.downcast_ref::<String>().map(String::as_str);
                     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
                     let reason = text.unwrap_or("no message").to_owned();
-                    tracing::error!(error = %reason, "the policy engine panicked, so nothing is scheduled: {reason}");
+                    tracing::error!(
+                        error = %reason,
+                        "the policy engine panicked, so nothing is scheduled: {reason}"
+                    );
                     Event::PlanFailed { plan, why: reason }
                 }
             };

@@ -43,8 +43,11 @@ impl CallIdAllocator {
         match self.write(next) {
             Ok(()) => self.reserved = next,
             Err(error) => tracing::error!(
-                path = %self.file.display(), %error,
-                "failed to save the call id counter to {}: {error}; call ids may repeat after a restart", self.file.display()
+                path = %self.file.display(),
+                %error,
+                "failed to save the call id counter to {}: {error}; call ids may repeat after a \
+                 restart",
+                self.file.display()
             ),
         }
     }

@@ -61,7 +61,11 @@ pub(super) async fn run_until(
         process_output.stderr.text()
     );
     tracing::debug!(
-        device = %run.device, action = run.action, exit = ?process_output.how, ms = process_output.run_ms, "fence agent finished"
+        device = %run.device,
+        action = run.action,
+        exit = ?process_output.how,
+        ms = process_output.run_ms,
+        "fence agent finished"
     );
     let result = exit_result(&process_output, &program, run.timeout_ms);
     // A list is read from standard output only. Failures and parameter validation may report on

@@ -305,7 +305,7 @@ impl FencerDriver {
                 tracing::warn!(
                     agent,
                     error,
-                    "failed to read fence agent metadata of {agent}: {error}"
+                    "failed to read the metadata of fence agent {agent}: {error}"
                 );
             }
             let _ = results.send(Event::Features(agent, features.ok()));

@@ -361,7 +361,9 @@ async fn install_drop_in(
         Ok(()) => manager.reload().await,
         Err(error) => {
             tracing::error!(
-                path = %file.display(), %error, "failed to write {}: {error}; systemd may restart {unit} by itself",
+                path = %file.display(),
+                %error,
+                "failed to write {}: {error}; systemd may restart {unit} by itself",
                 file.display()
             );
             Ok(())
