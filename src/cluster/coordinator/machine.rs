@@ -225,7 +225,7 @@ impl CoordinatorMachine {
                 self.on_peer(id, peer, effects);
             }
             Event::Pledged(id, expiry_policy) => {
-                drop(self.expiry_policies.insert(id, expiry_policy))
+                self.expiry_policies.insert(id, expiry_policy);
             }
             Event::OwnershipKept => self.checks_ownership = true,
             Event::Started(id, startup) => {
