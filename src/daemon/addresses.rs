@@ -64,8 +64,8 @@ impl ListenAddresses {
     }
 
     /// Also listens on these addresses, if this machine can bind them.
-    pub(super) fn prepare(&self, wanted: &[SocketAddr]) -> Result<(), String> {
-        for address in wanted {
+    pub(super) fn prepare(&self, desired: &[SocketAddr]) -> Result<(), String> {
+        for address in desired {
             if self.peers.borrow().contains(address) {
                 continue;
             }
@@ -75,34 +75,38 @@ impl ListenAddresses {
                 })?;
             }
         }
-        self.listen(wanted, true);
+        self.listen(desired, true);
         Ok(())
     }
 
-    fn listen(&self, wanted: &[SocketAddr], also: bool) {
-        self.peers.send_modify(|now| {
-            now.retain(|address| also || wanted.contains(address));
-            wanted.iter().for_each(|address| push_unique(now, *address));
+    fn listen(&self, desired: &[SocketAddr], keep_existing: bool) {
+        self.peers.send_modify(|current| {
+            current.retain(|address| keep_existing || desired.contains(address));
+            desired
+                .iter()
+                .for_each(|address| push_unique(current, *address));
         });
-        let wanted: Vec<SocketAddr> = wanted.iter().copied().map(lease_address).collect();
-        self.leases.send_modify(|now| {
-            now.retain(|address| also || wanted.contains(address));
-            wanted.iter().for_each(|address| push_unique(now, *address));
+        let desired: Vec<SocketAddr> = desired.iter().copied().map(lease_address).collect();
+        self.leases.send_modify(|current| {
+            current.retain(|address| keep_existing || desired.contains(address));
+            desired
+                .iter()
+                .for_each(|address| push_unique(current, *address));
         });
     }
 
     /// Keeps the listeners in sync with the replicated state.
     pub(super) async fn sync_listeners(self: Arc<Self>, raft: Raft) {
         let mut states = raft.watch();
-        let mut done = Vec::new();
-        let mut look = tokio::time::interval(CHECK_INTERVAL);
+        let mut applied = Vec::new();
+        let mut interval = tokio::time::interval(CHECK_INTERVAL);
         let mut stale_since = None;
         loop {
-            let wanted = member_addresses(&states.borrow_and_update(), self.me);
-            if !wanted.is_empty() && wanted != done {
-                if wanted != self.config.addresses || !done.is_empty() {
-                    tracing::info!("this node now listens on {}", format_addresses(&wanted));
-                    let written = NodeConfig::move_to(&wanted, &self.paths);
+            let desired = member_addresses(&states.borrow_and_update(), self.me);
+            if !desired.is_empty() && desired != applied {
+                if desired != self.config.addresses || !applied.is_empty() {
+                    tracing::info!("this node now listens on {}", format_addresses(&desired));
+                    let written = NodeConfig::move_to(&desired, &self.paths);
                     if let Err(e) = written {
                         tracing::error!(
                             "failed to save the new listen addresses; a restart would use the old \
@@ -110,20 +114,20 @@ impl ListenAddresses {
                         );
                     }
                 }
-                self.listen(&wanted, true);
-                done.clone_from(&wanted);
+                self.listen(&desired, true);
+                applied.clone_from(&desired);
             }
-            let stale = self.peers.borrow().iter().any(|it| !done.contains(it));
-            if !stale || done.is_empty() {
+            let stale = self.peers.borrow().iter().any(|it| !applied.contains(it));
+            if !stale || applied.is_empty() {
                 stale_since = None;
             } else if stale_since.get_or_insert_with(Instant::now).elapsed() > OLD_ADDRESS_GRACE {
-                self.listen(&done, false);
+                self.listen(&applied, false);
             }
             tokio::select! {
                 changed = states.changed() => if changed.is_err() {
                     return;
                 },
-                _ = look.tick() => {}
+                _ = interval.tick() => {}
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::terms::NodeName;
 pub(super) fn agent_environment(paths: &Paths, name: &NodeName) -> AgentEnvironment {
     let dir = &paths.data;
     let ocf_root = std::env::var_os("OCF_ROOT").unwrap_or_else(|| OsString::from("/usr/lib/ocf"));
-    let mut place = AgentEnvironment {
+    let mut agent_env = AgentEnvironment {
         node: name.clone(),
         ocf_root: ocf_root.into(),
         own_agents: dir.join("agents"),
@@ -24,10 +24,10 @@ pub(super) fn agent_environment(paths: &Paths, name: &NodeName) -> AgentEnvironm
         units: "/run/systemd/system".into(),
         extra_env: daemon_env_vars(paths),
     };
-    place
+    agent_env
         .extra_env
-        .extend(inherited::environment(&place.path()));
-    place
+        .extend(inherited::environment(&agent_env.path()));
+    agent_env
 }
 
 /// Returns the environment with which tools called by agents find this daemon. It is empty for the
@@ -42,30 +42,30 @@ fn daemon_env_vars(paths: &Paths) -> Vec<(String, String)> {
 
 /// Returns the search path and environment for fence agents.
 pub(super) fn fencer_config(paths: &Paths, config: &NodeConfig) -> fencer::driver::Config {
-    let place = agent_environment(paths, &config.name);
+    let agent_env = agent_environment(paths, &config.name);
     fencer::driver::Config {
         node: config.name.clone(),
         place: fencer::agent::FenceAgentEnv {
             agents: vec!["/usr/sbin".into(), paths.data.join("agents/fence")],
-            path: place.path(),
-            secrets: place.secrets.clone(),
-            extra_env: place.extra_env.clone(),
+            path: agent_env.path(),
+            secrets: agent_env.secrets.clone(),
+            extra_env: agent_env.extra_env.clone(),
         },
     }
 }
 
 /// Returns the environment of alert agents, apart from the event variables.
 pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts::driver::Config {
-    let place = agent_environment(paths, &config.name);
+    let agent_env = agent_environment(paths, &config.name);
     let mut env = vec![
         ("LANG".into(), "C".into()),
-        ("HA_SBIN_DIR".into(), place.tools.display().to_string()),
+        ("HA_SBIN_DIR".into(), agent_env.tools.display().to_string()),
     ];
-    env.extend(place.extra_env);
+    env.extend(agent_env.extra_env);
     crate::alerts::driver::Config {
         env,
         user: alert_user(),
-        own: place.own_agents.join("alert"),
+        own: agent_env.own_agents.join("alert"),
         register: Some(super::runtime::alert_registry_path(paths)),
     }
 }
@@ -80,8 +80,8 @@ fn alert_user() -> Option<crate::alerts::driver::User> {
     let ids = (user.uid, user.gid);
     // In a user namespace, most users are not mapped.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
-    let there = maps.iter().all(|(file, id)| is_id_mapped(file, *id));
-    there.then_some(crate::alerts::driver::User {
+    let is_mapped = maps.iter().all(|(file, id)| is_id_mapped(file, *id));
+    is_mapped.then_some(crate::alerts::driver::User {
         ids,
         home: user.home,
         name: user.name,

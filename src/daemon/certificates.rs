@@ -20,8 +20,8 @@ use crate::clock::wall_s;
 use crate::presence::OVERLAP_MS;
 use crate::raft::{AuthorityRecord, ClusterChange, KeyChange, Raft, State};
 use crate::rpc::{
-    CertificateSpec, ClusterCa, KeyAndCsr, Keyring, LIFETIME, Paths,
-    PeerCertificateRequest as Question, PeerResponse, Peers, RemoteCertificateInfo, good_until,
+    CertificateSpec, ClusterCa, KeyAndCsr, Keyring, LIFETIME, Paths, PeerCertificateRequest,
+    PeerResponse, Peers, RemoteCertificateInfo, good_until,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 
@@ -45,8 +45,8 @@ pub(super) struct CertificateManager {
     keys: Keyring,
     paths: Paths,
     /// The CAs whose private keys this node holds, by the SHA-256 of their certificates.
-    held: Mutex<BTreeMap<String, Arc<ClusterCa>>>,
-    asks: mpsc::UnboundedSender<RenewalReply>,
+    ca_keys: Mutex<BTreeMap<String, Arc<ClusterCa>>>,
+    renewal_requests: mpsc::UnboundedSender<RenewalReply>,
 }
 
 impl CertificateManager {
@@ -60,19 +60,19 @@ impl CertificateManager {
         keys: Keyring,
         paths: Paths,
     ) -> anyhow::Result<Arc<Self>> {
-        let (asks, asked) = mpsc::unbounded_channel();
+        let (renewal_requests, receiver) = mpsc::unbounded_channel();
         let this = Arc::new(Self {
             me: raft.node(),
             raft,
             peers,
             keys,
             paths,
-            held: Mutex::default(),
-            asks,
+            ca_keys: Mutex::default(),
+            renewal_requests,
         });
         this.reload_ca_keys()?;
         this.update_min_generations();
-        tokio::spawn(Arc::clone(&this).run(asked));
+        tokio::spawn(Arc::clone(&this).run(receiver));
         Ok(this)
     }
 
@@ -83,56 +83,58 @@ impl CertificateManager {
         }
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();
-        *self.held.lock().expect("lock is not poisoned") = all;
+        *self.ca_keys.lock().expect("lock is not poisoned") = all;
         Ok(())
     }
 
     fn held_ca(&self, authority: &str) -> Option<Arc<ClusterCa>> {
-        let held = self.held.lock().expect("lock is not poisoned");
-        held.get(authority).cloned()
+        let ca_keys = self.ca_keys.lock().expect("lock is not poisoned");
+        ca_keys.get(authority).cloned()
     }
 
     fn local_credentials(&self) -> LocalCredentials {
-        let held = self.held.lock().expect("lock is not poisoned");
+        let ca_keys = self.ca_keys.lock().expect("lock is not poisoned");
         LocalCredentials {
-            facts: self.keys.facts(),
+            certificate: self.keys.facts(),
             issuer: self.keys.issuer(),
             trusted: self.keys.trusted().into_keys().collect(),
-            keys: held.keys().cloned().collect(),
+            keys: ca_keys.keys().cloned().collect(),
         }
     }
 
     fn update_min_generations(&self) {
         let state = self.raft.local();
-        let floors = state.credentials.iter();
-        let floors = floors.map(|(id, it)| (*id, it.generation)).collect();
-        self.keys.set_floors(floors);
+        let min_generations = state.credentials.iter();
+        let min_generations = min_generations
+            .map(|(id, it)| (*id, it.generation))
+            .collect();
+        self.keys.set_floors(min_generations);
     }
 
-    async fn run(self: Arc<Self>, mut asked: mpsc::UnboundedReceiver<RenewalReply>) {
+    async fn run(self: Arc<Self>, mut receiver: mpsc::UnboundedReceiver<RenewalReply>) {
         let mut states = self.raft.watch();
-        let mut told = String::new();
+        let mut last_error = String::new();
         loop {
             let mut waiting: Vec<RenewalReply> = Vec::new();
-            while let Ok(ask) = asked.try_recv() {
-                waiting.push(ask);
+            while let Ok(reply) = receiver.try_recv() {
+                waiting.push(reply);
             }
             self.update_min_generations();
             let result = self.run_due_steps(!waiting.is_empty()).await;
             if let Err(why) = &result
-                && *why != told
+                && *why != last_error
             {
                 tracing::warn!("certificate maintenance failed: {why}");
             }
-            told = result.as_ref().err().cloned().unwrap_or_default();
-            for ask in waiting {
+            last_error = result.as_ref().err().cloned().unwrap_or_default();
+            for reply in waiting {
                 // A client that has disconnected can see the result in the status.
-                let _ = ask.send(result.clone().map(|()| self.renewal_message()));
+                let _ = reply.send(result.clone().map(|()| self.renewal_message()));
             }
             tokio::select! {
-                ask = asked.recv() => match ask {
+                reply = receiver.recv() => match reply {
                     // Requeue it; the next round starts immediately and handles it.
-                    Some(ask) => drop(self.asks.send(ask)),
+                    Some(reply) => drop(self.renewal_requests.send(reply)),
                     None => return,
                 },
                 () = sleep(RENEWAL_CHECK_INTERVAL) => {}
@@ -145,29 +147,29 @@ impl CertificateManager {
     }
 
     fn renewal_message(&self) -> String {
-        let facts = self.keys.facts();
+        let certificate = self.keys.facts();
         let state = self.raft.local();
         let name = state.members.get(&self.me).map(|it| it.name.to_string());
-        let until = crate::terms::DateTime::from_epoch(facts.until_s);
+        let until = crate::terms::DateTime::from_epoch(certificate.until_s);
         let name = name.unwrap_or_default();
         format!(
             "{name} now uses certificate {}, valid until {until}; its earlier certificates are \
              rejected",
-            facts.generation
+            certificate.generation
         )
     }
 
     /// Performs all steps that are due.
-    async fn run_due_steps(&self, asked: bool) -> Result<(), String> {
+    async fn run_due_steps(&self, is_requested: bool) -> Result<(), String> {
         let state = self.raft.local();
-        let leads = self.raft.leadership().borrow().mine;
+        let is_leader = self.raft.leadership().borrow().mine;
         let days = options::integer(&state.cib, LIFETIME);
         let steps = due_steps(
             self.me,
             &self.local_credentials(),
             &state,
-            leads,
-            asked,
+            is_leader,
+            is_requested,
             wall_s(),
             days,
         );
@@ -194,7 +196,7 @@ impl CertificateManager {
                 );
                 self.reload_ca_keys().map_err(|e| e.to_string())
             }
-            RenewalStep::Say(change) => self.propose_key_change(change).await,
+            RenewalStep::Propose(change) => self.propose_key_change(change).await,
             RenewalStep::Renew(authority) => self.renew(&authority, state).await,
             RenewalStep::Fetch(authority) => self.fetch_ca_key(&authority, state).await,
         }
@@ -202,37 +204,37 @@ impl CertificateManager {
 
     async fn propose_key_change(&self, change: KeyChange) -> Result<(), String> {
         let change = ClusterChange::Keys(change);
-        let answer = self.raft.change(change).await.map_err(|e| e.to_string())?;
-        answer.outcome.message().map_or(Ok(()), Err)
+        let response = self.raft.change(change).await.map_err(|e| e.to_string())?;
+        response.outcome.message().map_or(Ok(()), Err)
     }
 
     /// Generates a key, has it signed, stores it and switches all connections to it. Then announces
     /// to the cluster that the old certificate is retired.
     async fn renew(&self, authority: &str, state: &State) -> Result<(), String> {
-        let known = state
+        let recorded = state
             .credentials
             .get(&self.me)
             .map_or(0, |it| it.generation);
-        let generation = known.max(self.keys.facts().generation) + 1;
+        let generation = recorded.max(self.keys.facts().generation) + 1;
         let key = KeyAndCsr::create(None).map_err(|e| e.to_string())?;
         let pem = match self.sign(&key.request, self.me, generation, authority) {
             Some(signed) => signed?,
             None => {
-                let question = Question::Sign {
+                let peer_request = PeerCertificateRequest::Sign {
                     request: STANDARD.encode(&key.request),
                     generation,
                     authority: authority.to_owned(),
                 };
-                self.query_members(&question, state).await?
+                self.query_members(&peer_request, state).await?
             }
         };
         let der = crate::rpc::certificate_of(&pem).map_err(|e| e.to_string())?;
         self.keys.replace(&key, &der).map_err(|e| e.to_string())?;
         tracing::info!("this node now uses certificate {generation}");
         self.peers.renew();
-        let begun = Instant::now();
+        let started = Instant::now();
         sleep(Duration::from_millis(OVERLAP_MS + 200)).await;
-        while !self.peers.are_renewed() && begun.elapsed() < RECONNECT_TIMEOUT {
+        while !self.peers.are_renewed() && started.elapsed() < RECONNECT_TIMEOUT {
             sleep(Duration::from_millis(20)).await;
         }
         match certificate_announcement(self.me, &self.local_credentials(), &self.raft.local()) {
@@ -251,13 +253,13 @@ impl CertificateManager {
     ) -> Option<Result<String, String>> {
         let authority = self.held_ca(authority)?;
         let (cluster, _) = self.keys.identity();
-        let issue = CertificateSpec {
+        let spec = CertificateSpec {
             cluster,
             node,
             generation,
             until_s: good_until(&self.raft.local().cib, wall_s()),
         };
-        let signed = authority.sign(request, issue);
+        let signed = authority.sign(request, spec);
         Some(
             signed
                 .map(|der| crate::rpc::to_pem(&der))
@@ -266,10 +268,10 @@ impl CertificateManager {
     }
 
     /// Whether a remote node's certificate is due for renewal.
-    pub(super) fn remote_is_due(&self, shown: &RemoteCertificateInfo) -> bool {
+    pub(super) fn remote_is_due(&self, certificate: &RemoteCertificateInfo) -> bool {
         let state = self.raft.local();
         let days = options::integer(&state.cib, LIFETIME);
-        remote_is_due(shown, &state, wall_s(), days)
+        remote_is_due(certificate, &state, wall_s(), days)
     }
 
     /// Signs a certificate that is valid only for the named remote node.
@@ -294,13 +296,13 @@ impl CertificateManager {
 
     /// Returns all CAs whose keys this node holds.
     pub(super) fn authorities(&self) -> Vec<Arc<ClusterCa>> {
-        let held = self.held.lock().expect("lock is not poisoned");
-        held.values().cloned().collect()
+        let ca_keys = self.ca_keys.lock().expect("lock is not poisoned");
+        ca_keys.values().cloned().collect()
     }
 
     async fn fetch_ca_key(&self, authority: &str, state: &State) -> Result<(), String> {
-        let question = Question::Key(authority.to_owned());
-        let pem = self.query_members(&question, state).await?;
+        let peer_request = PeerCertificateRequest::Key(authority.to_owned());
+        let pem = self.query_members(&peer_request, state).await?;
         let fetched = ClusterCa::from_pem(&pem).map_err(|e| e.to_string())?;
         if fetched.fingerprint() != authority {
             return Err("the peer sent the key of a different CA than requested".into());
@@ -312,10 +314,14 @@ impl CertificateManager {
     }
 
     /// Queries the other members in turn and returns the first successful response.
-    async fn query_members(&self, question: &Question, state: &State) -> Result<String, String> {
+    async fn query_members(
+        &self,
+        peer_request: &PeerCertificateRequest,
+        state: &State,
+    ) -> Result<String, String> {
         let mut failed = Vec::new();
         for member in state.members.values().filter(|it| it.id != self.me) {
-            match query_peer(&self.peers, member.id, question, REQUEST_TIMEOUT).await {
+            match query_peer(&self.peers, member.id, peer_request, REQUEST_TIMEOUT).await {
                 Ok(text) => return Ok(text),
                 Err(why) => failed.push(format!("{}: {why}", member.name)),
             }
@@ -330,15 +336,15 @@ impl CertificateManager {
     pub(super) async fn handle_peer_request(
         &self,
         from: NodeId,
-        question: Question,
+        peer_request: PeerCertificateRequest,
     ) -> PeerResponse {
         let state = self.raft.local();
         let Some(member) = state.members.get(&from) else {
             return PeerResponse::Refused("the sender is not a cluster member".into());
         };
-        let answer = match question {
-            Question::Renew => self.renew_now().await,
-            Question::Sign {
+        let response = match peer_request {
+            PeerCertificateRequest::Renew => self.renew_now().await,
+            PeerCertificateRequest::Sign {
                 request,
                 generation,
                 authority,
@@ -349,16 +355,16 @@ impl CertificateManager {
                     .unwrap_or_else(|| Err("this node does not have the CA key".into())),
                 Err(e) => Err(e.to_string()),
             },
-            Question::Key(_) if !member.role.runs_resources() => {
+            PeerCertificateRequest::Key(_) if !member.role.runs_resources() => {
                 Err("CA keys are not sent to a witness".into())
             }
-            Question::Key(authority) => match self.held_ca(&authority) {
+            PeerCertificateRequest::Key(authority) => match self.held_ca(&authority) {
                 Some(authority) => Ok(authority.to_pem()),
                 None => Err("this node does not have the CA key".into()),
             },
         };
-        match answer {
-            Ok(text) => PeerResponse::to::<Question>(&text),
+        match response {
+            Ok(text) => PeerResponse::to::<PeerCertificateRequest>(&text),
             Err(why) => PeerResponse::Refused(why),
         }
     }
@@ -366,16 +372,26 @@ impl CertificateManager {
     /// Renews this node's certificate, even if renewal is not due.
     async fn renew_now(&self) -> Result<String, String> {
         let (done, result) = oneshot::channel();
-        let ending = || "the daemon is shutting down".to_owned();
-        self.asks.send(done).map_err(|_| ending())?;
-        result.await.map_err(|_| ending())?
+        let shutting_down = || "the daemon is shutting down".to_owned();
+        self.renewal_requests
+            .send(done)
+            .map_err(|_| shutting_down())?;
+        result.await.map_err(|_| shutting_down())?
     }
 
     /// Renews any member's certificate and returns that member's confirmation.
     pub(super) async fn renew_member(&self, id: NodeId) -> Result<String, String> {
         match id == self.me {
             true => self.renew_now().await,
-            false => query_peer(&self.peers, id, &Question::Renew, RENEWAL_TIMEOUT).await,
+            false => {
+                query_peer(
+                    &self.peers,
+                    id,
+                    &PeerCertificateRequest::Renew,
+                    RENEWAL_TIMEOUT,
+                )
+                .await
+            }
         }
     }
 
@@ -386,7 +402,7 @@ impl CertificateManager {
         let state = self.raft.barrier().await.map_err(write_failure)?;
         let signing = state.authorities.first().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
-        let Some(present) = self.held_ca(&signing) else {
+        let Some(current) = self.held_ca(&signing) else {
             let why =
                 "this node does not have the CA key: run the command on a node that runs resources";
             return Err((CrmExit::UNSATISFIED, why.into()));
@@ -398,7 +414,7 @@ impl CertificateManager {
         let (cluster, _) = self.keys.identity();
         let new = ClusterCa::create(cluster).map_err(tls)?;
         let change = KeyChange::AddAuthority {
-            present: record(&present),
+            present: record(&current),
             new: record(&new),
         };
         // Persist the key first: a CA that the cluster trusts must be able to sign.
@@ -407,16 +423,16 @@ impl CertificateManager {
         let before = before.and_then(|newest| self.held_ca(&newest.fingerprint));
         new.keep_as_next(&self.paths.data).map_err(tls)?;
         self.reload_ca_keys().map_err(tls)?;
-        let answer = self.raft.change(ClusterChange::Keys(change)).await;
-        let answer = answer.map_err(write_failure)?;
-        if let (Err(refused), Some(before)) = (check_accepted(&answer), before) {
+        let response = self.raft.change(ClusterChange::Keys(change)).await;
+        let response = response.map_err(write_failure)?;
+        if let (Err(rejection), Some(before)) = (check_accepted(&response), before) {
             before.keep_as_next(&self.paths.data).map_err(tls)?;
             self.reload_ca_keys().map_err(tls)?;
-            return Err(refused);
+            return Err(rejection);
         }
-        check_accepted(&answer)?;
-        let begun = Instant::now();
-        while begun.elapsed() < RENEWAL_TIMEOUT {
+        check_accepted(&response)?;
+        let started = Instant::now();
+        while started.elapsed() < RENEWAL_TIMEOUT {
             let state = self.raft.local();
             if state.authorities.len() == 1 && state.authorities[0].fingerprint == new.fingerprint()
             {
@@ -439,8 +455,8 @@ impl CertificateManager {
 async fn query_peer(
     peers: &Peers,
     to: NodeId,
-    question: &Question,
-    patience: Duration,
+    peer_request: &PeerCertificateRequest,
+    timeout: Duration,
 ) -> Result<String, String> {
-    peers.ask(to, question.clone(), patience).await
+    peers.ask(to, peer_request.clone(), timeout).await
 }

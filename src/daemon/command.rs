@@ -29,7 +29,7 @@ pub struct InitArgs {
     #[arg(long, default_value = "systole")]
     cluster: String,
     #[command(flatten)]
-    manner: SetupArgs,
+    setup: SetupArgs,
 }
 
 /// Options for creating a node.
@@ -52,7 +52,7 @@ pub struct JoinArgs {
     #[command(flatten)]
     token: TokenSource,
     #[command(flatten)]
-    manner: SetupArgs,
+    setup: SetupArgs,
 }
 
 /// The source of a join token. It must be possible to keep the token out of the process list.
@@ -92,10 +92,10 @@ impl TokenSource {
         };
         if text.contains('/') {
             let short: rpc::ShortToken = text.parse().map_err(rpc_failure)?;
-            let whole = build_runtime()?
+            let resolved = build_runtime()?
                 .block_on(short.whole())
                 .map_err(rpc_failure)?;
-            return Ok((whole.token, Some(whole.now_s)));
+            return Ok((resolved.token, Some(resolved.now_s)));
         }
         Ok((text.parse().map_err(rpc_failure)?, None))
     }
@@ -135,7 +135,7 @@ pub struct TokenArgs {
     #[arg(long)]
     short: bool,
     #[command(flatten)]
-    invited: WebTokenArgs,
+    web_token: WebTokenArgs,
 }
 
 /// Options that describe the local node.
@@ -162,7 +162,7 @@ pub fn init(init: &InitArgs) -> ExitCode {
         if addresses.is_empty() {
             addresses.push(preflight::sole_address()?);
         }
-        let founding = rpc::BootstrapParams {
+        let params = rpc::BootstrapParams {
             cluster_name: init.cluster.clone(),
             name: init.node.name(),
             addresses,
@@ -170,22 +170,19 @@ pub fn init(init: &InitArgs) -> ExitCode {
         };
         let paths = Paths::of(init.node.dir.as_deref());
         rpc::refuse_member(&paths).map_err(rpc_failure)?;
-        if !init.manner.force {
-            preflight::check(&founding.name, &founding.addresses, None)?;
+        if !init.setup.force {
+            preflight::check(&params.name, &params.addresses, None)?;
         }
-        let config = rpc::init(&paths, founding).map_err(rpc_failure)?;
-        let founded = format!(
+        let config = rpc::init(&paths, params).map_err(rpc_failure)?;
+        let created = format!(
             "created cluster {} with {} as node {}",
             config.cluster_name, config.name, config.node
         );
         let next = "run `systole token --short` to add another node";
         Ok(
-            match init
-                .manner
-                .start_unit(NODE_UNIT, init.node.dir.as_deref())?
-            {
-                true => format!("{founded}, and started it; {next}"),
-                false => format!("{founded}; start it with `systole daemon`"),
+            match init.setup.start_unit(NODE_UNIT, init.node.dir.as_deref())? {
+                true => format!("{created}, and started it; {next}"),
+                false => format!("{created}; start it with `systole daemon`"),
             },
         )
     })
@@ -199,32 +196,29 @@ pub fn join(join: &JoinArgs) -> ExitCode {
         let mut addresses = join.node.addresses()?;
         let (token, cluster_s) = join.token.read()?;
         if addresses.is_empty() {
-            let towards = token
+            let routed = token
                 .addresses
                 .iter()
                 .find_map(|peer| preflight::source_address_for(*peer));
-            addresses.push(towards.map_or_else(preflight::sole_address, Ok)?);
+            addresses.push(routed.map_or_else(preflight::sole_address, Ok)?);
         }
-        let joining = rpc::JoinParams {
+        let params = rpc::JoinParams {
             token,
             name: join.node.name(),
             addresses,
             lease_addresses: Vec::new(),
         };
-        if !join.manner.force {
-            preflight::check(&joining.name, &joining.addresses, cluster_s)?;
+        if !join.setup.force {
+            preflight::check(&params.name, &params.addresses, cluster_s)?;
         }
-        let joined = build_runtime()?.block_on(rpc::join(&paths, joining));
+        let joined = build_runtime()?.block_on(rpc::join(&paths, params));
         let config = joined.map_err(rpc_failure)?;
         let joined = format!(
             "{} is node {} of cluster {}",
             config.name, config.node, config.cluster_name
         );
         Ok(
-            match join
-                .manner
-                .start_unit(NODE_UNIT, join.node.dir.as_deref())?
-            {
+            match join.setup.start_unit(NODE_UNIT, join.node.dir.as_deref())? {
                 true => format!("{joined}, and is running"),
                 false => format!("{joined}; start it with `systole daemon`"),
             },
@@ -236,8 +230,8 @@ pub fn join(join: &JoinArgs) -> ExitCode {
 pub fn token(token: &TokenArgs) -> ExitCode {
     run_and_report("token", || {
         let valid = token.valid.as_deref();
-        if token.invited.web {
-            return token.invited.run(token.dir.as_deref(), valid);
+        if token.web_token.web {
+            return token.web_token.run(token.dir.as_deref(), valid);
         }
         let valid = valid.unwrap_or("1h");
         let valid_ms = span::parse_ms(valid).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
@@ -255,21 +249,21 @@ pub fn token(token: &TokenArgs) -> ExitCode {
 pub fn links(dir: &Path, force: bool) -> ExitCode {
     run_and_report("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
-        let made = systole_cli::links::make(dir, &program, force)
+        let report = systole_cli::links::make(dir, &program, force)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
-        let mut text = format!("{} links in {}", made.links, dir.display());
-        for path in &made.kept {
+        let mut text = format!("{} links in {}", report.links, dir.display());
+        for path in &report.kept {
             text.push_str(&format!(
                 "\nthe existing file was saved as {}",
                 path.display()
             ));
         }
-        if made.left.is_empty() {
+        if report.left.is_empty() {
             return Ok(text);
         }
         text.push_str("; these names are used by other files and were left alone:");
-        for (path, what) in &made.left {
-            text.push_str(&format!("\n  {} ({what})", path.display()));
+        for (path, description) in &report.left {
+            text.push_str(&format!("\n  {} ({description})", path.display()));
         }
         text.push_str(if force {
             "\nmove them away, or choose another directory"
@@ -328,11 +322,11 @@ impl SetupArgs {
     /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
     /// whether it was started.
     pub(super) fn start_unit(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
-        let can = !self.no_start && systemd_unit::can_start(unit, dir);
-        if can {
+        let should_start = !self.no_start && systemd_unit::can_start(unit, dir);
+        if should_start {
             systemd_unit::start(unit)?;
         }
-        Ok(can)
+        Ok(should_start)
     }
 }
 

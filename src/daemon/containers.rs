@@ -20,7 +20,7 @@ pub(super) struct ContainerEnrollment {
     raft: Raft,
     path: PathBuf,
     /// Serializes writes of the key file, since several containers may start at once.
-    writing: Mutex<()>,
+    write_lock: Mutex<()>,
 }
 
 impl ContainerEnrollment {
@@ -34,7 +34,7 @@ impl ContainerEnrollment {
             keys,
             raft,
             path: AUTHKEY.into(),
-            writing: Mutex::default(),
+            write_lock: Mutex::default(),
         })
     }
 
@@ -44,7 +44,10 @@ impl ContainerEnrollment {
             return Ok(());
         }
         let text = self.authkey()?;
-        let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self
+            .write_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         rpc::keep_authkey(&self.path, &text).map_err(|e| e.to_string())
     }
 
@@ -62,21 +65,24 @@ impl ContainerEnrollment {
         name: &NodeName,
         server: (&str, u16),
     ) -> Result<bool, String> {
-        let held = self.certificates.authorities();
-        let mut secrets: Vec<Secret> = held.iter().map(|it| Secret::of_authority(it)).collect();
+        let authorities = self.certificates.authorities();
+        let mut secrets: Vec<Secret> = authorities
+            .iter()
+            .map(|it| Secret::of_authority(it))
+            .collect();
         secrets.extend(Secret::of_people(&self.path).map_err(|e| e.to_string())?);
-        let introduction = EnrollmentParams {
+        let params = EnrollmentParams {
             name: name.clone(),
             cluster_name: self.raft.local().name.clone(),
             secrets,
         };
         let sign = |request: &[u8]| self.certificates.sign_remote(request, name);
-        let introduced = rpc::introduce(&self.keys, server, introduction, sign).await;
-        let introduced = introduced.map_err(|e| e.to_string())?;
-        if introduced {
+        let enrolled = rpc::introduce(&self.keys, server, params, sign).await;
+        let enrolled = enrolled.map_err(|e| e.to_string())?;
+        if enrolled {
             tracing::info!("issued a certificate to container {name}");
         }
-        Ok(introduced)
+        Ok(enrolled)
     }
 }
 
@@ -85,9 +91,9 @@ impl ContainerEnrollment {
 pub(super) fn mounts_authkey(params: &[(String, String)]) -> bool {
     let mut options = params.iter().filter(|(name, _)| name == "run_opts");
     options.any(|(_, value)| {
-        let mut words = value.split_whitespace();
-        words.any(|word| {
-            word.strip_prefix(AUTHKEY)
+        let mut args = value.split_whitespace();
+        args.any(|arg| {
+            arg.strip_prefix(AUTHKEY)
                 .is_some_and(|rest| rest.starts_with(':'))
         })
     })

@@ -36,17 +36,17 @@ pub(super) type NodeIncarnations = watch::Sender<BTreeMap<NodeId, u64>>;
 /// Checks that this node may accept a command: it holds a run lease and is still in the command's
 /// incarnation.
 pub(super) fn check_can_accept(
-    me: &presence::LeaseSnapshot,
-    life: u64,
+    lease: &presence::LeaseSnapshot,
+    incarnation: u64,
 ) -> Result<(), &'static str> {
     if seeded(Bug::TakeAnyOrder) {
         return Ok(());
     }
-    if !me.held {
+    if !lease.held {
         // This node's resources are being stopped; it will rejoin as a new incarnation.
         return Err("it holds no run lease");
     }
-    if me.incarnation != life {
+    if lease.incarnation != incarnation {
         return Err("the command is for an earlier incarnation of this node");
     }
     Ok(())
@@ -113,40 +113,40 @@ impl CoordinatorNotifier {
 /// Delivers a command in the background, while `term` is the newest known term and the target's
 /// incarnation is unchanged.
 pub(super) fn deliver_command(
-    teller: &CoordinatorNotifier,
-    newest: &Arc<AtomicU64>,
-    lives: &NodeIncarnations,
+    notifier: &CoordinatorNotifier,
+    highest_term: &Arc<AtomicU64>,
+    incarnations: &NodeIncarnations,
     (to, remote): (NodeId, Option<NodeName>),
     term: Term,
     command: executor::Command,
 ) {
-    let (teller, newest) = (teller.clone(), Arc::clone(newest));
-    let mut lives = lives.subscribe();
-    let Some(life) = lives.borrow().get(&to).copied() else {
+    let (notifier, highest_term) = (notifier.clone(), Arc::clone(highest_term));
+    let mut incarnations = incarnations.subscribe();
+    let Some(incarnation) = incarnations.borrow().get(&to).copied() else {
         // The coordinator was notified of this before it issued the command, and may not be
         // notified again.
         let why = format!("node {to} is offline: the command was not sent");
-        return teller.notify_not_executed(command.key().clone(), why);
+        return notifier.notify_not_executed(command.key().clone(), why);
     };
     let request = PeerRequest::Execute {
-        life,
+        life: incarnation,
         command,
         remote,
     };
     tokio::spawn(async move {
         let delivery = async {
-            let mut refusals = 0;
-            while newest.load(Ordering::Acquire) <= term.0 {
-                match teller.peers.call(to, &request).await {
+            let mut rejections = 0;
+            while highest_term.load(Ordering::Acquire) <= term.0 {
+                match notifier.peers.call(to, &request).await {
                     Ok(PeerResponse::Refused(why)) => {
-                        refusals += 1;
-                        if refusals == MAX_REJECTIONS {
+                        rejections += 1;
+                        if rejections == MAX_REJECTIONS {
                             tracing::warn!("node {to} rejected a command: {why}");
                             let PeerRequest::Execute { command, .. } = &request else {
                                 return;
                             };
                             let why = format!("node {to} rejected the command: {why}");
-                            return teller.notify_not_executed(command.key().clone(), why);
+                            return notifier.notify_not_executed(command.key().clone(), why);
                         }
                     }
                     Ok(_) => return,
@@ -159,7 +159,7 @@ pub(super) fn deliver_command(
         };
         tokio::select! {
             () = delivery => {}
-            _ = lives.wait_for(|now| now.get(&to) != Some(&life)) => {
+            _ = incarnations.wait_for(|now| now.get(&to) != Some(&incarnation)) => {
                 tracing::debug!("dropped a command for node {to}: its incarnation has ended");
             }
         }
@@ -182,17 +182,20 @@ mod tests {
 
     #[test]
     fn rejects_command_for_earlier_incarnation() {
-        let me = presence::LeaseSnapshot {
+        let lease = presence::LeaseSnapshot {
             held: true,
             incarnation: 7,
             ..presence::LeaseSnapshot::default()
         };
-        assert_eq!(check_can_accept(&me, 7), Ok(()));
+        assert_eq!(check_can_accept(&lease, 7), Ok(()));
         assert!(
-            check_can_accept(&me, 6).is_err(),
+            check_can_accept(&lease, 6).is_err(),
             "it acted alone since, or was restarted"
         );
-        let cut_off = presence::LeaseSnapshot { held: false, ..me };
-        assert!(check_can_accept(&cut_off, 7).is_err());
+        let isolated = presence::LeaseSnapshot {
+            held: false,
+            ..lease
+        };
+        assert!(check_can_accept(&isolated, 7).is_err());
     }
 }

@@ -49,11 +49,11 @@ pub(super) async fn collect_reports(
 
 /// Whether all nodes that responded have applied the same log index.
 fn same_log_index(reports: &[NodeHealthReport]) -> bool {
-    let mut known = reports
+    let mut indexes = reports
         .iter()
         .filter_map(|report| Some(report.cib.as_ref()?.0));
-    let first = known.next();
-    known.all(|index| Some(index) == first)
+    let first = indexes.next();
+    indexes.all(|index| Some(index) == first)
 }
 
 async fn resample_reports(service: &Service, reports: &mut [NodeHealthReport]) {
@@ -63,10 +63,10 @@ async fn resample_reports(service: &Service, reports: &mut [NodeHealthReport]) {
     };
     let members = service.raft.local().members.clone();
     for member in members.values() {
-        let heard = |report: &&mut NodeHealthReport| {
+        let has_responded = |report: &&mut NodeHealthReport| {
             report.name == member.name.as_str() && report.cib.is_some()
         };
-        let Some(report) = reports.iter_mut().find(heard) else {
+        let Some(report) = reports.iter_mut().find(has_responded) else {
             continue;
         };
         report.cib = match member.id == service.me {
@@ -82,37 +82,37 @@ async fn request_report(
     member: &Member,
     request: &HealthReportRequest,
 ) -> NodeHealthReport {
-    let silent = |why: String| NodeHealthReport {
+    let unresponsive = |why: String| NodeHealthReport {
         name: member.name.to_string(),
         silent: Some(why),
         ..NodeHealthReport::default()
     };
     // The first request may include connection setup, which distorts the clock measurement.
-    let mut report = silent("it was not queried".into());
-    for asked in [&HealthReportRequest::default(), request] {
-        let (began, wall) = (Mono::now(), wall_ms());
-        let answer = service
+    let mut report = unresponsive("it was not queried".into());
+    for query in [&HealthReportRequest::default(), request] {
+        let (started, wall) = (Mono::now(), wall_ms());
+        let response = service
             .peers
-            .ask(member.id, asked.clone(), RESPONSE_TIMEOUT)
+            .ask(member.id, query.clone(), RESPONSE_TIMEOUT)
             .await;
-        let round_trip_ms = Mono::now().since(began);
-        let said = match answer {
-            Ok(said) => said,
-            Err(why) => return silent(why),
+        let round_trip_ms = Mono::now().since(started);
+        let received = match response {
+            Ok(received) => received,
+            Err(why) => return unresponsive(why),
         };
         // The short request measures the clock; the full one returns everything else.
-        let first = *asked == HealthReportRequest::default();
+        let first = *query == HealthReportRequest::default();
         let half = i64::try_from(round_trip_ms / 2).unwrap_or(0);
         let clock = match first {
-            true => (said.time_ms - wall - half, round_trip_ms),
+            true => (received.time_ms - wall - half, round_trip_ms),
             false => (report.ahead_ms, report.round_trip_ms),
         };
         report = NodeHealthReport {
             ahead_ms: clock.0,
             round_trip_ms: clock.1,
-            ..said
+            ..received
         };
-        if first && asked == request {
+        if first && query == request {
             break;
         }
     }
@@ -125,11 +125,11 @@ pub(super) async fn local_report(
     request: HealthReportRequest,
 ) -> NodeHealthReport {
     let guard = service
-        .feeder
+        .guard_client
         .lock()
         .expect("lock is not poisoned")
         .connect();
-    let place = service.executor.place().clone();
+    let agent_env = service.executor.place().clone();
     let until_s = service.common.keys.facts().until_s;
     let addresses = service
         .addresses
@@ -140,16 +140,16 @@ pub(super) async fn local_report(
     let name = service.name.to_string();
     let time_ms = wall_ms();
     let disk_busy_ms = service.raft.disk_busy_ms();
-    let in_vain = service.coordinator.picture().in_vain.clone();
+    let repeating_actions = service.coordinator.picture().in_vain.clone();
     let state = service.raft.local();
-    let dog = service
+    let watchdog = service
         .shared
         .watchdog
         .lock()
         .expect("lock is not poisoned")
         .clone();
     // Reading files, resolving names and listing interfaces are blocking calls.
-    let asked = tokio::task::spawn_blocking(move || NodeHealthReport {
+    let task = tokio::task::spawn_blocking(move || NodeHealthReport {
         name,
         silent: None,
         time_ms,
@@ -159,7 +159,7 @@ pub(super) async fn local_report(
         agents: request
             .agents
             .iter()
-            .map(|agent| (agent.clone(), agent_digest(&place, agent)))
+            .map(|agent| (agent.clone(), agent_digest(&agent_env, agent)))
             .collect(),
         unresolved: request
             .names
@@ -174,40 +174,42 @@ pub(super) async fn local_report(
         paths,
         guard,
         disk_busy_ms,
-        disks_unread: dog
+        disks_unread: watchdog
             .as_ref()
-            .filter(|dog| !dog.disks.is_empty())
-            .and_then(|dog| dog.obeys().err()),
-        sbd_defaults: match &dog {
-            Some(dog) if !dog.disks.is_empty() => None,
-            dog => std::fs::read_to_string(sbd::DEFAULTS)
+            .filter(|watchdog| !watchdog.disks.is_empty())
+            .and_then(|watchdog| watchdog.obeys().err()),
+        sbd_defaults: match &watchdog {
+            Some(watchdog) if !watchdog.disks.is_empty() => None,
+            watchdog => std::fs::read_to_string(sbd::DEFAULTS)
                 .or_else(|_| std::fs::read_to_string("/etc/sysconfig/sbd"))
                 .ok()
-                .and_then(|text| sbd::as_node_toml(&text, dog.is_some())),
+                .and_then(|text| sbd::as_node_toml(&text, watchdog.is_some())),
         },
-        disk_free_mib: free_mib(&place),
-        in_vain,
+        disk_free_mib: free_mib(&agent_env),
+        in_vain: repeating_actions,
         cib: request
             .cib
             .then(|| (state.index, xml::digest::on_disk(state.cib.root()))),
     });
-    asked.await.unwrap_or_default()
+    task.await.unwrap_or_default()
 }
 
 /// Returns the free space on the file system of the node directory, in MiB.
-pub(super) fn free_mib(place: &AgentEnvironment) -> Option<u64> {
-    let disk = rustix::fs::statvfs(place.own_agents.parent()?).ok()?;
+pub(super) fn free_mib(agent_env: &AgentEnvironment) -> Option<u64> {
+    let disk = rustix::fs::statvfs(agent_env.own_agents.parent()?).ok()?;
     Some(disk.f_bavail.saturating_mul(disk.f_frsize) >> 20)
 }
 
 /// Returns the digest of an agent's file, if it is installed. systemd units have no digest.
-fn agent_digest(place: &AgentEnvironment, agent: &str) -> Option<String> {
+fn agent_digest(agent_env: &AgentEnvironment, agent: &str) -> Option<String> {
     let mut parts = agent.split(':');
     let (class, second, third) = (parts.next()?, parts.next()?, parts.next());
     let path: PathBuf = match (class, third) {
-        ("stonith", _) => find::find_fence(place, third.unwrap_or(second)).ok()?,
-        (_, Some(kind)) => find::find(place, &AgentName::new(class, Some(second), kind)).ok()?,
-        (_, None) => find::find(place, &AgentName::new(class, None, second)).ok()?,
+        ("stonith", _) => find::find_fence(agent_env, third.unwrap_or(second)).ok()?,
+        (_, Some(kind)) => {
+            find::find(agent_env, &AgentName::new(class, Some(second), kind)).ok()?
+        }
+        (_, None) => find::find(agent_env, &AgentName::new(class, None, second)).ok()?,
     };
     // Agents that link to this binary are identified by its version; it is too large to hash.
     let own = std::env::current_exe().and_then(std::fs::canonicalize);
@@ -216,11 +218,11 @@ fn agent_digest(place: &AgentEnvironment, agent: &str) -> Option<String> {
     }
     let mut file = std::fs::File::open(path).ok()?;
     let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
-    let mut piece = vec![0; 64 << 10];
+    let mut buffer = vec![0; 64 << 10];
     loop {
-        match file.read(&mut piece).ok()? {
+        match file.read(&mut buffer).ok()? {
             0 => break,
-            read => digest.update(&piece[..read]),
+            read => digest.update(&buffer[..read]),
         }
     }
     let digest = digest.finish();

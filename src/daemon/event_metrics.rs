@@ -14,7 +14,7 @@ use crate::terms::NodeId;
 pub(super) struct EventCounter {
     leader: Option<NodeId>,
     /// The last known incarnation of each node, and whether it is suspected.
-    lives: BTreeMap<NodeId, (u64, bool)>,
+    incarnations: BTreeMap<NodeId, (u64, bool)>,
 }
 
 impl EventCounter {
@@ -31,19 +31,19 @@ impl EventCounter {
     pub(super) fn observe_peer(&mut self, id: NodeId, name: &str, state: PeerState) {
         match state {
             PeerState::Alive { incarnation } => {
-                let before = self.lives.insert(id, (incarnation, false));
+                let before = self.incarnations.insert(id, (incarnation, false));
                 if before == Some((incarnation, true)) {
                     counts::WITHDRAWN.add([name]);
                 }
             }
             PeerState::Suspect { heard: true } | PeerState::Lost { heard: true } => {
-                let life = self.lives.entry(id).or_default();
-                if !std::mem::replace(&mut life.1, true) {
+                let entry = self.incarnations.entry(id).or_default();
+                if !std::mem::replace(&mut entry.1, true) {
                     counts::SUSPICIONS.add([name]);
                 }
             }
             PeerState::Suspect { heard: false } | PeerState::Lost { heard: false } => {}
-            PeerState::Expired => drop(self.lives.remove(&id)),
+            PeerState::Expired => drop(self.incarnations.remove(&id)),
         }
     }
 
@@ -57,21 +57,21 @@ impl EventCounter {
     }
 }
 
-/// Calls `found` with the node and kind of proof for each loss that a write records.
-fn for_each_loss(command: &Command, found: &mut dyn FnMut(&str, &str)) {
+/// Calls `callback` with the node and kind of proof for each loss that a write records.
+fn for_each_loss(command: &Command, callback: &mut dyn FnMut(&str, &str)) {
     if let Op::CommitTransaction(parts) = &command.op {
-        parts.iter().for_each(|part| for_each_loss(part, found));
+        parts.iter().for_each(|part| for_each_loss(part, callback));
     }
     // Ignore a whole CIB that is loaded: it records no new loss.
     let state = command.input.as_ref().filter(|it| it.is("node_state"));
-    let said = |name| state.and_then(|state| state.get(name));
-    if let (Some(node), Some(proof)) = (said("uname"), said("proof")) {
+    let attribute = |name| state.and_then(|state| state.get(name));
+    if let (Some(node), Some(proof)) = (attribute("uname"), attribute("proof")) {
         let proof = match proof {
             "lease" | "watchdog" => proof,
             fencer::A_HUMAN => "assumed",
             _ => "fenced",
         };
-        found(node, proof);
+        callback(node, proof);
     }
 }
 
@@ -94,10 +94,10 @@ mod tests {
             state("h3", Some("h1")),
             state("h4", Some(fencer::A_HUMAN)),
         ]);
-        let mut seen = Vec::new();
+        let mut losses = Vec::new();
         for_each_loss(&all, &mut |node, proof| {
-            seen.push(format!("{node} {proof}"))
+            losses.push(format!("{node} {proof}"))
         });
-        assert_eq!(seen, ["h2 lease", "h3 fenced", "h4 assumed"]);
+        assert_eq!(losses, ["h2 lease", "h3 fenced", "h4 assumed"]);
     }
 }

@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, PartialEq)]
 enum HousekeepingTask {
     /// Roll back this change, which was not confirmed in time.
-    TakeBack(u64),
+    RollBack(u64),
     /// Remove these expired constraints.
     Clear(Vec<String>, Box<Patch>),
 }
@@ -36,55 +36,55 @@ impl ConfirmationTimer {
     /// state change, since that starts the timer.
     fn expired_change(&mut self, state: &State, now: Mono) -> Option<u64> {
         let trial = state.trial.as_deref();
-        let seen = self
+        let running = self
             .0
             .filter(|(number, _)| trial.is_some_and(|it| it.number == *number));
-        self.0 = seen.or(trial.map(|it| (it.number, now)));
-        let lasts_ms = u64::try_from(trial?.lasts_s()).unwrap_or(0) * 1000;
+        self.0 = running.or(trial.map(|it| (it.number, now)));
+        let period_ms = u64::try_from(trial?.lasts_s()).unwrap_or(0) * 1000;
         let (number, since) = self.0?;
-        (now.since(since) >= lasts_ms).then_some(number)
+        (now.since(since) >= period_ms).then_some(number)
     }
 }
 
 /// Runs the housekeeping loop.
 pub(super) async fn run_loop(raft: Raft, name: NodeName) {
-    let mut pause = tokio::time::interval(CHECK_INTERVAL);
-    pause.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut states, mut on_trial) = (raft.watch(), ConfirmationTimer::default());
+    let mut interval = tokio::time::interval(CHECK_INTERVAL);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let (mut states, mut timer) = (raft.watch(), ConfirmationTimer::default());
     loop {
         tokio::select! {
-            _ = pause.tick() => {}
+            _ = interval.tick() => {}
             changed = states.changed() => {
                 if changed.is_err() {
                     return;
                 }
-                on_trial.expired_change(&states.borrow_and_update(), Mono::now());
+                timer.expired_change(&states.borrow_and_update(), Mono::now());
                 continue;
             }
         }
         let state = raft.local();
-        let over = on_trial.expired_change(&state, Mono::now());
+        let expired = timer.expired_change(&state, Mono::now());
         if !raft.leadership().borrow().mine {
             continue;
         }
         let now_s = wall_s();
-        for chore in due_tasks(&state, over, now_s) {
-            let (what, is_trial) = (
-                chore.describe(),
-                matches!(chore, HousekeepingTask::TakeBack(_)),
+        for task in due_tasks(&state, expired, now_s) {
+            let (description, is_trial) = (
+                task.describe(),
+                matches!(task, HousekeepingTask::RollBack(_)),
             );
-            match run_task(&raft, &name, chore, now_s).await {
-                Ok(answer) => match answer.outcome.message() {
+            match run_task(&raft, &name, task, now_s).await {
+                Ok(response) => match response.outcome.message() {
                     None => {
                         if is_trial {
                             counts::TRIALS.add(["expired"]);
                         }
-                        tracing::info!("{what}");
+                        tracing::info!("{description}");
                     }
-                    Some(why) => tracing::warn!("{what}: {why}"),
+                    Some(why) => tracing::warn!("{description}: {why}"),
                 },
                 // The task is still due and will be retried.
-                Err(e) => tracing::warn!("{what}: {e}"),
+                Err(e) => tracing::warn!("{description}: {e}"),
             }
         }
     }
@@ -99,35 +99,39 @@ pub(super) async fn follow_clock_offset(file: std::path::PathBuf) {
     }
 }
 
-fn due_tasks(state: &State, over: Option<u64>, now_s: i64) -> Vec<HousekeepingTask> {
-    let mut chores = Vec::new();
-    chores.extend(over.map(HousekeepingTask::TakeBack));
+fn due_tasks(state: &State, expired: Option<u64>, now_s: i64) -> Vec<HousekeepingTask> {
+    let mut tasks = Vec::new();
+    tasks.extend(expired.map(HousekeepingTask::RollBack));
     let old = state.cib.root();
-    let over: Vec<String> = Move::all(old, now_s)
+    let expired: Vec<String> = Move::all(old, now_s)
         .into_iter()
         .filter(|it| it.is_over(now_s))
         .map(|it| it.id)
         .collect();
-    if !over.is_empty() {
+    if !expired.is_empty() {
         let mut new = old.clone();
         new.child_or_new("configuration")
             .child_or_new("constraints")
-            .retain_children(|child| !child.id().is_some_and(|id| over.iter().any(|it| it == id)));
+            .retain_children(|child| {
+                !child
+                    .id()
+                    .is_some_and(|id| expired.iter().any(|it| it == id))
+            });
         // The patch is versioned, so a constraint recreated meanwhile with the same ID is kept.
-        let mut made = patch::diff(old, &new);
-        if let Some(target) = &mut made.target {
+        let mut diff = patch::diff(old, &new);
+        if let Some(target) = &mut diff.target {
             target.epoch += 1;
             target.num_updates = 0;
         }
-        chores.push(HousekeepingTask::Clear(over, Box::new(made)));
+        tasks.push(HousekeepingTask::Clear(expired, Box::new(diff)));
     }
-    chores
+    tasks
 }
 
 impl HousekeepingTask {
     fn describe(&self) -> String {
         match self {
-            HousekeepingTask::TakeBack(number) => {
+            HousekeepingTask::RollBack(number) => {
                 format!("change {number} rolled back: not confirmed in time")
             }
             HousekeepingTask::Clear(ids, _) => format!("expired: {}", ids.join(", ")),
@@ -138,17 +142,17 @@ impl HousekeepingTask {
 async fn run_task(
     raft: &Raft,
     name: &NodeName,
-    chore: HousekeepingTask,
+    task: HousekeepingTask,
     now_s: i64,
 ) -> Result<WriteResponse, Error> {
     let origin = Origin {
         node: name.to_string(),
         client: "systole".into(),
-        comment: chore.describe(),
+        comment: task.describe(),
         ..Origin::default()
     };
-    match chore {
-        HousekeepingTask::TakeBack(number) => {
+    match task {
+        HousekeepingTask::RollBack(number) => {
             let change = ClusterChange::EndTrial {
                 number,
                 keep: false,
@@ -191,7 +195,7 @@ mod tests {
 
     #[test]
     fn confirmation_period_is_independent_of_clock_skew() {
-        let on_trial = |number, since_s| State {
+        let unconfirmed = |number, since_s| State {
             trial: Some(Arc::new(UnconfirmedChange {
                 number,
                 since_s,
@@ -207,18 +211,18 @@ mod tests {
         let at = |s: u64| Mono(5_000 + s * 1000);
         // Changes from machines whose clocks are an hour behind and an hour ahead.
         for since_s in [wall_s() - 3600, wall_s() + 3600] {
-            let (mut watch, first) = (ConfirmationTimer::default(), on_trial(7, since_s));
-            assert_eq!(watch.expired_change(&first, at(0)), None);
-            assert_eq!(watch.expired_change(&first, at(59)), None);
-            assert_eq!(watch.expired_change(&first, at(60)), Some(7));
+            let (mut timer, first) = (ConfirmationTimer::default(), unconfirmed(7, since_s));
+            assert_eq!(timer.expired_change(&first, at(0)), None);
+            assert_eq!(timer.expired_change(&first, at(59)), None);
+            assert_eq!(timer.expired_change(&first, at(60)), Some(7));
             assert_eq!(
                 due_tasks(&first, Some(7), wall_s()),
-                [HousekeepingTask::TakeBack(7)]
+                [HousekeepingTask::RollBack(7)]
             );
-            let next = on_trial(9, since_s);
-            assert_eq!(watch.expired_change(&next, at(61)), None, "another change");
-            assert_eq!(watch.expired_change(&state(""), at(70)), None);
-            assert_eq!(watch.expired_change(&next, at(130)), None, "it is new");
+            let next = unconfirmed(9, since_s);
+            assert_eq!(timer.expired_change(&next, at(61)), None, "another change");
+            assert_eq!(timer.expired_change(&state(""), at(70)), None);
+            assert_eq!(timer.expired_change(&next, at(130)), None, "it is new");
         }
     }
 
@@ -226,9 +230,9 @@ mod tests {
     fn removes_expired_ban_only_if_the_cib_is_unchanged() {
         let now = state(BAN);
         assert_eq!(due_tasks(&now, None, 59), []);
-        let chores = due_tasks(&now, None, 60);
-        let [HousekeepingTask::Clear(ids, patch)] = chores.as_slice() else {
-            panic!("{chores:?}");
+        let tasks = due_tasks(&now, None, 60);
+        let [HousekeepingTask::Clear(ids, patch)] = tasks.as_slice() else {
+            panic!("{tasks:?}");
         };
         assert_eq!(ids, &["cli-ban-d-on-n1"]);
         let command = Command::new(cib::Op::Patch, cib::Target::Whole, Some(patch.to_element()));

@@ -75,7 +75,7 @@ fn open(path: &Path) -> std::io::Result<File> {
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir)?;
     }
-    if std::fs::metadata(path).is_ok_and(|there| there.len() > MAX_LOG_BYTES) {
+    if std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > MAX_LOG_BYTES) {
         std::fs::rename(path, path.with_added_extension("1"))?;
     }
     OpenOptions::new().create(true).append(true).open(path)

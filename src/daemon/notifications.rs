@@ -74,13 +74,13 @@ impl Router {
                 self.step(node::Event::Attributes(id, command)).await;
             }
             Effect::Changed(values) => {
-                for one in values {
-                    let what = AlertKind::Attribute {
-                        id: one.id.parse().unwrap_or(0),
-                        name: one.name,
-                        value: one.value.unwrap_or_default(),
+                for change in values {
+                    let kind = AlertKind::Attribute {
+                        id: change.id.parse().unwrap_or(0),
+                        name: change.name,
+                        value: change.value.unwrap_or_default(),
                     };
-                    self.alert(one.host, what);
+                    self.alert(change.host, kind);
                 }
             }
             // The driver has already responded to the client.
@@ -92,7 +92,7 @@ impl Router {
         let (raft, attributes) = (self.raft.clone(), self.attributes.clone());
         tokio::spawn(async move {
             let result = match raft.propose(command).await {
-                Ok(answer) => answer.outcome.message().map_or(Ok(()), Err),
+                Ok(response) => response.outcome.message().map_or(Ok(()), Err),
                 Err(e) => Err(e.to_string()),
             };
             if let Err(why) = &result {
@@ -104,10 +104,14 @@ impl Router {
 
     /// Queues an alert. Alert agents run only on nodes that can run resources.
     /// // rules/cluster §17.2
-    fn alert(&self, node: NodeName, what: AlertKind) {
+    fn alert(&self, node: NodeName, kind: AlertKind) {
         if self.runs_resources {
             let at = Moment::now();
-            self.alerts.happened(AlertEvent { at, node, what });
+            self.alerts.happened(AlertEvent {
+                at,
+                node,
+                what: kind,
+            });
         }
     }
 
@@ -117,7 +121,7 @@ impl Router {
         let states = NodeState::all(cib);
         let is_member = |s: &NodeState| s.in_ccm.unwrap_or(0) > 0;
         let now = states.iter().map(|s| (s.id.clone(), is_member(s)));
-        let before = self.members_told.replace(now.collect());
+        let before = self.alerted_members.replace(now.collect());
         let Some(before) = before.filter(|_| self.node.held().is_some()) else {
             return;
         };
@@ -126,11 +130,11 @@ impl Router {
             if before.get(&state.id).copied().unwrap_or(false) == member {
                 continue;
             }
-            let what = AlertKind::Node {
+            let kind = AlertKind::Node {
                 id: state.id.parse().unwrap_or(0),
                 state: if member { "member" } else { "lost" },
             };
-            self.alert(NodeName::from(state.name.as_str()), what);
+            self.alert(NodeName::from(state.name.as_str()), kind);
         }
     }
 
@@ -145,7 +149,7 @@ impl Router {
             if e.op.task == Verb::MetaData || (e.op.is_probe() && expected) {
                 continue;
             }
-            let what = AlertKind::Resource {
+            let kind = AlertKind::Resource {
                 rsc: e.op.rsc.to_string(),
                 task: e.op.task.to_string(),
                 interval_ms: e.op.interval_ms,
@@ -155,7 +159,7 @@ impl Router {
                 exec_ms: e.exec_ms.unwrap_or(0),
                 desc: if done { e.rc.text() } else { e.status.text() }.to_owned(),
             };
-            self.alert(e.node.clone(), what);
+            self.alert(e.node.clone(), kind);
         }
     }
 
@@ -174,13 +178,13 @@ impl Router {
             reason.map(|r| format!(" ({r})")).unwrap_or_default(),
             record.op,
         );
-        let what = AlertKind::Fencing {
+        let kind = AlertKind::Fencing {
             task: record.action.to_string(),
             desc,
             // A negative errno: EIO.
             rc: if done { 0 } else { -5 },
         };
-        self.alert(record.target.clone(), what);
+        self.alert(record.target.clone(), kind);
     }
 
     fn send_attributes(&self, to: NodeId, message: Message) {

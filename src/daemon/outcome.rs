@@ -17,12 +17,12 @@ pub(super) fn rpc_failure(e: rpc::Error) -> Failure {
 }
 
 /// Returns an error if the cluster rejected the write.
-pub(super) fn check_accepted(answer: &WriteResponse) -> Result<(), Failure> {
-    let refused = answer
+pub(super) fn check_accepted(response: &WriteResponse) -> Result<(), Failure> {
+    let rejection = response
         .outcome
         .message()
-        .map(|message| (answer.outcome.exit(), message));
-    refused.map_or(Ok(()), Err)
+        .map(|message| (response.outcome.exit(), message));
+    rejection.map_or(Ok(()), Err)
 }
 
 /// Converts the error of a write that got no result.
@@ -41,9 +41,9 @@ pub(super) fn write_failure(e: raft::Error) -> Failure {
 /// Runs a command, prints its output or error, and returns the exit code.
 pub(super) fn run_and_report(
     command: &str,
-    act: impl FnOnce() -> Result<String, Failure>,
+    action: impl FnOnce() -> Result<String, Failure>,
 ) -> ExitCode {
-    let (exit, written) = match act() {
+    let (exit, written) = match action() {
         Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),
         Ok(text) => (
             CrmExit::OK,

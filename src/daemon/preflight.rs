@@ -24,46 +24,46 @@ pub(super) fn check(
     addresses: &[SocketAddr],
     cluster_s: Option<i64>,
 ) -> Result<(), Failure> {
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     if matches!(name.as_str().split('.').next(), Some("localhost") | None) {
-        wrong.push(format!(
+        problems.push(format!(
             "`{name}` is not a unique host name: set one with `hostnamectl set-hostname NAME`, or \
              use --name"
         ));
     }
-    wrong.extend(check_clock(wall_s(), cluster_s));
+    problems.extend(check_clock(wall_s(), cluster_s));
     for &address in addresses {
         for address in [address, lease_address(address)] {
             if let Err(e) = TcpListener::bind(address) {
-                wrong.push(cannot_listen(address, &e));
+                problems.push(cannot_listen(address, &e));
             }
         }
     }
-    wrong.dedup();
-    match wrong.is_empty() {
+    problems.dedup();
+    match problems.is_empty() {
         true => Ok(()),
         false => Err((
             CrmExit::CONFIG,
             format!(
                 "preflight checks failed; no changes made:\n  {}\nuse --force to skip these checks",
-                wrong.join("\n  ")
+                problems.join("\n  ")
             ),
         )),
     }
 }
 
-fn check_clock(here_s: i64, cluster_s: Option<i64>) -> Option<String> {
-    let cure = "set the clock, for example with `timedatectl set-ntp true`";
-    if here_s < MIN_PLAUSIBLE_TIME_S {
-        let shown = jiff::Timestamp::from_second(here_s).unwrap_or_default();
-        return Some(format!("this machine's clock says {shown}: {cure}"));
+fn check_clock(local_s: i64, cluster_s: Option<i64>) -> Option<String> {
+    let hint = "set the clock, for example with `timedatectl set-ntp true`";
+    if local_s < MIN_PLAUSIBLE_TIME_S {
+        let time = jiff::Timestamp::from_second(local_s).unwrap_or_default();
+        return Some(format!("this machine's clock says {time}: {hint}"));
     }
-    let apart_s = here_s - cluster_s?;
-    (apart_s.abs() > MAX_CLOCK_SKEW_S).then(|| {
-        let side = if apart_s > 0 { "ahead of" } else { "behind" };
+    let skew_s = local_s - cluster_s?;
+    (skew_s.abs() > MAX_CLOCK_SKEW_S).then(|| {
+        let side = if skew_s > 0 { "ahead of" } else { "behind" };
         format!(
-            "this machine's clock is {} s {side} the cluster's: {cure}",
-            apart_s.abs()
+            "this machine's clock is {} s {side} the cluster's: {hint}",
+            skew_s.abs()
         )
     })
 }
@@ -84,7 +84,7 @@ pub(super) fn source_address_for(peer: SocketAddr) -> Option<SocketAddr> {
 /// address selection: the kernel reaches their neighbours from the primary address.
 fn without_virtual_addresses(
     all: &[IpAddr],
-    speaks_by: impl Fn(IpAddr) -> Option<SocketAddr>,
+    source_for: impl Fn(IpAddr) -> Option<SocketAddr>,
 ) -> Vec<IpAddr> {
     let is_own = |ip: &IpAddr| {
         let neighbour = |bits: u8| match *ip {
@@ -93,7 +93,7 @@ fn without_virtual_addresses(
         };
         // One neighbour may be the network or broadcast address, which cannot be connected to.
         let mut others = (1..4).map(neighbour).filter(|other| !all.contains(other));
-        let by = others.find_map(&speaks_by);
+        let by = others.find_map(&source_for);
         by.is_none_or(|by| by.ip() == *ip || !all.contains(&by.ip()))
     };
     all.iter().copied().filter(is_own).collect()
@@ -108,8 +108,8 @@ pub(super) fn sole_address() -> Result<SocketAddr, Failure> {
     let mut found: Vec<IpAddr> = all
         .filter_map(|one| {
             let address = one.address?;
-            let four = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-            four.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+            let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+            v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
         })
         .filter(|ip| match ip {
             IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
@@ -152,13 +152,13 @@ mod tests {
         let [own_ip, virtual_ip, other_net] =
             ["192.0.2.11", "192.0.2.1", "198.51.100.11"].map(|ip| ip.parse().unwrap());
         let all = [own_ip, virtual_ip, other_net];
-        let speaks_by = |neighbour: IpAddr| {
+        let source_for = |neighbour: IpAddr| {
             let near = neighbour.to_string().starts_with("192.0.2.");
             let by = SocketAddr::new(if near { own_ip } else { other_net }, PORT);
             (neighbour.to_string() != "192.0.2.0").then_some(by)
         };
         assert_eq!(
-            without_virtual_addresses(&all, speaks_by),
+            without_virtual_addresses(&all, source_for),
             [own_ip, other_net]
         );
         assert_eq!(
@@ -195,10 +195,10 @@ mod tests {
 
     #[test]
     fn rejects_clock_set_to_1970() {
-        let said = check_clock(3600, None).expect("wrong");
+        let problem = check_clock(3600, None).expect("wrong");
         assert!(
-            said.contains("1970") && said.contains("timedatectl"),
-            "{said}"
+            problem.contains("1970") && problem.contains("timedatectl"),
+            "{problem}"
         );
         assert_eq!(check_clock(MIN_PLAUSIBLE_TIME_S + 5, None), None);
         assert_eq!(

@@ -19,12 +19,12 @@ const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
 pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
-    let Ok(mut asked) = signal(SignalKind::user_defined2()) else {
+    let Ok(mut requests) = signal(SignalKind::user_defined2()) else {
         return;
     };
-    asked.recv().await;
+    requests.recv().await;
     tracing::info!("restarting the daemon; resources keep running");
-    let quiet = async {
+    let idle = async {
         while executor
             .picture()
             .running
@@ -34,7 +34,7 @@ pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    if tokio::time::timeout(OPERATIONS_TIMEOUT, quiet)
+    if tokio::time::timeout(OPERATIONS_TIMEOUT, idle)
         .await
         .is_err()
     {

@@ -16,7 +16,7 @@ use crate::terms::NodeId;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LocalCredentials {
     /// The fields of its certificate.
-    pub(super) facts: CertificateFields,
+    pub(super) certificate: CertificateFields,
     /// The CA that signed it; `None` if that CA is no longer trusted.
     pub(super) issuer: Option<String>,
     /// The trusted CAs.
@@ -33,7 +33,7 @@ pub(super) enum RenewalStep {
     /// Obtain a new certificate signed by this CA.
     Renew(String),
     /// Record a change in the replicated state.
-    Say(KeyChange),
+    Propose(KeyChange),
     /// Fetch this CA's key from another member.
     Fetch(String),
 }
@@ -43,8 +43,8 @@ pub(super) fn due_steps(
     me: NodeId,
     own: &LocalCredentials,
     state: &State,
-    leads: bool,
-    asked: bool,
+    is_leader: bool,
+    is_requested: bool,
     now_s: i64,
     days: i64,
 ) -> Vec<RenewalStep> {
@@ -61,9 +61,9 @@ pub(super) fn due_steps(
         return vec![RenewalStep::Trust(state.authorities.to_vec())];
     }
     let mut steps = Vec::new();
-    let known = state.credentials.get(&me);
-    if !all.is_empty() && known.is_none_or(|it| it.trusts != own.trusted) {
-        steps.push(RenewalStep::Say(KeyChange::Trusts {
+    let recorded = state.credentials.get(&me);
+    if !all.is_empty() && recorded.is_none_or(|it| it.trusts != own.trusted) {
+        steps.push(RenewalStep::Propose(KeyChange::Trusts {
             id: me,
             authorities: own.trusted.clone(),
         }));
@@ -71,12 +71,14 @@ pub(super) fn due_steps(
     let newest = state.authorities.last().map(|it| &it.fingerprint);
     let signing = state.signing().map(|it| &it.fingerprint);
     let signing = signing.or(own.issuer.as_ref()).cloned();
-    let ends = is_renewal_due(own.facts.until_s, now_s, days);
+    let expires_soon = is_renewal_due(own.certificate.until_s, now_s, days);
     // A certificate from the newest CA is never outdated: all nodes are moving to that CA.
     let outdated = own.issuer != signing && own.issuer.as_ref() != newest;
     match signing {
-        Some(signing) if asked || ends || outdated => steps.push(RenewalStep::Renew(signing)),
-        _ => steps.extend(certificate_announcement(me, own, state).map(RenewalStep::Say)),
+        Some(signing) if is_requested || expires_soon || outdated => {
+            steps.push(RenewalStep::Renew(signing))
+        }
+        _ => steps.extend(certificate_announcement(me, own, state).map(RenewalStep::Propose)),
     }
     if let Some(newest) = newest
         && member.role.runs_resources()
@@ -84,7 +86,7 @@ pub(super) fn due_steps(
     {
         steps.push(RenewalStep::Fetch(newest.clone()));
     }
-    if leads && let Some(newest) = newest {
+    if is_leader && let Some(newest) = newest {
         let has_new = |id| {
             let credential = state.credentials.get(id);
             credential.is_some_and(|it| it.issuer == *newest)
@@ -92,7 +94,7 @@ pub(super) fn due_steps(
         if state.members.keys().all(has_new) {
             let older = all.iter().filter(|it| *it != newest);
             steps.extend(older.map(|it| {
-                RenewalStep::Say(KeyChange::DropAuthority {
+                RenewalStep::Propose(KeyChange::DropAuthority {
                     fingerprint: it.clone(),
                 })
             }));
@@ -108,16 +110,17 @@ fn is_renewal_due(until_s: i64, now_s: i64, days: i64) -> bool {
 
 /// Whether the certificate that a remote node presents is due for renewal.
 pub(super) fn remote_is_due(
-    shown: &RemoteCertificateInfo,
+    certificate: &RemoteCertificateInfo,
     state: &State,
     now_s: i64,
     days: i64,
 ) -> bool {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
     let signing = state.signing().map(|it| &it.fingerprint);
-    let outdated =
-        signing.is_some() && shown.issuer.as_ref() != signing && shown.issuer.as_ref() != newest;
-    outdated || is_renewal_due(shown.until_s, now_s, days)
+    let outdated = signing.is_some()
+        && certificate.issuer.as_ref() != signing
+        && certificate.issuer.as_ref() != newest;
+    outdated || is_renewal_due(certificate.until_s, now_s, days)
 }
 
 /// Returns the change that announces this node's certificate, unless it is already recorded.
@@ -127,18 +130,23 @@ pub(super) fn certificate_announcement(
     state: &State,
 ) -> Option<KeyChange> {
     let issuer = own.issuer.clone()?;
-    let facts = &own.facts;
-    let known = state.credentials.get(&me);
-    let is_known = known.is_some_and(|it| {
+    let certificate = &own.certificate;
+    let recorded = state.credentials.get(&me);
+    let is_recorded = recorded.is_some_and(|it| {
         (it.generation, &it.key, &it.issuer, it.until_s)
-            == (facts.generation, &facts.key, &issuer, facts.until_s)
+            == (
+                certificate.generation,
+                &certificate.key,
+                &issuer,
+                certificate.until_s,
+            )
     });
-    (!is_known).then(|| KeyChange::Uses {
+    (!is_recorded).then(|| KeyChange::Uses {
         id: me,
-        generation: facts.generation,
-        key: facts.key.clone(),
+        generation: certificate.generation,
+        key: certificate.key.clone(),
         issuer,
-        until_s: facts.until_s,
+        until_s: certificate.until_s,
     })
 }
 

@@ -63,14 +63,14 @@ impl ReportParts {
     }
 
     /// Handles a request to collect or read a part.
-    pub(super) fn handle_request(&self, ask: NodeReportPartRequest) -> ReportPartResponse {
-        match ask {
-            NodeReportPartRequest::Collect(wanted) => self.collect(&wanted),
+    pub(super) fn handle_request(&self, request: NodeReportPartRequest) -> ReportPartResponse {
+        match request {
+            NodeReportPartRequest::Collect(spec) => self.collect(&spec),
             NodeReportPartRequest::Read { part, offset } => self.read(part, offset),
         }
     }
 
-    fn collect(&self, wanted: &ReportPartSpec) -> ReportPartResponse {
+    fn collect(&self, spec: &ReportPartSpec) -> ReportPartResponse {
         let number = Uuid::new_v4();
         {
             let mut all = self.all.lock().expect("lock is not poisoned");
@@ -81,9 +81,9 @@ impl ReportParts {
             }
             all.insert(number, PartState::Collecting);
         }
-        let (parts, words) = (self.clone(), wanted.words());
+        let (parts, args) = (self.clone(), spec.words());
         tokio::spawn(async move {
-            let part = match parts.run(number, words).await {
+            let part = match parts.run(number, args).await {
                 Ok((file, length)) => PartState::Done(Arc::new(file), length),
                 Err(why) => PartState::Failed(why),
             };
@@ -102,12 +102,12 @@ impl ReportParts {
         };
     }
 
-    async fn run(&self, number: Uuid, words: Vec<String>) -> Result<(File, u64), String> {
+    async fn run(&self, number: Uuid, args: Vec<String>) -> Result<(File, u64), String> {
         let dest = self
             .paths
             .data
             .join(format!("{FILE_PREFIX}{number}.tar.bz2"));
-        let spec = self.process_spec(&dest, words);
+        let spec = self.process_spec(&dest, args);
         let ended = process::run(spec, std::future::pending()).await;
         let opened = File::open(&dest).and_then(|file| Ok((file.metadata()?.len(), file)));
         // The open handle is all that is needed to serve it.
@@ -127,10 +127,10 @@ impl ReportParts {
         }
     }
 
-    fn process_spec(&self, dest: &Path, words: Vec<String>) -> ProcessSpec {
+    fn process_spec(&self, dest: &Path, args: Vec<String>) -> ProcessSpec {
         // This path works even after an upgrade has replaced the binary.
         let program = PathBuf::from("/proc/self/exe");
-        let mut spec = words
+        let mut spec = args
             .into_iter()
             .fold(ProcessSpec::new(program), ProcessSpec::arg);
         spec = spec.arg("--dest").arg(dest).timeout(COLLECT_TIMEOUT);
@@ -145,24 +145,25 @@ impl ReportParts {
     fn read(&self, number: Uuid, offset: u64) -> ReportPartResponse {
         let file = match self.all.lock().expect("lock is not poisoned").get(&number) {
             None => {
-                let kept = RETENTION.as_secs();
-                let why = format!("the report was already fetched, or expired after {kept} s");
+                let retention_s = RETENTION.as_secs();
+                let why =
+                    format!("the report was already fetched, or expired after {retention_s} s");
                 return ReportPartResponse::Failed(why);
             }
             Some(PartState::Collecting) => return ReportPartResponse::Collecting,
             Some(PartState::Failed(why)) => Err(why.clone()),
             Some(PartState::Done(file, length)) => Ok((Arc::clone(file), *length)),
         };
-        let answer = file.and_then(|(file, of)| {
+        let response = file.and_then(|(file, total)| {
             let mut bytes = vec![0; CHUNK_BYTES];
             let read = file.read_at(&mut bytes, offset);
             let read = read.map_err(|e| format!("failed to read the node's report: {e}"))?;
             let bytes = STANDARD.encode(&bytes[..read]);
-            Ok(ReportPartResponse::Piece { bytes, of })
+            Ok(ReportPartResponse::Piece { bytes, of: total })
         });
-        match answer {
-            Ok(ReportPartResponse::Piece { bytes, of }) if !bytes.is_empty() => {
-                ReportPartResponse::Piece { bytes, of }
+        match response {
+            Ok(ReportPartResponse::Piece { bytes, of: total }) if !bytes.is_empty() => {
+                ReportPartResponse::Piece { bytes, of: total }
             }
             // End of file, or an error that a retry cannot fix.
             end => {

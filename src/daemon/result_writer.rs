@@ -26,7 +26,7 @@ pub(super) use crate::node::reports::flatten_transactions;
 pub(super) struct ResultWriter {
     reports: mpsc::UnboundedSender<(ReportIncarnation, Vec<Report>)>,
     /// Incremented whenever this node becomes isolated, which invalidates queued reports.
-    life: watch::Sender<u64>,
+    isolations: watch::Sender<u64>,
     rules: watch::Sender<Option<Arc<StopRules>>>,
 }
 
@@ -42,11 +42,11 @@ impl ResultWriter {
         raft: Raft,
         executor: executor::driver::Handle,
         (me, name): (NodeId, NodeName),
-        teller: CoordinatorNotifier,
+        notifier: CoordinatorNotifier,
         supervisor: &Supervisor,
     ) -> Self {
         let (reports, inbox) = mpsc::unbounded_channel();
-        let (life, lives) = watch::channel(0);
+        let (isolations, isolation_watch) = watch::channel(0);
         let rules = watch::Sender::default();
         let task = WriterTask {
             rules: rules.subscribe(),
@@ -54,12 +54,12 @@ impl ResultWriter {
             executor,
             me,
             name,
-            teller,
+            notifier,
         };
-        supervisor.spawn("the result writer", task.write_all(inbox, lives));
+        supervisor.spawn("the result writer", task.write_all(inbox, isolation_watch));
         Self {
             reports,
-            life,
+            isolations,
             rules,
         }
     }
@@ -71,14 +71,14 @@ impl ResultWriter {
 
     /// Queues reports. The executor is notified once a majority has persisted its pending entries.
     pub(super) fn write(&self, incarnation: Option<u64>, reports: Vec<Report>) {
-        let life = (*self.life.borrow(), incarnation);
-        let _ = self.reports.send((life, reports));
+        let generation = (*self.isolations.borrow(), incarnation);
+        let _ = self.reports.send((generation, reports));
     }
 
     /// Discards queued reports. This node is isolated, and reports its full history when it
     /// rejoins.
     pub(super) fn discard_queued(&self) {
-        self.life.send_modify(|life| *life += 1);
+        self.isolations.send_modify(|generation| *generation += 1);
     }
 }
 
@@ -89,37 +89,39 @@ struct WriterTask {
     executor: executor::driver::Handle,
     me: NodeId,
     name: NodeName,
-    teller: CoordinatorNotifier,
+    notifier: CoordinatorNotifier,
 }
 
 /// The outcome of a write.
 pub(super) enum WriteResult {
-    Yes,
+    Committed,
     /// The CIB rejected it.
-    Refused,
+    Rejected,
     /// This node is isolated or shutting down.
-    No,
+    Abandoned,
 }
 
 impl WriterTask {
     async fn write_all(
         self,
         mut inbox: mpsc::UnboundedReceiver<(ReportIncarnation, Vec<Report>)>,
-        mut lives: watch::Receiver<u64>,
+        mut isolation_watch: watch::Receiver<u64>,
     ) {
         let mut waiting = ReportQueue::new(self.me, &self.name);
         loop {
             if waiting.is_empty() {
-                let Some((life, reports)) = inbox.recv().await else {
+                let Some((generation, reports)) = inbox.recv().await else {
                     return;
                 };
-                self.notify_executor(waiting.enqueue(life, reports)).await;
+                self.notify_executor(waiting.enqueue(generation, reports))
+                    .await;
             }
-            let life = *lives.borrow_and_update();
-            while let Ok((life, reports)) = inbox.try_recv() {
-                self.notify_executor(waiting.enqueue(life, reports)).await;
+            let generation = *isolation_watch.borrow_and_update();
+            while let Ok((generation, reports)) = inbox.try_recv() {
+                self.notify_executor(waiting.enqueue(generation, reports))
+                    .await;
             }
-            if waiting.incarnation().0 != life {
+            if waiting.incarnation().0 != generation {
                 self.notify_executor(waiting.discard_all()).await;
                 continue;
             }
@@ -139,14 +141,14 @@ impl WriterTask {
             let write = ClientWrite::cib(client, seq, command);
             let written = tokio::select! {
                 written = write_until_done(&self.raft, write) => written,
-                _ = lives.changed() => WriteResult::No,
+                _ = isolation_watch.changed() => WriteResult::Abandoned,
             };
-            if let WriteResult::Refused = written {
+            if let WriteResult::Rejected = written {
                 for (key, why) in batch.unrecorded_actions() {
-                    self.teller.notify_not_executed(key.clone(), why);
+                    self.notifier.notify_not_executed(key.clone(), why);
                 }
             }
-            let written = matches!(written, WriteResult::Yes);
+            let written = matches!(written, WriteResult::Committed);
             if written {
                 self.await_reset_guarantees(&targets).await;
             }
@@ -182,14 +184,14 @@ impl WriterTask {
 pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteResult {
     loop {
         match raft.write(write.clone()).await {
-            Ok(answer) => {
-                if let Some(message) = answer.outcome.message() {
+            Ok(response) => {
+                if let Some(message) = response.outcome.message() {
                     tracing::error!("the CIB rejected an operation result: {message}");
-                    return WriteResult::Refused;
+                    return WriteResult::Rejected;
                 }
-                return WriteResult::Yes;
+                return WriteResult::Committed;
             }
-            Err(crate::raft::Error::Stopped(_)) => return WriteResult::No,
+            Err(crate::raft::Error::Stopped(_)) => return WriteResult::Abandoned,
             Err(e) => {
                 tracing::warn!("failed to write an operation result; retrying: {e}");
                 tokio::time::sleep(RETRY_DELAY).await;

@@ -41,26 +41,26 @@ pub(super) struct Router {
     pub(super) peers: Peers,
     pub(super) presence: presence::Handle,
     /// The cluster level last sent to the failure detector.
-    pub(super) level_told: u32,
+    pub(super) announced_level: u32,
     /// The log position of the voter set last sent to the failure detector.
-    pub(super) roll_told: presence::VoterConfigId,
+    pub(super) announced_voters: presence::VoterConfigId,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
     pub(super) attributes: attributes::driver::Handle,
     pub(super) alerts: alerts::driver::Handle,
     /// Connections to remote nodes.
-    pub(super) links: RemoteConnections,
+    pub(super) remote_connections: RemoteConnections,
     /// Node membership as last reported to alert agents; `None` before the first check.
-    pub(super) members_told: Option<BTreeMap<String, bool>>,
+    pub(super) alerted_members: Option<BTreeMap<String, bool>>,
     pub(super) reports: result_writer::ResultWriter,
-    pub(super) teller: CoordinatorNotifier,
-    pub(super) asks: mpsc::UnboundedSender<RouterRequest>,
-    pub(super) newest: Arc<AtomicU64>,
+    pub(super) notifier: CoordinatorNotifier,
+    pub(super) router_requests: mpsc::UnboundedSender<RouterRequest>,
+    pub(super) highest_term: Arc<AtomicU64>,
     pub(super) shared: Arc<SharedState>,
-    pub(super) feeder: Arc<std::sync::Mutex<GuardClient>>,
+    pub(super) guard_client: Arc<std::sync::Mutex<GuardClient>>,
     /// Rewrites the file from which clients read the member list.
-    pub(super) describe: notifications::MemberListWriter,
+    pub(super) write_member_list: notifications::MemberListWriter,
     /// Starts a new guard. `new_guard_at` is when it was last called.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
@@ -74,18 +74,18 @@ pub(super) struct Router {
     /// Loop iteration counter, watched by the supervisor.
     pub(super) steps: Arc<AtomicU64>,
     /// When to check next for permanently lost voters.
-    pub(super) spare_at: Mono,
+    pub(super) voter_check_at: Mono,
     /// The watchdog of this node.
     pub(super) watchdog: CachedWatchdogStatus,
     /// Metrics derived from the loop's events.
-    pub(super) tally: EventCounter,
+    pub(super) event_counter: EventCounter,
 }
 
 /// A guard outlives upgrades. It is replaced once, when the executor has probed all that it guards.
 #[derive(Debug, Default)]
 pub(super) struct GuardUpgrade {
     /// Since when this node has been a member with an idle executor, recurring monitors aside.
-    quiet_since: Option<Mono>,
+    idle_since: Option<Mono>,
     is_done: bool,
 }
 
@@ -100,8 +100,8 @@ pub(super) struct Inbox {
     pub(super) executor: mpsc::UnboundedReceiver<executor::driver::ExecutorOutput>,
     pub(super) fencer: mpsc::UnboundedReceiver<fencer::driver::FencerOutput>,
     pub(super) attributes: mpsc::UnboundedReceiver<attributes::Effect>,
-    pub(super) asks: mpsc::UnboundedReceiver<RouterRequest>,
-    pub(super) wants: mpsc::UnboundedReceiver<TwoNodeRequest>,
+    pub(super) router_requests: mpsc::UnboundedReceiver<RouterRequest>,
+    pub(super) two_node_requests: mpsc::UnboundedReceiver<TwoNodeRequest>,
 }
 
 /// One input to the loop.
@@ -113,8 +113,8 @@ enum Input {
     Executor(executor::driver::ExecutorOutput),
     Fencer(fencer::driver::FencerOutput),
     Attributes(attributes::Effect),
-    Ask(RouterRequest),
-    Want(TwoNodeRequest),
+    Request(RouterRequest),
+    TwoNode(TwoNodeRequest),
     Tick,
 }
 
@@ -145,14 +145,14 @@ impl Router {
                 out = inbox.executor.recv() => Input::Executor(out.ok_or("the executor")?),
                 out = inbox.fencer.recv() => Input::Fencer(out.ok_or("the fencer")?),
                 effect = inbox.attributes.recv() => Input::Attributes(effect.ok_or("the attribute manager")?),
-                Some(ask) = inbox.asks.recv() => Input::Ask(ask),
-                Some(want) = inbox.wants.recv() => Input::Want(want),
+                Some(request) = inbox.router_requests.recv() => Input::Request(request),
+                Some(two_node_request) = inbox.two_node_requests.recv() => Input::TwoNode(two_node_request),
                 _ = tick.tick() => Input::Tick,
             };
             self.steps.fetch_add(1, Ordering::Relaxed);
             // Check on every event, not only on ticks: the executor and fencer need the term to
             // reject stale commands.
-            let term = Term(self.newest.load(Ordering::Acquire));
+            let term = Term(self.highest_term.load(Ordering::Acquire));
             if term > self.node.term_told() {
                 self.step(Event::TermSeen(term)).await;
             }
@@ -168,7 +168,7 @@ impl Router {
                 Input::Presence(effect) => {
                     if let presence::Effect::Peer(id, state) = &effect {
                         let name = member_name(&self.raft.local().members, *id);
-                        self.tally.observe_peer(*id, &name, *state);
+                        self.event_counter.observe_peer(*id, &name, *state);
                     }
                     self.step(Event::Presence(effect)).await;
                 }
@@ -176,14 +176,14 @@ impl Router {
                 Input::Executor(out) => self.on_executor(out).await,
                 Input::Fencer(out) => self.on_fencer(out).await,
                 Input::Attributes(effect) => self.on_attributes(effect).await,
-                Input::Ask(ask) => {
+                Input::Request(request) => {
                     // A write completes after it is applied, so deliver its CIB change first.
                     while let Some(Ok(Some(change))) = inbox.changes.next().now_or_never() {
                         self.on_change(&change).await;
                     }
-                    self.on_request(ask).await;
+                    self.on_request(request).await;
                 }
-                Input::Want(want) => self.step(Event::Want(want)).await,
+                Input::TwoNode(two_node_request) => self.step(Event::Want(two_node_request)).await,
                 Input::Tick => self.tick().await,
             }
         }
@@ -200,7 +200,7 @@ impl Router {
             cib: state.cib.clone(),
             index: state.index,
             presence: self.presence.view(),
-            two_node: self.raft.two_node().map(|picture| picture.phase),
+            two_node: self.raft.two_node().map(|status| status.phase),
             lost_peer: self.raft.lost_peer(),
         };
         let mut effects = Vec::new();
@@ -211,7 +211,7 @@ impl Router {
     }
 
     async fn on_change(&mut self, change: &Change) {
-        self.tally.observe_change(change);
+        self.event_counter.observe_change(change);
         if change.members_changed {
             self.members_changed().await;
         }
@@ -230,7 +230,7 @@ impl Router {
         self.attributes
             .send(notifications::members_event(&members))
             .await;
-        (self.describe)(&members);
+        (self.write_member_list)(&members);
         let members = members.values().map(|m| Member {
             id: m.id,
             name: m.name.clone(),
@@ -243,14 +243,14 @@ impl Router {
     async fn leadership_changed(&mut self) {
         self.announce_cluster_level().await;
         let now = *self.raft.leadership().borrow();
-        self.tally.observe_leader(now.leader);
+        self.event_counter.observe_leader(now.leader);
         let (voters, (term, index)) = self.raft.voters_and_place();
         self.step(Event::Leadership(now, voters)).await;
         // Send this after the voter set. A node that advertised a newer set than it uses could keep
         // running on grants from former voters.
-        self.roll_told = presence::VoterConfigId { term, index };
-        let told = presence::Event::Roll(self.roll_told);
-        self.presence.tell(told).await;
+        self.announced_voters = presence::VoterConfigId { term, index };
+        let event = presence::Event::Roll(self.announced_voters);
+        self.presence.tell(event).await;
     }
 
     async fn on_executor(&mut self, out: executor::driver::ExecutorOutput) {
@@ -264,8 +264,8 @@ impl Router {
                     .send(node::devices::device_call_event(run, &task))
                     .await;
             }
-            executor::driver::ExecutorOutput::Link(run, order) => {
-                self.links.run_operation(run, order)
+            executor::driver::ExecutorOutput::Link(run, operation) => {
+                self.remote_connections.run_operation(run, operation)
             }
         }
     }
@@ -303,7 +303,10 @@ impl Router {
                 tracing::error!("this node was requested to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
-                self.feeder.lock().expect("lock is not poisoned").reset();
+                self.guard_client
+                    .lock()
+                    .expect("lock is not poisoned")
+                    .reset();
                 // An older guard does not know the reset message. Without lease updates it stops
                 // all resources when the lease expires, and kills this daemon.
                 tokio::time::sleep(Duration::from_secs(20)).await;
@@ -312,22 +315,22 @@ impl Router {
         }
     }
 
-    async fn on_request(&mut self, ask: RouterRequest) {
-        match ask {
+    async fn on_request(&mut self, request: RouterRequest) {
+        match request {
             RouterRequest::CaughtUp(term) => self.step(Event::CaughtUp(term)).await,
             RouterRequest::Written(id, result) => self.step(Event::Written(id, result)).await,
-            RouterRequest::MayLeave => {
+            RouterRequest::MayExit => {
                 self.shared.leave.send_replace(true);
             }
-            RouterRequest::Remote(told) => self.on_remote(told),
-            RouterRequest::LeaveAlone => self.step(Event::LeaveAlone).await,
+            RouterRequest::Remote(reports) => self.on_remote(reports),
+            RouterRequest::ShutDownLocally => self.step(Event::LeaveAlone).await,
         }
     }
 
     async fn announce_cluster_level(&mut self) {
         let level = self.raft.local().level().0;
-        if level > self.level_told {
-            self.level_told = level;
+        if level > self.announced_level {
+            self.announced_level = level;
             self.presence.tell(presence::Event::Level(level)).await;
         }
         if level >= Level::OWNERSHIP.0
@@ -346,18 +349,18 @@ impl Router {
 
     fn upgrade_guard(&mut self, is_busy: bool) {
         let (now, view) = (Mono::now(), self.presence.view());
-        let life = Some(view.incarnation).filter(|_| view.held);
+        let incarnation = Some(view.incarnation).filter(|_| view.held);
         let upgrade = &mut self.guard_upgrade;
-        if is_busy || !node::convert::has_joined(self.node.cib(), self.me, life) {
-            upgrade.quiet_since = None;
-        } else if now.since(*upgrade.quiet_since.get_or_insert(now)) >= GUARD_UPGRADE_IDLE_MS {
+        if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
+            upgrade.idle_since = None;
+        } else if now.since(*upgrade.idle_since.get_or_insert(now)) >= GUARD_UPGRADE_IDLE_MS {
             upgrade.is_done = true;
-            let mut feeder = self.feeder.lock().expect("lock is not poisoned");
-            if feeder.is_outdated() {
+            let mut guard_client = self.guard_client.lock().expect("lock is not poisoned");
+            if guard_client.is_outdated() {
                 tracing::info!("replacing the guard, which runs an earlier binary");
                 self.new_guard_at = now;
                 (self.new_guard)();
-                feeder.request_exit();
+                guard_client.request_exit();
             }
         }
     }
@@ -367,7 +370,7 @@ impl Router {
         self.announce_cluster_level().await;
         // The voter set can change without a leader change.
         let (_, (term, index)) = self.raft.voters_and_place();
-        if self.roll_told != (presence::VoterConfigId { term, index }) {
+        if self.announced_voters != (presence::VoterConfigId { term, index }) {
             self.leadership_changed().await;
         }
         let executor = self.executor.picture();
@@ -396,7 +399,7 @@ impl Router {
     /// leader. If a node fails, this is when the outage of its resources began.
     fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
-        let mut heard = self.shared.heard.lock().expect("lock is not poisoned");
+        let mut last_contact = self.shared.heard.lock().expect("lock is not poisoned");
         if leadership.mine {
             for (id, state, ago_ms) in self.presence.view().peers {
                 // For a peer that this leader has never heard from, the earlier timestamp is more
@@ -405,17 +408,17 @@ impl Router {
                     state,
                     PeerState::Suspect { heard: false } | PeerState::Lost { heard: false }
                 ) {
-                    heard.insert(id, now.minus(ago_ms));
+                    last_contact.insert(id, now.minus(ago_ms));
                 }
             }
         } else if let Some(leader) = leadership.leader {
-            heard.insert(leader, self.raft.leader_heard());
+            last_contact.insert(leader, self.raft.leader_heard());
         }
     }
 
     /// Polls the watchdog status, which is part of this node's lease-expiry policy.
     async fn poll_watchdog(&mut self) {
-        if self.watchdog.look(Mono::now(), &self.feeder) {
+        if self.watchdog.look(Mono::now(), &self.guard_client) {
             *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
             let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
             self.step(Event::Watchdog(timeout_ms, disks)).await;

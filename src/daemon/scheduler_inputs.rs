@@ -40,27 +40,27 @@ pub(super) struct SchedulerRun {
 /// Handle to the thread that saves scheduler inputs.
 #[derive(Clone)]
 pub(super) struct InputArchiver {
-    decisions: mpsc::SyncSender<SchedulerRun>,
+    queue: mpsc::SyncSender<SchedulerRun>,
 }
 
 impl InputArchiver {
     /// Starts the thread, which writes below the node directory.
     pub(super) fn start(data: &Path) -> io::Result<Self> {
-        let (decisions, waiting) = mpsc::sync_channel::<SchedulerRun>(QUEUE_CAPACITY);
-        let mut shelf = InputArchive {
+        let (queue, receiver) = mpsc::sync_channel::<SchedulerRun>(QUEUE_CAPACITY);
+        let mut archive = InputArchive {
             data: data.to_owned(),
             last: None,
         };
         std::thread::Builder::new()
             .name("inputs".into())
             .spawn(move || {
-                let mut told = None;
-                while let Ok(decided) = waiting.recv() {
-                    let number = decided.transition;
-                    if told.replace(decided.outcome) != Some(decided.outcome) {
-                        log_transition(&decided);
+                let mut last_logged = None;
+                while let Ok(scheduler_run) = receiver.recv() {
+                    let number = scheduler_run.transition;
+                    if last_logged.replace(scheduler_run.outcome) != Some(scheduler_run.outcome) {
+                        log_transition(&scheduler_run);
                     }
-                    match shelf.save(decided) {
+                    match archive.save(scheduler_run) {
                         Ok(Some(name)) => {
                             tracing::info!(
                                 "transition {number}: saved scheduler input as {name}.bz2"
@@ -74,13 +74,13 @@ impl InputArchiver {
                     }
                 }
             })?;
-        Ok(Self { decisions })
+        Ok(Self { queue })
     }
 
     /// Queues an input for saving. Never blocks.
-    pub(super) fn enqueue(&self, decided: SchedulerRun) {
-        let number = decided.transition;
-        if self.decisions.try_send(decided).is_err() {
+    pub(super) fn enqueue(&self, scheduler_run: SchedulerRun) {
+        let number = scheduler_run.transition;
+        if self.queue.try_send(scheduler_run).is_err() {
             tracing::warn!(
                 "dropped the scheduler input of transition {number}: the disk cannot keep up"
             );
@@ -92,13 +92,16 @@ impl InputArchiver {
 const MAX_EXPLAINED_RESOURCES: usize = 8;
 
 /// Logs what a transition does and why, as `crm explain` would.
-fn log_transition(decided: &SchedulerRun) {
-    if !decided.is_explained {
+fn log_transition(scheduler_run: &SchedulerRun) {
+    if !scheduler_run.is_explained {
         return;
     }
-    let asked = ExplainContext::with_input(decided.cib.clone(), clock::input_at(decided.now_s));
-    for sentence in explain::summarize_changes(&asked.outcome, MAX_EXPLAINED_RESOURCES) {
-        tracing::info!("transition {}: {sentence}", decided.transition);
+    let context = ExplainContext::with_input(
+        scheduler_run.cib.clone(),
+        clock::input_at(scheduler_run.now_s),
+    );
+    for sentence in explain::summarize_changes(&context.outcome, MAX_EXPLAINED_RESOURCES) {
+        tracing::info!("transition {}: {sentence}", scheduler_run.transition);
     }
 }
 
@@ -123,36 +126,40 @@ struct InputArchive {
 
 impl InputArchive {
     /// Writes one file, unless the input and its outcome equal the previous ones.
-    fn save(&mut self, decided: SchedulerRun) -> io::Result<Option<InputName>> {
-        if decided.keep == 0 {
+    fn save(&mut self, scheduler_run: SchedulerRun) -> io::Result<Option<InputName>> {
+        if scheduler_run.keep == 0 {
             return Ok(None);
         }
-        let digest = decided.cib.digest();
-        if let Some((known, outcome, name)) = &self.last
-            && *known == digest
-            && *outcome == decided.outcome
-            && name.series == decided.series
+        let digest = scheduler_run.cib.digest();
+        if let Some((last_digest, outcome, name)) = &self.last
+            && *last_digest == digest
+            && *outcome == scheduler_run.outcome
+            && name.series == scheduler_run.series
         {
             return Ok(Some(*name));
         }
-        let folder = scheduler_inputs::folder(&self.data);
+        let dir = scheduler_inputs::folder(&self.data);
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
-            .create(&folder)?;
-        let series = decided.series;
-        let counter = folder.join(format!("{}.last", series.prefix()));
-        let full = |number: u32| decided.keep > 0 && i64::from(number) >= decided.keep;
+            .create(&dir)?;
+        let series = scheduler_run.series;
+        let counter = dir.join(format!("{}.last", series.prefix()));
+        let full = |number: u32| scheduler_run.keep > 0 && i64::from(number) >= scheduler_run.keep;
         let number = Some(next_number(&counter)).filter(|number| !full(*number));
         let name = InputName {
             series,
             number: number.unwrap_or(0),
         };
-        let packed = scheduler_inputs::pack(decided.cib.root(), decided.transition, decided.now_s)?;
+        let packed = scheduler_inputs::pack(
+            scheduler_run.cib.root(),
+            scheduler_run.transition,
+            scheduler_run.now_s,
+        )?;
         write_atomically(&scheduler_inputs::file(&self.data, name), &packed)?;
         let next = name.number.checked_add(1).filter(|next| !full(*next));
         write_atomically(&counter, format!("{}\n", next.unwrap_or(0)).as_bytes())?;
-        self.last = Some((digest, decided.outcome, name));
+        self.last = Some((digest, scheduler_run.outcome, name));
         Ok(Some(name))
     }
 }
@@ -165,15 +172,15 @@ fn next_number(counter: &Path) -> u32 {
 
 /// Writes a file atomically, without fsync: losing the last one in a crash is harmless.
 fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let beside = path.with_extension("new");
+    let temporary = path.with_extension("new");
     let mut file = std::fs::OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(0o600)
-        .open(&beside)?;
+        .open(&temporary)?;
     file.write_all(bytes)?;
-    std::fs::rename(&beside, path)
+    std::fs::rename(&temporary, path)
 }
 
 #[cfg(test)]
@@ -183,7 +190,7 @@ mod tests {
     use super::*;
     use crate::xml::Element;
 
-    fn decided(epoch: u32, keep: i64) -> SchedulerRun {
+    fn scheduler_run(epoch: u32, keep: i64) -> SchedulerRun {
         let root = Element::new("cib").with("epoch", epoch.to_string());
         SchedulerRun {
             cib: Cib::new(root),
@@ -214,18 +221,18 @@ mod tests {
     #[test]
     fn full_series_wraps_and_overwrites_the_oldest() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let shelf = || InputArchive {
+        let archive = || InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
-        let mut one = shelf();
+        let mut one = archive();
         for epoch in 1..=2 {
-            one.save(decided(epoch, 3)).expect("it is written");
+            one.save(scheduler_run(epoch, 3)).expect("it is written");
         }
         // A restarted daemon continues the sequence.
-        let mut two = shelf();
+        let mut two = archive();
         for epoch in 3..=4 {
-            two.save(decided(epoch, 3)).expect("it is written");
+            two.save(scheduler_run(epoch, 3)).expect("it is written");
         }
         let all = [
             "pe-input-0.bz2",
@@ -258,35 +265,40 @@ mod tests {
     #[test]
     fn identical_input_is_saved_once_and_limit_zero_saves_none() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let mut shelf = InputArchive {
+        let mut archive = InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
-        assert_eq!(shelf.save(decided(1, 0)).expect("nothing fails"), None);
+        assert_eq!(
+            archive.save(scheduler_run(1, 0)).expect("nothing fails"),
+            None
+        );
         assert!(!scheduler_inputs::folder(data.path()).exists());
-        let first = shelf.save(decided(1, -1)).expect("it is written");
-        let again = shelf.save(decided(1, -1)).expect("nothing fails");
+        let first = archive.save(scheduler_run(1, -1)).expect("it is written");
+        let again = archive.save(scheduler_run(1, -1)).expect("nothing fails");
         assert_eq!(first, again);
         assert_eq!(names(data.path()), ["pe-input-0.bz2", "pe-input.last"]);
-        let other = shelf.save(decided(2, -1)).expect("it is written");
+        let other = archive.save(scheduler_run(2, -1)).expect("it is written");
         assert_ne!(first, other);
         // The same CIB may give a different outcome at another time.
-        let mut later = decided(2, -1);
+        let mut later = scheduler_run(2, -1);
         later.outcome = 1;
-        assert_ne!(shelf.save(later).expect("it is written"), other);
+        assert_ne!(archive.save(later).expect("it is written"), other);
     }
 
     #[test]
     fn shortened_series_restarts_at_zero() {
         let data = tempfile::tempdir().expect("a temporary folder");
-        let mut shelf = InputArchive {
+        let mut archive = InputArchive {
             data: data.path().to_owned(),
             last: None,
         };
         for epoch in 1..=5 {
-            shelf.save(decided(epoch, -1)).expect("it is written");
+            archive
+                .save(scheduler_run(epoch, -1))
+                .expect("it is written");
         }
-        let name = shelf.save(decided(6, 2)).expect("it is written");
+        let name = archive.save(scheduler_run(6, 2)).expect("it is written");
         assert_eq!(name.map(|name| name.number), Some(0));
     }
 
@@ -313,35 +325,35 @@ mod tests {
             let data = tempfile::tempdir().expect("a temporary folder");
             let outcome = crate::policy::schedule(cib.root(), &crate::policy::Input::at(now_s));
             assert!(!outcome.graph.is_empty());
-            let mut shelf = InputArchive {
+            let mut archive = InputArchive {
                 data: data.path().to_owned(),
                 last: None,
             };
-            let mut decided = decided(1, -1);
-            decided.cib = cib.clone();
-            decided.now_s = now_s;
-            let name = shelf
-                .save(decided)
+            let mut scheduler_run = scheduler_run(1, -1);
+            scheduler_run.cib = cib.clone();
+            scheduler_run.now_s = now_s;
+            let name = archive
+                .save(scheduler_run)
                 .expect("it is written")
                 .expect("and kept");
             let graph = data.path().join("graph.xml");
             let file = scheduler_inputs::file(data.path(), name);
-            let words = [
+            let args = [
                 "-x".as_ref(),
                 file.as_os_str(),
                 "-G".as_ref(),
                 graph.as_os_str(),
             ];
-            let words = words.map(std::ffi::OsStr::to_owned);
+            let args = args.map(std::ffi::OsStr::to_owned);
             let (mut out, mut errors) = (Vec::new(), Vec::new());
-            systole_cli::cmd::simulate::run(&words, &mut out, &mut errors);
+            systole_cli::cmd::simulate::run(&args, &mut out, &mut errors);
             let replayed = std::fs::read_to_string(&graph).expect("a graph was written");
-            let walked = crate::xml::write::pretty(&crate::graph::write(&outcome.graph));
-            assert_eq!(replayed, walked);
-            let restarts = walked.contains("operation_key=\"b_stop_0\"");
+            let original = crate::xml::write::pretty(&crate::graph::write(&outcome.graph));
+            assert_eq!(replayed, original);
+            let restarts = original.contains("operation_key=\"b_stop_0\"");
             assert!(
                 restarts,
-                "a new secret is a change, also in the replay: {walked}"
+                "a new secret is a change, also in the replay: {original}"
             );
         }
     }

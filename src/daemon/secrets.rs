@@ -29,15 +29,15 @@ const CHECKS_PER_SYNC: u32 = 10;
 const MAX_URGENT_SYNCS: u32 = 30;
 
 /// Handles a secrets request from another member or from this one.
-pub(super) async fn handle_request(folder: PathBuf, ask: SecretRequest) -> PeerResponse {
+pub(super) async fn handle_request(dir: PathBuf, request: SecretRequest) -> PeerResponse {
     // Writes block on fsync.
     let done = tokio::task::spawn_blocking(move || {
         // A secret consists of several files, and several members may send it concurrently.
-        let _turn = STORE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
-        apply_request(&folder, ask)
+        let _lock = STORE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        apply_request(&dir, request)
     });
     match done.await {
-        Ok(Ok(told)) => PeerResponse::to::<SecretRequest>(&told),
+        Ok(Ok(response)) => PeerResponse::to::<SecretRequest>(&response),
         Ok(Err(why)) => PeerResponse::Refused(why.to_string()),
         Err(why) => PeerResponse::Refused(why.to_string()),
     }
@@ -45,29 +45,29 @@ pub(super) async fn handle_request(folder: PathBuf, ask: SecretRequest) -> PeerR
 
 static STORE_LOCK: Mutex<()> = Mutex::new(());
 
-fn apply_request(folder: &Path, ask: SecretRequest) -> std::io::Result<Vec<Secret>> {
-    match ask {
+fn apply_request(dir: &Path, request: SecretRequest) -> std::io::Result<Vec<Secret>> {
+    match request {
         // Two updates in quick succession may arrive out of order.
-        SecretRequest::Keep(secret) if is_outdated(folder, &secret) => Ok(Vec::new()),
-        SecretRequest::Keep(secret) => secret.write(folder).map(|()| Vec::new()),
+        SecretRequest::Keep(secret) if is_outdated(dir, &secret) => Ok(Vec::new()),
+        SecretRequest::Keep(secret) => secret.write(dir).map(|()| Vec::new()),
         SecretRequest::Forget { rsc, param } => {
-            secrets::remove(folder, &rsc, &param).map(|()| Vec::new())
+            secrets::remove(dir, &rsc, &param).map(|()| Vec::new())
         }
-        SecretRequest::Newer(known) => Ok(newer_secrets(folder, &known)),
+        SecretRequest::Newer(versions) => Ok(newer_secrets(dir, &versions)),
     }
 }
 
 /// Whether this is web authentication data of which this node has a newer version.
-fn is_outdated(folder: &Path, secret: &Secret) -> bool {
-    secret.rsc == OWNER && secrets::since_ms(folder, &secret.rsc, &secret.param) > secret.since_ms
+fn is_outdated(dir: &Path, secret: &Secret) -> bool {
+    secret.rsc == OWNER && secrets::since_ms(dir, &secret.rsc, &secret.param) > secret.since_ms
 }
 
 /// Timestamps a client's secret as the newest version, even if the previous one was set by a clock
 /// that runs ahead.
-pub(super) fn stamp_as_newest(ask: SecretRequest, folder: &Path) -> SecretRequest {
-    match ask {
+pub(super) fn stamp_as_newest(request: SecretRequest, dir: &Path) -> SecretRequest {
+    match request {
         SecretRequest::Keep(secret) => {
-            let before_ms = secrets::since_ms(folder, &secret.rsc, &secret.param);
+            let before_ms = secrets::since_ms(dir, &secret.rsc, &secret.param);
             let after_ms = before_ms.map_or(0, |before_ms| before_ms.saturating_add(1));
             let since_ms = Some(wall_ms().max(after_ms));
             SecretRequest::Keep(Secret { since_ms, ..secret })
@@ -78,47 +78,50 @@ pub(super) fn stamp_as_newest(ask: SecretRequest, folder: &Path) -> SecretReques
 
 /// Returns those of the listed secrets that are newer on this node. A manually created secret never
 /// replaces another.
-fn newer_secrets(folder: &Path, known: &[SecretVersionInfo]) -> Vec<Secret> {
-    let here = |it: &SecretVersionInfo| {
-        let secret = Secret::read(folder, &it.rsc, &it.param)?;
-        let wanted = match it.since_ms {
+fn newer_secrets(dir: &Path, versions: &[SecretVersionInfo]) -> Vec<Secret> {
+    let read_if_newer = |it: &SecretVersionInfo| {
+        let secret = Secret::read(dir, &it.rsc, &it.param)?;
+        let is_newer = match it.since_ms {
             None => true,
             Some(theirs_ms) => secret.since_ms.is_some_and(|ours_ms| ours_ms > theirs_ms),
         };
-        wanted.then_some(secret)
+        is_newer.then_some(secret)
     };
-    known.iter().filter_map(here).collect()
+    versions.iter().filter_map(read_if_newer).collect()
 }
 
 impl Service {
     /// Sends the request to all members that run resources and returns their results.
-    pub(super) async fn broadcast_secret_request(&self, ask: SecretRequest) -> Vec<SecretResponse> {
+    pub(super) async fn broadcast_secret_request(
+        &self,
+        request: SecretRequest,
+    ) -> Vec<SecretResponse> {
         let members = self.raft.local().members.clone();
         let runs = members.values().filter(|it| it.role.runs_resources());
-        let asked = runs.map(|member| {
+        let tasks = runs.map(|member| {
             let (id, name) = (member.id, member.name.to_string());
-            let (own, peers, ask) = (id == self.me, self.peers.clone(), ask.clone());
-            let folder = self.executor.place().secrets.clone();
+            let (own, peers, request) = (id == self.me, self.peers.clone(), request.clone());
+            let dir = self.executor.place().secrets.clone();
             tokio::spawn(async move {
-                let answer = match own {
-                    true => Ok(handle_request(folder, ask).await),
-                    false => request_from_member(&peers, id, ask).await,
+                let result = match own {
+                    true => Ok(handle_request(dir, request).await),
+                    false => request_from_member(&peers, id, request).await,
                 };
-                member_result(name, answer)
+                member_result(name, result)
             })
         });
-        let asked: Vec<_> = asked.collect();
+        let tasks: Vec<_> = tasks.collect();
         let mut all = Vec::new();
-        for told in asked {
-            all.extend(told.await.ok());
+        for response in tasks {
+            all.extend(response.await.ok());
         }
         all
     }
 }
 
-fn member_result(node: String, answer: Result<PeerResponse, String>) -> SecretResponse {
-    let (away, why) = match answer {
-        Ok(answer) => (false, answer.read::<SecretRequest>().err()),
+fn member_result(node: String, result: Result<PeerResponse, String>) -> SecretResponse {
+    let (away, why) = match result {
+        Ok(result) => (false, result.read::<SecretRequest>().err()),
         Err(why) => (true, Some(why)),
     };
     SecretResponse { node, away, why }
@@ -127,11 +130,11 @@ fn member_result(node: String, answer: Result<PeerResponse, String>) -> SecretRe
 pub(super) async fn request_from_member(
     peers: &Peers,
     id: NodeId,
-    ask: SecretRequest,
+    request: SecretRequest,
 ) -> Result<PeerResponse, String> {
-    let call = PeerRequest::from(PeerCall::Secrets(ask));
+    let call = PeerRequest::from(PeerCall::Secrets(request));
     match tokio::time::timeout(REQUEST_TIMEOUT, peers.call(id, &call)).await {
-        Ok(answer) => answer.map_err(|why| why.to_string()),
+        Ok(result) => result.map_err(|why| why.to_string()),
         Err(_) => Err(format!(
             "no response within {} s",
             REQUEST_TIMEOUT.as_secs()
@@ -141,18 +144,18 @@ pub(super) async fn request_from_member(
 
 /// Runs the sync loop. It syncs immediately when the configuration changes, as it does for a node
 /// that rejoins.
-pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, folder: PathBuf) {
-    let (mut seen, mut speaks_of) = (None, Vec::new());
+pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: PathBuf) {
+    let (mut last_version, mut referenced) = (None, Vec::new());
     // Checks since the last change, and consecutive syncs that left a secret missing.
-    let (mut pauses, mut in_vain) = (0, 0);
+    let (mut checks, mut incomplete_syncs) = (0, 0);
     loop {
         let state = raft.local();
         let version = state.cib.version();
         let version = Some((version.admin_epoch, version.epoch));
-        if seen != version {
-            speaks_of = referenced_secrets(&state.cib);
-            speaks_of.extend(TokenRegistry::names(state.next_id.0));
-            (seen, pauses, in_vain) = (version, 0, 0);
+        if last_version != version {
+            referenced = referenced_secrets(&state.cib);
+            referenced.extend(TokenRegistry::names(state.next_id.0));
+            (last_version, checks, incomplete_syncs) = (version, 0, 0);
         }
         let others: Vec<NodeId> = state
             .members
@@ -160,13 +163,13 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, folder: 
             .filter(|it| it.id != me && it.role.runs_resources())
             .map(|it| it.id)
             .collect();
-        let hurry = (1..=MAX_URGENT_SYNCS).contains(&in_vain);
-        let due = pauses % CHECKS_PER_SYNC == 0 || hurry;
-        if due && !speaks_of.is_empty() && !others.is_empty() {
-            let missing = fetch_from_peers(&peers, &others, &folder, speaks_of.clone()).await;
-            in_vain = if missing { in_vain + 1 } else { 0 };
+        let is_urgent = (1..=MAX_URGENT_SYNCS).contains(&incomplete_syncs);
+        let due = checks % CHECKS_PER_SYNC == 0 || is_urgent;
+        if due && !referenced.is_empty() && !others.is_empty() {
+            let missing = fetch_from_peers(&peers, &others, &dir, referenced.clone()).await;
+            incomplete_syncs = if missing { incomplete_syncs + 1 } else { 0 };
         }
-        pauses += 1;
+        checks += 1;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -190,35 +193,35 @@ fn referenced_secrets(cib: &Cib) -> Vec<(String, String)> {
 pub(super) async fn fetch_from_peers(
     peers: &Peers,
     others: &[NodeId],
-    folder: &Path,
-    wanted: Vec<(String, String)>,
+    dir: &Path,
+    names: Vec<(String, String)>,
 ) -> bool {
-    let place = folder.to_owned();
-    let known = tokio::task::spawn_blocking(move || {
-        let known = wanted.into_iter().map(|(rsc, param)| SecretVersionInfo {
-            since_ms: secrets::since_ms(&place, &rsc, &param),
+    let store_dir = dir.to_owned();
+    let versions = tokio::task::spawn_blocking(move || {
+        let versions = names.into_iter().map(|(rsc, param)| SecretVersionInfo {
+            since_ms: secrets::since_ms(&store_dir, &rsc, &param),
             rsc,
             param,
         });
-        known.collect::<Vec<_>>()
+        versions.collect::<Vec<_>>()
     });
-    let Ok(known) = known.await else {
+    let Ok(versions) = versions.await else {
         return true;
     };
-    let asked: Vec<_> = others
+    let tasks: Vec<_> = others
         .iter()
         .map(|id| {
-            let (peers, id, ask) = (peers.clone(), *id, SecretRequest::Newer(known.clone()));
-            tokio::spawn(async move { request_from_member(&peers, id, ask).await })
+            let (peers, id, request) = (peers.clone(), *id, SecretRequest::Newer(versions.clone()));
+            tokio::spawn(async move { request_from_member(&peers, id, request).await })
         })
         .collect();
     let mut newest: BTreeMap<(String, String), Secret> = BTreeMap::new();
-    for answer in asked {
+    for result in tasks {
         // Skip peers that are offline or run an earlier release.
-        let Ok(Ok(answer)) = answer.await else {
+        let Ok(Ok(result)) = result.await else {
             continue;
         };
-        for secret in answer.read::<SecretRequest>().unwrap_or_default() {
+        for secret in result.read::<SecretRequest>().unwrap_or_default() {
             let key = (secret.rsc.clone(), secret.param.clone());
             let older = newest
                 .get(&key)
@@ -229,19 +232,19 @@ pub(super) async fn fetch_from_peers(
         }
     }
     // Web authentication data never counts as missing: it may not exist.
-    let lacks = |it: &&SecretVersionInfo| it.since_ms.is_none() && it.rsc != OWNER;
-    let mut missing = known.iter().filter(lacks).count();
+    let is_missing = |it: &&SecretVersionInfo| it.since_ms.is_none() && it.rsc != OWNER;
+    let mut missing = versions.iter().filter(is_missing).count();
     for (key, secret) in newest {
-        let was_missing = known
+        let was_missing = versions
             .iter()
-            .filter(lacks)
+            .filter(is_missing)
             .any(|it| (&it.rsc, &it.param) == (&key.0, &key.1));
-        let what = format!("the secret {} of {}", key.1, key.0);
-        match handle_request(folder.to_owned(), SecretRequest::Keep(secret)).await {
-            PeerResponse::Refused(why) => tracing::warn!("failed to store {what}: {why}"),
-            _ if key.0 == OWNER => tracing::debug!("received {what} from another node"),
+        let description = format!("the secret {} of {}", key.1, key.0);
+        match handle_request(dir.to_owned(), SecretRequest::Keep(secret)).await {
+            PeerResponse::Refused(why) => tracing::warn!("failed to store {description}: {why}"),
+            _ if key.0 == OWNER => tracing::debug!("received {description} from another node"),
             _ => {
-                tracing::info!("received {what} from another node");
+                tracing::info!("received {description} from another node");
                 missing -= usize::from(was_missing);
             }
         }
@@ -256,7 +259,7 @@ mod tests {
 
     #[test]
     fn node_receives_missing_and_newer_secrets() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a folder");
         let secret = |param: &str, since_ms| Secret {
             rsc: "db".into(),
             param: param.into(),
@@ -264,15 +267,15 @@ mod tests {
             since_ms,
         };
         for secret in [secret("set", Some(20)), secret("by_hand", None)] {
-            secret.write(folder.path()).expect("writable");
+            secret.write(dir.path()).expect("writable");
         }
         let of = |param: &str, since_ms| {
-            let known = SecretVersionInfo {
+            let versions = SecretVersionInfo {
                 rsc: "db".into(),
                 param: param.into(),
                 since_ms,
             };
-            newer_secrets(folder.path(), &[known]).len()
+            newer_secrets(dir.path(), &[versions]).len()
         };
         assert_eq!((of("set", None), of("by_hand", None)), (1, 1));
         assert_eq!((of("set", Some(10)), of("set", Some(20))), (1, 0));

@@ -43,23 +43,23 @@ pub(super) struct Service {
     pub(super) name: NodeName,
     pub(super) raft: Raft,
     pub(super) peers: Peers,
-    pub(super) teller: CoordinatorNotifier,
+    pub(super) notifier: CoordinatorNotifier,
     pub(super) common: rpc::CommonAdminHandler,
     pub(super) presence: presence::Handle,
     pub(super) coordinator: coordinator::Handle,
     pub(super) executor: executor::driver::Handle,
     pub(super) fencer: fencer::driver::Handle,
     pub(super) attributes: attributes::driver::Handle,
-    pub(super) links: super::remote::RemoteConnections,
-    pub(super) asks: mpsc::UnboundedSender<RouterRequest>,
-    pub(super) newest: Arc<AtomicU64>,
+    pub(super) remote_connections: super::remote::RemoteConnections,
+    pub(super) router_requests: mpsc::UnboundedSender<RouterRequest>,
+    pub(super) highest_term: Arc<AtomicU64>,
     pub(super) shared: Arc<SharedState>,
-    pub(super) stopper: super::stop::ShutdownHandle,
-    pub(super) feeder: Arc<std::sync::Mutex<super::guard::GuardClient>>,
+    pub(super) shutdown_handle: super::stop::ShutdownHandle,
+    pub(super) guard_client: Arc<std::sync::Mutex<super::guard::GuardClient>>,
     pub(super) addresses: Arc<super::addresses::ListenAddresses>,
     pub(super) certificates: Arc<super::certificates::CertificateManager>,
-    pub(super) parts: report_part::ReportParts,
-    pub(super) guests: web_auth::WebAuthState,
+    pub(super) report_parts: report_part::ReportParts,
+    pub(super) web_auth: web_auth::WebAuthState,
     /// Shared disks by which this node is fenced.
     pub(super) disks: crate::sbd::Health,
     /// The durations of this node's timing profile.
@@ -71,18 +71,18 @@ impl PeerService for Service {
     async fn peer(&self, from: NodeId, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Execute {
-                life,
+                life: incarnation,
                 command,
                 remote,
             } => {
                 let mut me = self.presence.view();
                 // The main loop must also have seen the lease; until then it stops local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
-                if let Err(why) = deliver::check_can_accept(&me, life) {
+                if let Err(why) = deliver::check_can_accept(&me, incarnation) {
                     return PeerResponse::Refused(why.into());
                 }
                 if let Some(remote) = remote {
-                    return match self.links.send_command(&remote, command).await {
+                    return match self.remote_connections.send_command(&remote, command).await {
                         true => PeerResponse::Done,
                         false => PeerResponse::Refused(format!("it has no connection to {remote}")),
                     };
@@ -117,17 +117,17 @@ impl PeerService for Service {
                 Err(e) => PeerResponse::Refused(e.to_string()),
             },
             PeerRequest::Shutdown { term } => {
-                if term < Term(self.newest.load(Ordering::Acquire)) {
+                if term < Term(self.highest_term.load(Ordering::Acquire)) {
                     return PeerResponse::Refused(format!(
                         "command from the deposed leader of term {term}"
                     ));
                 }
-                let _ = self.asks.send(RouterRequest::MayLeave);
+                let _ = self.router_requests.send(RouterRequest::MayExit);
                 PeerResponse::Done
             }
             PeerRequest::Call(name, body) => match PeerCall::read(&name, body) {
                 Ok(call) => self.handle_peer_call(from, call).await,
-                Err(unread) => PeerResponse::Refused(unread.to_string()),
+                Err(error) => PeerResponse::Refused(error.to_string()),
             },
         }
     }
@@ -141,11 +141,11 @@ impl AdminService for Service {
 
     fn guest(
         &self,
-        shown: &str,
+        token: &str,
         admin_group: &str,
         request: &AdminRequest,
     ) -> Result<Caller, String> {
-        self.guests.book.admit(shown, admin_group, request)
+        self.web_auth.registry.admit(token, admin_group, request)
     }
 
     async fn admin(
@@ -155,7 +155,7 @@ impl AdminService for Service {
         request: AdminRequest,
     ) -> AdminResponse {
         match self.handle_request(caller, grant, request).await {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err((exit, message)) => AdminResponse::failed(exit, message),
         }
     }
@@ -287,9 +287,9 @@ impl Service {
                 self.add_to_status(&mut status);
                 Ok(AdminResponse::Status(status))
             }
-            (Some(answer), _) => Ok(answer),
+            (Some(response), _) => Ok(response),
             (None, AdminRequest::Shutdown) => {
-                self.stopper.stop();
+                self.shutdown_handle.stop();
                 Ok(AdminResponse::Done)
             }
             (None, AdminRequest::Cleanup { rsc, node, refresh }) => {
@@ -354,7 +354,7 @@ impl Service {
             )),
             (None, AdminRequest::Call(name, body)) => {
                 let call = AdminCall::read(&name, body);
-                let call = call.map_err(|unread| (CrmExit::USAGE, unread.to_string()))?;
+                let call = call.map_err(|error| (CrmExit::USAGE, error.to_string()))?;
                 self.handle_client_call(caller, grant, call).await
             }
             (
@@ -394,18 +394,18 @@ impl Service {
     /// Whether this node is in two-node mode and can neither lead nor follow without intervention.
     fn is_undecided(&self) -> bool {
         use crate::raft::TwoNodePhase::{Superseded, Waiting};
-        let led = self.raft.leadership().borrow().leader.is_some();
+        let has_leader = self.raft.leadership().borrow().leader.is_some();
         let stuck = self
             .raft
             .two_node()
             .is_some_and(|now| matches!(now.phase, Waiting | Superseded) || now.failure.is_some());
-        !led && stuck
+        !has_leader && stuck
     }
 
     fn require_majority(&self) -> Result<(), Failure> {
         if self.is_undecided() {
-            let picture = self.raft.two_node();
-            let text = picture.map(|now| now.text(self.member_name(now.peer).as_str()));
+            let two_node = self.raft.two_node();
+            let text = two_node.map(|now| now.text(self.member_name(now.peer).as_str()));
             return Err((
                 CrmExit::QUORUM,
                 format!(
@@ -441,13 +441,13 @@ impl Service {
             .map(|m| m.id)
             .or_else(by_id)
             .ok_or_else(|| {
-                let known: Vec<String> =
+                let names: Vec<String> =
                     state.members.values().map(|m| m.name.to_string()).collect();
                 (
                     CrmExit::NO_HOST,
                     format!(
                         "`{name}` is not a node of this cluster; its nodes are {}",
-                        known.join(", ")
+                        names.join(", ")
                     ),
                 )
             })
@@ -476,11 +476,11 @@ impl Service {
             return Ok(None);
         };
         let states = NodeState::all(&cib);
-        let there = |host: &NodeName| {
+        let is_up = |host: &NodeName| {
             let mut states = states.iter();
             states.any(|state| state.name == host.as_str() && state.is_active())
         };
-        match host.filter(there) {
+        match host.filter(is_up) {
             None => Ok(Some(node)),
             Some(host) => Err((
                 CrmExit::UNSAFE,
@@ -501,8 +501,8 @@ impl Service {
             .iter()
             .any(|state| state.id == id.to_string() && state.is_active());
         // Without fencing, a lost node that keeps its resources stays active until it is confirmed.
-        let there = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
-        if id == self.me || there {
+        let is_up = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
+        if id == self.me || is_up {
             let why = format!(
                 "`{node}` is up, so it cannot be confirmed as powered off: its resources would \
                  also be started elsewhere; power it off first, or fence it (`crm node fence \
@@ -516,19 +516,19 @@ impl Service {
     /// Fences a node and waits for the result, which the fencer delivers through the router.
     async fn fence(&self, mut request: fencer::Request) -> Result<(), fencer::Failure> {
         request.tag = format!("admin-{}", uuid::Uuid::new_v4());
-        let (answer, answered) = tokio::sync::oneshot::channel();
-        let patience = Duration::from_millis(request.timeout_ms.saturating_mul(2).max(10_000));
+        let (reply, receiver) = tokio::sync::oneshot::channel();
+        let timeout = Duration::from_millis(request.timeout_ms.saturating_mul(2).max(10_000));
         let tag = request.tag.clone();
         self.shared
             .waiting
             .lock()
             .expect("lock is not poisoned")
-            .insert(tag.clone(), answer);
+            .insert(tag.clone(), reply);
         let command = fencer::Command::Fence(request);
         self.fencer
             .send(fencer::Event::Command(Box::new(command)))
             .await;
-        let result = tokio::time::timeout(patience, answered).await;
+        let result = tokio::time::timeout(timeout, receiver).await;
         self.shared
             .waiting
             .lock()

@@ -23,12 +23,12 @@ pub(super) enum RouterRequest {
     /// A coordinator write completed.
     Written(coordinator::WriteId, Result<(), String>),
     /// The coordinator allows this node to shut down: all its resources have stopped.
-    MayLeave,
+    MayExit,
     /// Reports from a remote node.
     Remote(remote::RemoteReports),
     /// The cluster does not respond to the shutdown request, so this node stops its resources
     /// itself.
-    LeaveAlone,
+    ShutDownLocally,
 }
 
 /// State that request handlers read without going through the main loop.
@@ -39,7 +39,7 @@ pub(super) struct SharedState {
     /// The local CIB of an isolated node.
     pub(super) overlay: std::sync::Mutex<Option<Cib>>,
     /// The incarnations to which commands for other nodes are bound.
-    pub(super) lives: deliver::NodeIncarnations,
+    pub(super) incarnations: deliver::NodeIncarnations,
     /// When this node last heard from each peer that it expects to hear from.
     pub(super) heard: std::sync::Mutex<LastPeerContact>,
     /// The watchdog of this node, if it has one.

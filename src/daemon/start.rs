@@ -65,7 +65,7 @@ const STARTUP_WINDOW_MS: u64 = 3_000;
 /// Runs a daemon to completion and returns its exit status.
 pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result<()>>) -> u8 {
     super::log::init();
-    let began = Mono::now();
+    let started_at = Mono::now();
     if with_parent {
         die_with_parent();
     }
@@ -91,7 +91,7 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
             tracing::error!("{e:#}");
             // A crashed daemon is restarted immediately, because its resources depend on it.
             // Startup failures are throttled.
-            if Mono::now().since(began) < STARTUP_WINDOW_MS
+            if Mono::now().since(started_at) < STARTUP_WINDOW_MS
                 && std::env::var_os("INVOCATION_ID").is_some()
             {
                 std::thread::sleep(Duration::from_secs(1));
@@ -140,7 +140,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     };
     let raft = Raft::start(raft_config, Arc::new(peers.clone())).await?;
     let changes = raft.subscribe();
-    let newest = raft.highest_term();
+    let highest_term = raft.highest_term();
 
     let addresses = ListenAddresses::new(&config, paths.clone(), &raft);
     let (presence, presence_out) = presence::spawn(presence::Settings {
@@ -150,7 +150,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         timing: timing.presence,
         listen: addresses.subscribe_lease_addresses(),
         tls: lease_tls,
-        highest_term: Arc::clone(&newest),
+        highest_term: Arc::clone(&highest_term),
         newest_voters: raft.newest_voters(),
     })?;
     let guard_dir = runtime::guard_dir(&paths);
@@ -160,18 +160,18 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     };
     presence.tell(presence::Event::Startup(startup)).await;
     let (supervisor, mut failures) = Supervisor::new();
-    let feeder = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
+    let guard_client = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
     let certificates =
         CertificateManager::start(raft.clone(), peers.clone(), keys.clone(), paths.clone())?;
     let containers =
         ContainerEnrollment::new(Arc::clone(&certificates), keys.clone(), raft.clone());
     let (executor, executor_out) = executor::driver::start_with_agent_registry(
-        executor_config(&paths, &config, &raft, &feeder, &containers),
-        Arc::clone(&newest),
+        executor_config(&paths, &config, &raft, &guard_client, &containers),
+        Arc::clone(&highest_term),
         runtime::agent_registry_path(&paths),
     );
     let (fencer, fencer_out) =
-        fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&newest));
+        fencer::driver::start_with_term(fencer_config(&paths, &config), Arc::clone(&highest_term));
     let (attributes, attributes_out) = crate::attributes::driver::start(me, name.clone());
     let alerts = crate::alerts::driver::start(alert_config(&paths, &config));
     let settings = coordinator::Settings {
@@ -180,22 +180,22 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         actions_per_node: 2 * std::thread::available_parallelism().map_or(2, usize::from),
         startup_grace_ms: timing.startup_grace_ms,
     };
-    let keeper = InputArchiver::start(&paths.data)
+    let archiver = InputArchiver::start(&paths.data)
         .context("failed to start the thread that saves scheduler inputs")?;
-    let kept = Mutex::new(SchedulerCache::default());
+    let cache = Mutex::new(SchedulerCache::default());
     let planner = move |cib: &crate::cib::Cib, before: i64| {
-        let mut kept = kept.lock().unwrap_or_else(|poisoned| {
+        let mut cache = cache.lock().unwrap_or_else(|poisoned| {
             // A run that panicked may have left the cache inconsistent.
-            kept.clear_poison();
-            let mut kept = poisoned.into_inner();
-            *kept = SchedulerCache::default();
-            kept
+            cache.clear_poison();
+            let mut cache = poisoned.into_inner();
+            *cache = SchedulerCache::default();
+            cache
         });
         let planned = catch_unwind(AssertUnwindSafe(|| {
-            run_policy_engine(cib, before, &mut kept, &keeper)
+            run_policy_engine(cib, before, &mut cache, &archiver)
         }));
         planned.unwrap_or_else(|panic| {
-            keeper.enqueue(SchedulerRun {
+            archiver.enqueue(SchedulerRun {
                 cib: cib.clone(),
                 now_s: wall_s(),
                 transition: before + 1,
@@ -210,26 +210,26 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let (coordinator, coordinator_out) = coordinator::spawn(settings, Arc::new(planner));
 
     let shared = Arc::new(SharedState::default());
-    let stopper = ShutdownHandle::new();
-    let (asks, asks_in) = mpsc::unbounded_channel();
-    let teller = CoordinatorNotifier::new(raft.clone(), peers.clone(), coordinator.clone());
-    let (asked, asked_in) = mpsc::unbounded_channel();
-    let links = RemoteConnections::start(remote::Settings {
+    let shutdown_handle = ShutdownHandle::new();
+    let (router_requests, router_inbox) = mpsc::unbounded_channel();
+    let notifier = CoordinatorNotifier::new(raft.clone(), peers.clone(), coordinator.clone());
+    let (forwarded_requests, forwarded_inbox) = mpsc::unbounded_channel();
+    let remote_connections = RemoteConnections::start(remote::Settings {
         name: name.clone(),
         raft: raft.clone(),
         keys: keys.clone(),
         certificates: Arc::clone(&certificates),
         containers,
-        teller: teller.clone(),
-        newest: Arc::clone(&newest),
+        notifier: notifier.clone(),
+        highest_term: Arc::clone(&highest_term),
         executor: executor.clone(),
         attributes: attributes.clone(),
-        asks: asks.clone(),
-        asked,
+        router_requests: router_requests.clone(),
+        forwarded_requests,
     });
     let service = Arc::new(Service {
-        links: links.clone(),
-        teller: teller.clone(),
+        remote_connections: remote_connections.clone(),
+        notifier: notifier.clone(),
         me,
         name: name.clone(),
         raft: raft.clone(),
@@ -245,36 +245,39 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         executor: executor.clone(),
         fencer: fencer.clone(),
         attributes: attributes.clone(),
-        asks: asks.clone(),
-        newest: Arc::clone(&newest),
+        router_requests: router_requests.clone(),
+        highest_term: Arc::clone(&highest_term),
         shared: Arc::clone(&shared),
-        stopper: stopper.clone(),
-        feeder: Arc::clone(&feeder),
+        shutdown_handle: shutdown_handle.clone(),
+        guard_client: Arc::clone(&guard_client),
         addresses: Arc::clone(&addresses),
         certificates,
-        parts: super::report_part::ReportParts::new(paths.clone()),
-        guests: super::service::web_auth::WebAuthState::new(
+        report_parts: super::report_part::ReportParts::new(paths.clone()),
+        web_auth: super::service::web_auth::WebAuthState::new(
             paths.clone(),
             executor.place().secrets.clone(),
         ),
         disks: crate::sbd::Health::new(config.sbd.clone().unwrap_or_default().devices),
         timing: timing.presence,
     });
-    let for_remotes =
-        remote::serve_tools(Arc::clone(&service), config.admin_group.clone(), asked_in);
+    let for_remotes = remote::serve_tools(
+        Arc::clone(&service),
+        config.admin_group.clone(),
+        forwarded_inbox,
+    );
     supervisor.spawn("the service for remote nodes", for_remotes);
-    let doorkeeper = JoinHandler::load(&paths, config.cluster)?;
+    let join_handler = JoinHandler::load(&paths, config.cluster)?;
     let for_peers = Arc::clone(&service) as Arc<dyn rpc::PeerService>;
-    let _peers_door = rpc::serve_peers(
+    let _peer_listener = rpc::serve_peers(
         addresses.subscribe_peer_addresses(),
         &keys,
         raft.clone(),
-        doorkeeper,
+        join_handler,
         for_peers,
     )
     .await?;
-    let _tools_door = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
-    guard::process::connect_or_spawn(&paths, &program, &feeder).await;
+    let _admin_listener = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
+    guard::process::connect_or_spawn(&paths, &program, &guard_client).await;
     let router_steps = Arc::default();
     WatchedTasks {
         router_steps: Arc::clone(&router_steps),
@@ -293,7 +296,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
 
     let state = raft.local();
     let role = state.members.get(&me).map_or(config.role, |m| m.role);
-    let brain = node::Settings {
+    let node_settings = node::Settings {
         me,
         name: name.clone(),
         runs_resources: role.runs_resources(),
@@ -304,32 +307,32 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         me,
         name: name.clone(),
         runs_resources: role.runs_resources(),
-        node: node::Machine::new(brain, Mono::now(), state.cib.clone(), state.index),
+        node: node::Machine::new(node_settings, Mono::now(), state.cib.clone(), state.index),
         raft: raft.clone(),
         peers,
         presence,
-        level_told: 0,
-        roll_told: presence::VoterConfigId::default(),
+        announced_level: 0,
+        announced_voters: presence::VoterConfigId::default(),
         coordinator,
         executor: executor.clone(),
         fencer,
         attributes,
         alerts: alerts.clone(),
-        links,
-        members_told: None,
+        remote_connections,
+        alerted_members: None,
         reports: result_writer::ResultWriter::start(
             raft.clone(),
             executor.clone(),
             (me, name.clone()),
-            teller.clone(),
+            notifier.clone(),
             &supervisor,
         ),
-        teller,
-        asks: asks.clone(),
-        newest,
+        notifier,
+        router_requests: router_requests.clone(),
+        highest_term,
         shared: Arc::clone(&shared),
-        feeder: Arc::clone(&feeder),
-        describe: super::notifications::corosync_conf_writer(&paths.data, &config),
+        guard_client: Arc::clone(&guard_client),
+        write_member_list: super::notifications::corosync_conf_writer(&paths.data, &config),
         new_guard: {
             let data = paths.data.clone();
             Box::new(move || guard::process::spawn(&data, &program))
@@ -340,9 +343,9 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         lease_file: guard_dir.as_deref().map(Journal::lease_file),
         fencing_history: Arc::default(),
         steps: router_steps,
-        spare_at: Mono::now(),
+        voter_check_at: Mono::now(),
         watchdog: CachedWatchdogStatus::new(config.watchdog.is_some()),
-        tally: EventCounter::default(),
+        event_counter: EventCounter::default(),
     };
     let inbox = Inbox {
         changes,
@@ -351,8 +354,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         executor: executor_out,
         fencer: fencer_out,
         attributes: attributes_out,
-        asks: asks_in,
-        wants: raft
+        router_requests: router_inbox,
+        two_node_requests: raft
             .wants()
             .context("the Raft request channel is already in use")?,
     };
@@ -370,10 +373,10 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         super::housekeeping::run_loop(raft.clone(), name.clone()),
     );
     if role.runs_resources() {
-        let folder = executor.place().secrets.clone();
+        let secrets_dir = executor.place().secrets.clone();
         supervisor.spawn(
             "the replication of secrets",
-            super::secrets::run_sync_loop(raft.clone(), secrets_from, me, folder),
+            super::secrets::run_sync_loop(raft.clone(), secrets_from, me, secrets_dir),
         );
     }
     if let Some(file) = std::env::var_os(crate::clock::LAB_CLOCK) {
@@ -385,34 +388,34 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
 
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let broken = tokio::select! {
+    let failure = tokio::select! {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
-        () = stopper.requested() => None,
+        () = shutdown_handle.requested() => None,
         why = raft.stopped() => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),
     };
-    if let Some(why) = broken {
+    if let Some(why) = failure {
         // Resources keep running until the next daemon takes over, or the guard stops them.
         anyhow::bail!("{why}");
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
-    let mut end = stop::ShutdownOutcome::InOrder;
+    let mut outcome = stop::ShutdownOutcome::Clean;
     if role == MemberRole::Witness {
         tracing::info!("{name} is shutting down");
     } else {
-        let leave = stop::GracefulShutdown {
+        let shutdown = stop::GracefulShutdown {
             raft: &raft,
             me,
             name: &name,
-            asks: &asks,
+            router_requests: &router_requests,
             shared: &shared,
             executor: &executor,
-            stopper: &stopper,
-            patience: timing.leave,
+            shutdown_handle: &shutdown_handle,
+            timeout: timing.leave,
         };
-        end = leave.run().await;
+        outcome = shutdown.run().await;
     }
     executor.send(executor::Event::Leaving).await;
     if raft.leadership().borrow().mine
@@ -425,8 +428,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         raft.leave().await;
     }
     raft.shutdown().await;
-    if end == stop::ShutdownOutcome::InOrder {
-        feeder.lock().expect("lock is not poisoned").bye();
+    if outcome == stop::ShutdownOutcome::Clean {
+        guard_client.lock().expect("lock is not poisoned").bye();
     }
     alerts.finish().await;
     tracing::info!("cluster services stopped on {name}");
@@ -497,11 +500,12 @@ const PUBLIC_ENTRIES: &[&str] = &["agents", "tools", "run", "corosync.conf"];
 fn restrict_permissions(data: &Path) -> std::io::Result<()> {
     // Avoid needless writes: the disk may hang, and running resources are waiting for this daemon.
     let set = |path: &Path, mode| {
-        let done =
-            std::fs::metadata(path).and_then(|there| match there.permissions().mode() & 0o777 {
-                right if right == mode => Ok(()),
+        let done = std::fs::metadata(path).and_then(|metadata| {
+            match metadata.permissions().mode() & 0o777 {
+                current if current == mode => Ok(()),
                 _ => std::fs::set_permissions(path, Permissions::from_mode(mode)),
-            });
+            }
+        });
         match done {
             // The running guard has replaced one of its files.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
@@ -525,13 +529,13 @@ fn restrict_permissions(data: &Path) -> std::io::Result<()> {
 
 /// Sets up the directories, the built-in agents, and the tool symlinks for agents.
 pub(super) fn prepare_directories(paths: &Paths, program: &Path) -> anyhow::Result<()> {
-    let closed = restrict_permissions(&paths.data);
-    closed.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
+    let restricted = restrict_permissions(&paths.data);
+    restricted.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
-    let made = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
-    for (path, what) in &made.left {
+    let report = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
+    for (path, description) in &report.left {
         tracing::warn!(
-            "failed to create the tool link {} for agents: the existing entry is {what}",
+            "failed to create the tool link {} for agents: the existing entry is {description}",
             path.display()
         );
     }
@@ -542,14 +546,14 @@ fn executor_config(
     paths: &Paths,
     config: &NodeConfig,
     raft: &Raft,
-    feeder: &Arc<Mutex<GuardClient>>,
+    guard_client: &Arc<Mutex<GuardClient>>,
     containers: &Arc<ContainerEnrollment>,
 ) -> executor::driver::Config {
     let containers = Arc::clone(containers);
-    let feeder = Arc::clone(feeder);
-    let tell = move |rsc: &_, stop: Option<&_>| {
-        let mut feeder = feeder.lock().expect("lock is not poisoned");
-        feeder.resource(rsc, stop)
+    let guard_client = Arc::clone(guard_client);
+    let notify_guard = move |rsc: &_, stop: Option<&_>| {
+        let mut guard_client = guard_client.lock().expect("lock is not poisoned");
+        guard_client.resource(rsc, stop)
     };
     executor::driver::Config {
         place: agent_environment(paths, &config.name),
@@ -557,7 +561,7 @@ fn executor_config(
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: last_call_id(raft, config),
-        guard: Some(executor::driver::GuardNotifier(Arc::new(tell))),
+        guard: Some(executor::driver::GuardNotifier(Arc::new(notify_guard))),
         ready: Some(executor::driver::PreStartHook(Arc::new(move |call| {
             containers.write_authkey(call)
         }))),
@@ -580,8 +584,8 @@ const MAX_EXPLAINED_SIZE: usize = 100_000;
 fn run_policy_engine(
     cib: &crate::cib::Cib,
     before: i64,
-    kept: &mut SchedulerCache,
-    keeper: &InputArchiver,
+    cache: &mut SchedulerCache,
+    archiver: &InputArchiver,
 ) -> Graph {
     let now_s = wall_s();
     let input = policy::Input {
@@ -589,14 +593,14 @@ fn run_policy_engine(
         scores: false,
         ..crate::clock::input_at(now_s)
     };
-    let began = boot_us();
-    let outcome = policy::schedule_again(cib.root(), &input, kept);
-    counts::DECISION.took(Duration::from_micros(boot_us() - began));
+    let started_at = boot_us();
+    let outcome = policy::schedule_again(cib.root(), &input, cache);
+    counts::DECISION.took(Duration::from_micros(boot_us() - started_at));
     let violations = graph::check_against(&outcome.graph, cib.root());
-    let (blocked, wrong): (Vec<_>, Vec<_>) = violations
+    let (blocked, invalid): (Vec<_>, Vec<_>) = violations
         .into_iter()
         .partition(|one| one.rule.only_blocks());
-    let series = if !wrong.is_empty() {
+    let series = if !invalid.is_empty() {
         Series::Error
     } else if !blocked.is_empty() || !outcome.warnings.is_empty() {
         Series::Warn
@@ -604,7 +608,7 @@ fn run_policy_engine(
         Series::Input
     };
     if !outcome.graph.is_empty() {
-        keeper.enqueue(SchedulerRun {
+        archiver.enqueue(SchedulerRun {
             cib: cib.clone(),
             now_s,
             transition: before + 1,
@@ -619,11 +623,11 @@ fn run_policy_engine(
             "part of the transition is blocked: {violation}; see `crm explain --transition`"
         );
     }
-    if wrong.is_empty() {
+    if invalid.is_empty() {
         return outcome.graph;
     }
     // The graph violates an invariant, so none of it is executed.
-    for violation in wrong {
+    for violation in invalid {
         tracing::error!(
             "the policy engine produced an invalid graph, so no actions are executed: \
              {violation}; its input was saved, see `crm history`"

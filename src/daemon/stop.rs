@@ -52,36 +52,39 @@ const LOG_REPEAT_MS: u64 = 30_000;
 /// Handle through which any component can request a shutdown.
 #[derive(Debug, Clone)]
 pub(super) struct ShutdownHandle {
-    asked: watch::Sender<bool>,
-    waits_for: Arc<Mutex<Option<String>>>,
+    requested: watch::Sender<bool>,
+    wait_reason: Arc<Mutex<Option<String>>>,
 }
 
 impl ShutdownHandle {
     pub(super) fn new() -> Self {
         Self {
-            asked: watch::Sender::new(false),
-            waits_for: Arc::default(),
+            requested: watch::Sender::new(false),
+            wait_reason: Arc::default(),
         }
     }
 
     /// Requests a shutdown.
     pub(super) fn stop(&self) {
-        self.asked.send_replace(true);
+        self.requested.send_replace(true);
     }
 
     /// Completes when a shutdown has been requested.
     pub(super) async fn requested(&self) {
-        let mut asked = self.asked.subscribe();
-        let _ = asked.wait_for(|asked| *asked).await;
+        let mut requested = self.requested.subscribe();
+        let _ = requested.wait_for(|requested| *requested).await;
     }
 
     /// Returns what the shutdown is waiting for.
     pub(super) fn wait_reason(&self) -> Option<String> {
-        self.waits_for.lock().expect("lock is not poisoned").clone()
+        self.wait_reason
+            .lock()
+            .expect("lock is not poisoned")
+            .clone()
     }
 
     fn set_wait_reason(&self, text: &str) {
-        *self.waits_for.lock().expect("lock is not poisoned") = Some(text.to_owned());
+        *self.wait_reason.lock().expect("lock is not poisoned") = Some(text.to_owned());
     }
 }
 
@@ -89,16 +92,16 @@ impl ShutdownHandle {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ShutdownOutcome {
     /// All resources that should stop have stopped.
-    InOrder,
+    Clean,
     /// Resources may still be running; the guard must stop them.
-    InHaste,
+    Incomplete,
 }
 
 /// A snapshot of the node's state during shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ShutdownSnapshot {
     /// Whether the cluster allows the exit, or the node has stopped everything itself.
-    may_go: bool,
+    may_exit: bool,
     /// Whether the node holds a run lease, which means that the cluster can reach it.
     held: bool,
     /// Resources that are active here and should be stopped.
@@ -115,9 +118,9 @@ enum ShutdownStep {
     /// Check again.
     Wait,
     /// The cluster is unreachable: stop resources locally.
-    HelpYourself,
+    StopLocally,
     /// Exit.
-    Go(ShutdownOutcome),
+    Exit(ShutdownOutcome),
 }
 
 /// The state of a shutdown in progress.
@@ -125,102 +128,99 @@ enum ShutdownStep {
 struct ShutdownProgress {
     until: Mono,
     /// Whether the node stops its resources itself.
-    alone: bool,
+    stops_locally: bool,
     /// Since when it has had no lease.
-    unreached: Option<Mono>,
+    no_lease_since: Option<Mono>,
     /// Since when the node has been idle with this same set of active resources.
-    quiet: Option<(Mono, Vec<String>)>,
+    idle: Option<(Mono, Vec<String>)>,
 }
 
 impl ShutdownProgress {
-    fn new(now: Mono, patience: Duration, alone: bool) -> Self {
-        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
+    fn new(now: Mono, timeout: Duration, stops_locally: bool) -> Self {
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         Self {
-            until: now.plus(patience_ms),
-            alone,
-            unreached: None,
-            quiet: None,
+            until: now.plus(timeout_ms),
+            stops_locally,
+            no_lease_since: None,
+            idle: None,
         }
     }
 
-    fn next_step(&mut self, now: Mono, seen: &ShutdownSnapshot) -> ShutdownStep {
-        let end = match seen.active.is_empty() {
-            true => ShutdownOutcome::InOrder,
-            false => ShutdownOutcome::InHaste,
+    fn next_step(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
+        let outcome = match snapshot.active.is_empty() {
+            true => ShutdownOutcome::Clean,
+            false => ShutdownOutcome::Incomplete,
         };
-        if seen.may_go {
-            return ShutdownStep::Go(ShutdownOutcome::InOrder);
+        if snapshot.may_exit {
+            return ShutdownStep::Exit(ShutdownOutcome::Clean);
         }
         if now >= self.until {
-            return ShutdownStep::Go(end);
+            return ShutdownStep::Exit(outcome);
         }
-        if seen.held {
-            self.unreached = None;
+        if snapshot.held {
+            self.no_lease_since = None;
         }
-        let unreached =
-            !seen.held && now.since(*self.unreached.get_or_insert(now)) >= LEASE_GAP_LIMIT_MS;
-        if unreached && !self.alone {
-            self.alone = true;
-            self.quiet = None;
-            return ShutdownStep::HelpYourself;
+        let is_unreachable = !snapshot.held
+            && now.since(*self.no_lease_since.get_or_insert(now)) >= LEASE_GAP_LIMIT_MS;
+        if is_unreachable && !self.stops_locally {
+            self.stops_locally = true;
+            self.idle = None;
+            return ShutdownStep::StopLocally;
         }
-        if seen.busy {
-            self.quiet = None;
+        if snapshot.busy {
+            self.idle = None;
             return ShutdownStep::Wait;
         }
         if self
-            .quiet
+            .idle
             .as_ref()
-            .is_none_or(|(_, same)| *same != seen.active)
+            .is_none_or(|(_, same)| *same != snapshot.active)
         {
-            self.quiet = Some((now, seen.active.clone()));
+            self.idle = Some((now, snapshot.active.clone()));
         }
-        let quiet_ms = self
-            .quiet
-            .as_ref()
-            .map_or(0, |(since, _)| now.since(*since));
+        let idle_ms = self.idle.as_ref().map_or(0, |(since, _)| now.since(*since));
         // While the cluster can reach this node, it stops the active resources in dependency order.
-        let enough = match (end, self.alone) {
-            (ShutdownOutcome::InOrder, _) => quiet_ms >= IDLE_BEFORE_EXIT_MS,
-            (ShutdownOutcome::InHaste, true) => quiet_ms >= STUCK_IDLE_MS,
-            (ShutdownOutcome::InHaste, false) => false,
+        let enough = match (outcome, self.stops_locally) {
+            (ShutdownOutcome::Clean, _) => idle_ms >= IDLE_BEFORE_EXIT_MS,
+            (ShutdownOutcome::Incomplete, true) => idle_ms >= STUCK_IDLE_MS,
+            (ShutdownOutcome::Incomplete, false) => false,
         };
         if enough {
-            ShutdownStep::Go(end)
+            ShutdownStep::Exit(outcome)
         } else {
             ShutdownStep::Wait
         }
     }
 
     /// Describes what the shutdown is waiting for.
-    fn wait_reason<'a>(&self, seen: &'a ShutdownSnapshot) -> WaitReason<'a> {
+    fn wait_reason<'a>(&self, snapshot: &'a ShutdownSnapshot) -> WaitReason<'a> {
         WaitReason {
-            alone: self.alone,
-            seen,
+            stops_locally: self.stops_locally,
+            snapshot,
         }
     }
 }
 
 struct WaitReason<'a> {
-    alone: bool,
-    seen: &'a ShutdownSnapshot,
+    stops_locally: bool,
+    snapshot: &'a ShutdownSnapshot,
 }
 
 impl fmt::Display for WaitReason<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ShutdownSnapshot {
             active, running, ..
-        } = self.seen;
+        } = self.snapshot;
         if !active.is_empty() {
             write!(f, "still active here: {}", active.join(", "))?;
-        } else if self.alone {
+        } else if self.stops_locally {
             f.write_str("all resources stopped")?;
         } else {
             f.write_str("all resources stopped; waiting for the cluster to confirm the shutdown")?;
         }
         if !running.is_empty() {
             write!(f, "; in progress: {}", running.join(", "))?;
-        } else if !active.is_empty() && !self.alone {
+        } else if !active.is_empty() && !self.stops_locally {
             f.write_str("; waiting for dependent resources to stop first")?;
         }
         Ok(())
@@ -232,26 +232,26 @@ pub(super) struct GracefulShutdown<'a> {
     pub(super) raft: &'a Raft,
     pub(super) me: NodeId,
     pub(super) name: &'a NodeName,
-    pub(super) asks: &'a mpsc::UnboundedSender<RouterRequest>,
+    pub(super) router_requests: &'a mpsc::UnboundedSender<RouterRequest>,
     pub(super) shared: &'a Arc<SharedState>,
     pub(super) executor: &'a executor::driver::Handle,
-    pub(super) stopper: &'a ShutdownHandle,
+    pub(super) shutdown_handle: &'a ShutdownHandle,
     /// Shutdown timeout, unless `shutdown-escalation` is set.
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl GracefulShutdown<'_> {
     /// Runs the shutdown. Returns when nothing runs here any more, or on timeout.
     /// // rules/cluster §12.3
     pub(super) async fn run(self) -> ShutdownOutcome {
-        let began = Mono::now();
-        self.stopper
+        let started_at = Mono::now();
+        self.shutdown_handle
             .set_wait_reason("requesting a graceful shutdown from the cluster");
-        let place = NodeIdentity::new(self.me, self.name.clone());
+        let identity = NodeIdentity::new(self.me, self.name.clone());
         let now_s = wall_s();
-        let wish = attribute::set(&place, None, "shutdown", Some(&now_s.to_string()));
-        let noted = self.write(wish).await;
-        if noted {
+        let request = attribute::set(&identity, None, "shutdown", Some(&now_s.to_string()));
+        let is_recorded = self.write(request).await;
+        if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"
             );
@@ -260,65 +260,67 @@ impl GracefulShutdown<'_> {
                 "the cluster did not accept the shutdown request in time: stopping this node's \
                  resources locally"
             );
-            let _ = self.asks.send(RouterRequest::LeaveAlone);
+            let _ = self.router_requests.send(RouterRequest::ShutDownLocally);
         }
         let escalation = options::duration_ms(&self.raft.local().cib, "shutdown-escalation");
-        let patience = escalation
+        let timeout = escalation
             .filter(|ms| *ms > 0)
-            .map_or(self.patience, Duration::from_millis);
-        let mut leaving = ShutdownProgress::new(began, patience, !noted);
-        let mut left = self.shared.leave.subscribe();
-        let mut said: Option<(Mono, String)> = None;
-        let mut spared = UnmanagedCache::default();
-        let end = loop {
+            .map_or(self.timeout, Duration::from_millis);
+        let mut progress = ShutdownProgress::new(started_at, timeout, !is_recorded);
+        let mut released = self.shared.leave.subscribe();
+        let mut last_logged: Option<(Mono, String)> = None;
+        let mut unmanaged = UnmanagedCache::default();
+        let outcome = loop {
             let now = Mono::now();
-            let seen = self.snapshot(*left.borrow_and_update(), &mut spared);
-            match leaving.next_step(now, &seen) {
-                ShutdownStep::Go(end) => break end,
-                ShutdownStep::HelpYourself => {
+            let snapshot = self.snapshot(*released.borrow_and_update(), &mut unmanaged);
+            match progress.next_step(now, &snapshot) {
+                ShutdownStep::Exit(outcome) => break outcome,
+                ShutdownStep::StopLocally => {
                     tracing::warn!(
                         "lost contact with the cluster during shutdown: stopping this node's \
                          resources locally"
                     );
-                    let _ = self.asks.send(RouterRequest::LeaveAlone);
+                    let _ = self.router_requests.send(RouterRequest::ShutDownLocally);
                 }
                 ShutdownStep::Wait => {}
             }
-            let text = leaving.wait_reason(&seen).to_string();
-            self.stopper.set_wait_reason(&text);
-            let news = said.as_ref().is_none_or(|(at, before)| {
+            let text = progress.wait_reason(&snapshot).to_string();
+            self.shutdown_handle.set_wait_reason(&text);
+            let should_log = last_logged.as_ref().is_none_or(|(at, before)| {
                 now.since(*at) >= LOG_REPEAT_MS || *before != text && now.since(*at) >= 1_000
             });
-            if news {
+            if should_log {
                 tracing::info!(
                     "shutdown in progress ({} s): {text}",
-                    now.since(began) / 1000
+                    now.since(started_at) / 1000
                 );
-                said = Some((now, text));
+                last_logged = Some((now, text));
             }
-            let _ = tokio::time::timeout(POLL_INTERVAL, left.changed()).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, released.changed()).await;
         };
-        match end {
-            ShutdownOutcome::InHaste => tracing::error!(
+        match outcome {
+            ShutdownOutcome::Incomplete => tracing::error!(
                 "shutdown timed out after {} s with resources still active: {}; this node's guard \
                  stops them when its lease expires",
-                Mono::now().since(began) / 1000,
-                self.snapshot(false, &mut spared).active.join(", ")
+                Mono::now().since(started_at) / 1000,
+                self.snapshot(false, &mut unmanaged).active.join(", ")
             ),
             // A node that the cluster released is already expected down. One that exits on its own
             // must record that, or it would be fenced.
-            ShutdownOutcome::InOrder if noted && !*left.borrow() && !leaving.alone => {
-                let gone = MembershipUpdate {
+            ShutdownOutcome::Clean
+                if is_recorded && !*released.borrow() && !progress.stops_locally =>
+            {
+                let update = MembershipUpdate {
                     expected: Some("down"),
                     ..MembershipUpdate::default()
                 };
-                if !self.write(gone.command(&place, wall_s())).await {
+                if !self.write(update.command(&identity, wall_s())).await {
                     tracing::warn!("failed to record this node's clean shutdown in the CIB");
                 }
             }
-            ShutdownOutcome::InOrder => {}
+            ShutdownOutcome::Clean => {}
         }
-        end
+        outcome
     }
 
     async fn write(&self, command: cib::Command) -> bool {
@@ -329,24 +331,24 @@ impl GracefulShutdown<'_> {
         };
         let command = command.from(origin).at(wall_s());
         match tokio::time::timeout(RECORD_TIMEOUT, self.raft.propose(command)).await {
-            Ok(Ok(answer)) => answer.outcome.message().is_none(),
+            Ok(Ok(response)) => response.outcome.message().is_none(),
             _ => false,
         }
     }
 
-    fn snapshot(&self, may_go: bool, spared: &mut UnmanagedCache) -> ShutdownSnapshot {
-        let picture = self.executor.picture();
-        let mut active: Vec<String> = picture.active.iter().map(ToString::to_string).collect();
+    fn snapshot(&self, may_exit: bool, unmanaged: &mut UnmanagedCache) -> ShutdownSnapshot {
+        let status = self.executor.picture();
+        let mut active: Vec<String> = status.active.iter().map(ToString::to_string).collect();
         if !active.is_empty() {
-            let names = spared.names(&self.raft.local().cib);
+            let names = unmanaged.names(&self.raft.local().cib);
             active.retain(|rsc| !names.contains(rsc));
         }
         ShutdownSnapshot {
-            may_go,
+            may_exit,
             held: self.shared.held.load(Ordering::Acquire),
             active,
-            running: picture.running.iter().map(ToString::to_string).collect(),
-            busy: picture.busy,
+            running: status.running.iter().map(ToString::to_string).collect(),
+            busy: status.busy,
         }
     }
 }
@@ -363,7 +365,7 @@ impl UnmanagedCache {
     fn names(&mut self, cib: &Cib) -> &[String] {
         let now = cib.configuration();
         let same = now.zip(self.configuration.as_ref());
-        if !same.is_some_and(|(now, known)| now.ptr_eq(known)) {
+        if !same.is_some_and(|(now, cached)| now.ptr_eq(cached)) {
             let facts = facts::read(cib.root(), &crate::clock::input_at(wall_s()));
             let all = facts.rscs.iter().filter(|rsc| !rsc.flags.managed);
             self.names = all.map(|rsc| rsc.id.to_string()).collect();
@@ -377,7 +379,7 @@ impl UnmanagedCache {
 mod tests {
     use super::*;
 
-    fn seen(held: bool, active: &[&str], busy: bool) -> ShutdownSnapshot {
+    fn snapshot(held: bool, active: &[&str], busy: bool) -> ShutdownSnapshot {
         ShutdownSnapshot {
             held,
             active: active.iter().map(ToString::to_string).collect(),
@@ -386,87 +388,87 @@ mod tests {
         }
     }
 
-    fn leaving(alone: bool) -> ShutdownProgress {
-        ShutdownProgress::new(Mono(0), Duration::from_secs(1200), alone)
+    fn progress(stops_locally: bool) -> ShutdownProgress {
+        ShutdownProgress::new(Mono(0), Duration::from_secs(1200), stops_locally)
     }
 
     #[test]
     fn reachable_node_waits_for_the_cluster_or_the_timeout() {
-        let mut node = leaving(false);
-        let runs = seen(true, &["vip"], false);
+        let mut node = progress(false);
+        let runs = snapshot(true, &["vip"], false);
         for now_s in 0..1200 {
             assert_eq!(
                 node.next_step(Mono(now_s * 1000), &runs),
                 ShutdownStep::Wait
             );
         }
-        let let_go = ShutdownSnapshot {
-            may_go: true,
-            ..seen(true, &["vip"], false)
+        let released = ShutdownSnapshot {
+            may_exit: true,
+            ..snapshot(true, &["vip"], false)
         };
         assert_eq!(
-            node.next_step(Mono(1_199_900), &let_go),
-            ShutdownStep::Go(ShutdownOutcome::InOrder)
+            node.next_step(Mono(1_199_900), &released),
+            ShutdownStep::Exit(ShutdownOutcome::Clean)
         );
         assert_eq!(
             node.next_step(Mono(1_200_000), &runs),
-            ShutdownStep::Go(ShutdownOutcome::InHaste)
+            ShutdownStep::Exit(ShutdownOutcome::Incomplete)
         );
     }
 
     #[test]
     fn an_idle_node_does_not_wait_for_a_cluster_that_is_busy_elsewhere() {
-        let mut node = leaving(false);
-        let idle = seen(true, &[], false);
+        let mut node = progress(false);
+        let idle = snapshot(true, &[], false);
         assert_eq!(
-            node.next_step(Mono(0), &seen(true, &[], true)),
+            node.next_step(Mono(0), &snapshot(true, &[], true)),
             ShutdownStep::Wait
         );
         assert_eq!(node.next_step(Mono(1_000), &idle), ShutdownStep::Wait);
         assert_eq!(node.next_step(Mono(10_900), &idle), ShutdownStep::Wait);
         assert_eq!(
             node.next_step(Mono(11_000), &idle),
-            ShutdownStep::Go(ShutdownOutcome::InOrder)
+            ShutdownStep::Exit(ShutdownOutcome::Clean)
         );
     }
 
     #[test]
     fn unreachable_node_stops_its_resources_itself() {
-        let mut node = leaving(false);
-        let cut_off = seen(false, &["vip"], false);
-        assert_eq!(node.next_step(Mono(0), &cut_off), ShutdownStep::Wait);
+        let mut node = progress(false);
+        let isolated = snapshot(false, &["vip"], false);
+        assert_eq!(node.next_step(Mono(0), &isolated), ShutdownStep::Wait);
         assert_eq!(
-            node.next_step(Mono(4_000), &seen(true, &["vip"], false)),
+            node.next_step(Mono(4_000), &snapshot(true, &["vip"], false)),
             ShutdownStep::Wait
         );
         assert_eq!(
-            node.next_step(Mono(5_000), &cut_off),
+            node.next_step(Mono(5_000), &isolated),
             ShutdownStep::Wait,
             "a moment without"
         );
         assert_eq!(
-            node.next_step(Mono(10_000), &cut_off),
-            ShutdownStep::HelpYourself
+            node.next_step(Mono(10_000), &isolated),
+            ShutdownStep::StopLocally
         );
         assert_eq!(
-            node.next_step(Mono(10_200), &seen(false, &["vip"], true)),
+            node.next_step(Mono(10_200), &snapshot(false, &["vip"], true)),
             ShutdownStep::Wait
         );
         assert_eq!(
-            node.next_step(Mono(12_000), &seen(false, &[], false)),
+            node.next_step(Mono(12_000), &snapshot(false, &[], false)),
             ShutdownStep::Wait
         );
         assert_eq!(
-            node.next_step(Mono(22_000), &seen(false, &[], false)),
-            ShutdownStep::Go(ShutdownOutcome::InOrder)
+            node.next_step(Mono(22_000), &snapshot(false, &[], false)),
+            ShutdownStep::Exit(ShutdownOutcome::Clean)
         );
     }
 
     // rules/cluster §12.2
     #[test]
     fn resource_that_does_not_stop_is_left_to_the_guard() {
-        let mut node = leaving(true);
-        let stuck = seen(false, &["db"], false);
+        let mut node = progress(true);
+        let stuck = snapshot(false, &["db"], false);
         assert_eq!(node.next_step(Mono(0), &stuck), ShutdownStep::Wait);
         assert_eq!(
             node.wait_reason(&stuck).to_string(),
@@ -475,7 +477,7 @@ mod tests {
         assert_eq!(node.next_step(Mono(59_000), &stuck), ShutdownStep::Wait);
         assert_eq!(
             node.next_step(Mono(60_000), &stuck),
-            ShutdownStep::Go(ShutdownOutcome::InHaste)
+            ShutdownStep::Exit(ShutdownOutcome::Incomplete)
         );
     }
 }

@@ -112,7 +112,7 @@ impl WatchedTasks {
     }
 
     fn watch(&self, fencer_steps: &AtomicU64) {
-        let mut stalls = [
+        let mut detectors = [
             HangDetector::new("the coordinator", LOOP_HANG_CHECKS),
             HangDetector::new("the executor", LOOP_HANG_CHECKS),
             HangDetector::new("the fencer", LOOP_HANG_CHECKS),
@@ -132,9 +132,9 @@ impl WatchedTasks {
                 Some(self.router_steps.load(Ordering::Relaxed)),
                 self.coordinator.plan_in_progress(),
             ];
-            for (stall, progress) in stalls.iter_mut().zip(progress) {
-                if stall.check_hung(progress) {
-                    let (name, seconds) = (stall.name, stall.limit);
+            for (detector, progress) in detectors.iter_mut().zip(progress) {
+                if detector.check_hung(progress) {
+                    let (name, seconds) = (detector.name, detector.limit);
                     tracing::error!(
                         "{name} has made no progress for {seconds} s: restarting the daemon"
                     );
@@ -163,8 +163,8 @@ mod tests {
 
     #[test]
     fn only_a_task_with_work_and_without_progress_hangs() {
-        let mut stall = HangDetector::new("task", 2);
-        let seen = [
+        let mut detector = HangDetector::new("task", 2);
+        let samples = [
             None,
             None,
             None,
@@ -174,7 +174,7 @@ mod tests {
             Some(2),
             Some(2),
         ];
-        let hangs = seen.map(|progress| stall.check_hung(progress));
+        let hangs = samples.map(|progress| detector.check_hung(progress));
         assert_eq!(hangs.iter().position(|it| *it), Some(7));
     }
 }

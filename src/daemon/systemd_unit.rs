@@ -49,7 +49,7 @@ pub(super) fn start(unit: &str) -> Result<(), Failure> {
 /// Whether systemd is running, the unit is installed, and the node uses the unit's default
 /// directory.
 pub(super) fn can_start(unit: &str, dir: Option<&Path>) -> bool {
-    let is_known = || {
+    let is_installed = || {
         UNIT_DIRS
             .iter()
             .any(|dir| Path::new(dir).join(unit).exists())
@@ -57,5 +57,5 @@ pub(super) fn can_start(unit: &str, dir: Option<&Path>) -> bool {
     dir.is_none()
         && rustix::process::geteuid().is_root()
         && Path::new("/run/systemd/system").is_dir()
-        && is_known()
+        && is_installed()
 }

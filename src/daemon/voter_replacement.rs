@@ -21,21 +21,23 @@ const FAULT_DOMAIN_ATTRIBUTE: &str = "fault-domain";
 impl Router {
     /// Changes at most one member's role, if a voter needs replacing.
     pub(super) fn check_voter_replacement(&mut self, now: Mono) {
-        if now < self.spare_at || !matches!(self.node.authority(), CommandAuthority::Leader(_)) {
+        if now < self.voter_check_at
+            || !matches!(self.node.authority(), CommandAuthority::Leader(_))
+        {
             return;
         }
-        self.spare_at = now.plus(CHECK_INTERVAL_MS);
-        let patience = devices::read_cluster_option(self.node.cib(), &[DELAY_OPTION]);
-        let patience_ms = span::ms_or_zero(Some(patience.as_deref().unwrap_or("10min")));
+        self.voter_check_at = now.plus(CHECK_INTERVAL_MS);
+        let delay = devices::read_cluster_option(self.node.cib(), &[DELAY_OPTION]);
+        let delay_ms = span::ms_or_zero(Some(delay.as_deref().unwrap_or("10min")));
         let state = self.raft.local();
-        let wanted: BTreeSet<NodeId> = state
+        let voters: BTreeSet<NodeId> = state
             .members
             .values()
             .filter(|m| m.role.votes())
             .map(|m| m.id)
             .collect();
         // One change at a time: wait until the voter set matches the configured roles.
-        if patience_ms == 0 || self.raft.voters() != [wanted] {
+        if delay_ms == 0 || self.raft.voters() != [voters] {
             return;
         }
         let view = self.presence.view();
@@ -49,7 +51,7 @@ impl Router {
                 _ => (*ms).max(1),
             })
         };
-        let seen = state.members.values().filter_map(|m| {
+        let observed = state.members.values().filter_map(|m| {
             Some(ObservedMember {
                 id: m.id,
                 role: m.role,
@@ -57,11 +59,11 @@ impl Router {
                 silent_ms: silent_ms(m.id)?,
             })
         });
-        let seen: Vec<ObservedMember> = seen.collect();
-        if seen.len() < state.members.len() {
+        let observed: Vec<ObservedMember> = observed.collect();
+        if observed.len() < state.members.len() {
             return; // The failure detector has no state for some members yet.
         }
-        let Some((id, role)) = spare(&seen, patience_ms) else {
+        let Some((id, role)) = spare(&observed, delay_ms) else {
             return;
         };
         let name = super::route::member_name(&state.members, id);

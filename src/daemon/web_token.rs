@@ -48,12 +48,12 @@ impl WebTokenArgs {
     /// Sends the request to the daemon and returns the text to print.
     pub(super) fn run(&self, dir: Option<&Path>, valid: Option<&str>) -> Result<String, Failure> {
         let paths = Paths::of(dir);
-        let question = self.build_request(valid)?;
-        let request = AdminCall::Guests(question).into();
-        let answer =
+        let auth_request = self.build_request(valid)?;
+        let request = AdminCall::Guests(auth_request).into();
+        let response =
             rpc::call_blocking(&paths.socket, &request, REQUEST_TIMEOUT).map_err(rpc_failure)?;
-        let told = match answer {
-            AdminResponse::Json(told) => serde_json::from_value(told).map_err(|e| {
+        let body = match response {
+            AdminResponse::Json(body) => serde_json::from_value(body).map_err(|e| {
                 (
                     CrmExit::PROTOCOL,
                     format!("failed to parse the daemon's response: {e}"),
@@ -73,7 +73,7 @@ impl WebTokenArgs {
                 ));
             }
         };
-        Ok(match told {
+        Ok(match body {
             WebAuthResponse::Note {
                 link,
                 code,
@@ -176,9 +176,9 @@ mod tests {
 
     #[test]
     fn rejects_conflicting_options() {
-        let is_usage = |words: &str| {
-            let words = std::iter::once("token").chain(words.split_whitespace());
-            Tool::try_parse_from(words).is_ok()
+        let is_valid = |args: &str| {
+            let args = std::iter::once("token").chain(args.split_whitespace());
+            Tool::try_parse_from(args).is_ok()
         };
         for good in [
             "",
@@ -189,7 +189,7 @@ mod tests {
             "--web --list",
             "--web --authority",
         ] {
-            assert!(is_usage(good), "{good}");
+            assert!(is_valid(good), "{good}");
         }
         for bad in [
             "--name grafana",
@@ -199,7 +199,7 @@ mod tests {
             "--web --list --revoke grafana",
             "--web --name g --scope all",
         ] {
-            assert!(!is_usage(bad), "{bad}");
+            assert!(!is_valid(bad), "{bad}");
         }
     }
 
@@ -220,9 +220,9 @@ mod tests {
             until_s: 0,
         };
         let text = format_token_table(&[entry("grafana", "anna"), entry("p", "root")]);
-        let places: Vec<_> = text.lines().map(|line| line.find("until")).collect();
-        assert_eq!(places.len(), 2);
-        assert_eq!(places[0], places[1]);
+        let columns: Vec<_> = text.lines().map(|line| line.find("until")).collect();
+        assert_eq!(columns.len(), 2);
+        assert_eq!(columns[0], columns[1]);
         assert!(format_token_table(&[]).contains("--name NAME"));
     }
 }

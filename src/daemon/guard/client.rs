@@ -30,7 +30,7 @@ pub struct GuardClient {
     promoted: BTreeSet<RscId>,
     plan: Arc<StopPlan>,
     /// Whether the daemon has signed off, so that a missing guard is no longer an error.
-    left: bool,
+    signed_off: bool,
 }
 
 impl GuardClient {
@@ -49,7 +49,7 @@ impl GuardClient {
             resources: BTreeMap::new(),
             promoted: BTreeSet::new(),
             plan: Arc::default(),
-            left: false,
+            signed_off: false,
         }
     }
 
@@ -61,10 +61,10 @@ impl GuardClient {
         let Ok(stream) = UnixStream::connect(&self.socket) else {
             return false;
         };
-        let limited = stream
+        let configured = stream
             .set_write_timeout(Some(MESSAGE_TIMEOUT))
             .and_then(|()| stream.set_read_timeout(Some(MESSAGE_TIMEOUT)));
-        if limited.is_err() {
+        if configured.is_err() {
             return false;
         }
         self.stream = Some(stream);
@@ -86,7 +86,7 @@ impl GuardClient {
                     .map(|(rsc, stop)| resource_message(rsc, stop)),
             )
             .collect();
-        all.iter().all(|word| self.send_message(word).is_ok())
+        all.iter().all(|message| self.send_message(message).is_ok())
     }
 
     /// Returns the guard's PID, if connected.
@@ -101,7 +101,7 @@ impl GuardClient {
     /// # Errors
     /// Fails if there is no guard, unless this daemon has dismissed it.
     pub fn lease(&mut self, lease: Lease) -> std::io::Result<()> {
-        if self.left {
+        if self.signed_off {
             return Ok(());
         }
         self.lease = Some(lease);
@@ -120,13 +120,13 @@ impl GuardClient {
         let role =
             (is_promoted || was_promoted).then(|| GuardMessage::Promoted(rsc.clone(), is_promoted));
         let stop = stop.map(StopCall::from);
-        let word = resource_message(rsc, &stop);
+        let message = resource_message(rsc, &stop);
         self.resources.insert(rsc.clone(), stop);
         self.connect()
             && role
                 .iter()
-                .chain([&word])
-                .all(|word| self.send_message(word).is_ok())
+                .chain([&message])
+                .all(|message| self.send_message(message).is_ok())
     }
 
     /// Sends the steps that differ from the previous plan. A new connection gets all of them.
@@ -141,8 +141,8 @@ impl GuardClient {
         let changed =
             changed.map(|(rsc, step)| GuardMessage::Step(rsc.clone(), Some(step.clone())));
         let removed = before.keys().filter(|rsc| !plan.contains_key(*rsc));
-        let mut words = changed.chain(removed.map(|rsc| GuardMessage::Step(rsc.clone(), None)));
-        let _ = words.try_for_each(|word| self.send_message(&word));
+        let mut messages = changed.chain(removed.map(|rsc| GuardMessage::Step(rsc.clone(), None)));
+        let _ = messages.try_for_each(|message| self.send_message(&message));
     }
 
     /// Whether the guard runs another binary than this daemon, as it does after an upgrade.
@@ -173,9 +173,9 @@ impl GuardClient {
         let mut line = serde_json::to_vec(&GuardMessage::Health).ok()?;
         line.push(b'\n');
         stream.write_all(&line).ok()?;
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer).ok()?;
-        serde_json::from_str(&answer).ok()?
+        let mut response = String::new();
+        BufReader::new(stream).read_line(&mut response).ok()?;
+        serde_json::from_str(&response).ok()?
     }
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.
@@ -183,7 +183,7 @@ impl GuardClient {
         if self.connect() {
             let _ = self.send_message(&GuardMessage::Bye);
         }
-        self.left = true;
+        self.signed_off = true;
     }
 
     /// Requests that the guard reset this machine, if it has a watchdog.
@@ -194,23 +194,23 @@ impl GuardClient {
     }
 
     /// Sends a message and waits for its acknowledgement, if it has one.
-    fn send_message(&mut self, word: &GuardMessage) -> std::io::Result<()> {
-        let mut line = serde_json::to_vec(word).map_err(std::io::Error::other)?;
+    fn send_message(&mut self, message: &GuardMessage) -> std::io::Result<()> {
+        let mut line = serde_json::to_vec(message).map_err(std::io::Error::other)?;
         line.push(b'\n');
         let Some(stream) = &mut self.stream else {
             return Err(std::io::Error::other("no guard is listening"));
         };
-        let said = stream.write_all(&line).and_then(|()| {
-            if word.expects_ack() {
+        let result = stream.write_all(&line).and_then(|()| {
+            if message.expects_ack() {
                 stream.read_exact(&mut [0])
             } else {
                 Ok(())
             }
         });
-        if said.is_err() {
+        if result.is_err() {
             self.stream = None;
         }
-        said
+        result
     }
 }
 

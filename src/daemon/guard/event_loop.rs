@@ -65,9 +65,9 @@ pub(super) fn serve(
     let _ = std::fs::remove_file(socket);
     let listener = UnixListener::bind(socket)?;
     listener.set_nonblocking(true)?;
-    let mut watch = GuardState::new(Mono::now());
+    let mut state = GuardState::new(Mono::now());
     let mut journal = journal.and_then(|dir| {
-        let opened = Journal::open(dir, &mut watch, Mono::now());
+        let opened = Journal::open(dir, &mut state, Mono::now());
         opened
             .inspect_err(|e| {
                 tracing::warn!(
@@ -80,75 +80,76 @@ pub(super) fn serve(
     if watchdog.is_some() {
         lock_memory();
     }
-    let mut watchdog = watchdog.map(|wanted| Watchdog::arm(wanted, Mono::now()));
+    let mut watchdog = watchdog.map(|settings| Watchdog::arm(settings, Mono::now()));
     let mut daemons: Vec<DaemonConnection> = Vec::new();
     let stopped = loop {
         let now = Mono::now();
         if let Some(watchdog) = &mut watchdog {
             watchdog.process_disk_polls(now);
         }
-        let bell = watchdog.as_ref().and_then(Watchdog::wakeup_fd);
-        match watch.decide(now) {
+        let wakeup_fd = watchdog.as_ref().and_then(Watchdog::wakeup_fd);
+        match state.decide(now) {
             GuardDecision::Wait(until) => {
-                let hungry = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
-                let hungry = hungry.filter(|_| may_feed(&watch, watchdog.as_ref(), now));
-                let until = hungry.map_or(until, |hungry| until.min(hungry));
-                wait_for_input(&listener, &daemons, bell, until.since(now).max(1));
+                let keepalive_at = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
+                let keepalive_at =
+                    keepalive_at.filter(|_| may_feed(&state, watchdog.as_ref(), now));
+                let until = keepalive_at.map_or(until, |keepalive_at| until.min(keepalive_at));
+                wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
             }
             GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
                 break true;
             }
             GuardDecision::Leave => {
-                let hungry = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
-                let until = hungry.unwrap_or(now.plus(1_000));
-                wait_for_input(&listener, &daemons, bell, until.since(now).max(1));
+                let keepalive_at = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
+                let until = keepalive_at.unwrap_or(now.plus(1_000));
+                wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
             }
-            verdict @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
+            decision @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
                 // A message that has just arrived may change the verdict.
                 if process_messages(
                     &mut daemons,
-                    &mut watch,
+                    &mut state,
                     watchdog.as_mut(),
                     journal.as_mut(),
                 ) {
                     break true;
                 }
-                if watch.decide(Mono::now()) != verdict {
+                if state.decide(Mono::now()) != decision {
                     continue;
                 }
-                if verdict == GuardDecision::RemoveAddresses {
+                if decision == GuardDecision::RemoveAddresses {
                     stop(GuardJob {
-                        tasks: watch.take_address_tasks(),
+                        tasks: state.take_address_tasks(),
                         replaces_daemon: false,
                     });
                     continue;
                 }
                 // A new daemon must wait for the next guard. Unlinking the socket could block on a frozen file system.
                 drop((listener, daemons));
-                kill_daemon(watch.pid);
+                kill_daemon(state.pid);
                 break stop(GuardJob {
-                    tasks: watch.tasks(Mono::now()),
+                    tasks: state.tasks(Mono::now()),
                     replaces_daemon: true,
                 });
             }
         }
         let now = Mono::now();
-        let is_fed = may_feed(&watch, watchdog.as_ref(), now);
-        if let Some(watchdog) = watchdog.as_mut().filter(|_| is_fed) {
+        let may_send_keepalive = may_feed(&state, watchdog.as_ref(), now);
+        if let Some(watchdog) = watchdog.as_mut().filter(|_| may_send_keepalive) {
             watchdog.feed_if_due(now);
         }
         while let Ok((stream, _)) = listener.accept() {
             if stream.set_nonblocking(true).is_ok() {
                 daemons.push(DaemonConnection {
                     stream,
-                    unread: Vec::new(),
+                    buffer: Vec::new(),
                     open: true,
                 });
             }
         }
         if process_messages(
             &mut daemons,
-            &mut watch,
+            &mut state,
             watchdog.as_mut(),
             journal.as_mut(),
         ) {
@@ -157,7 +158,7 @@ pub(super) fn serve(
                 _ => break true,
             }
             // The next daemon reuses this guard.
-            watch = GuardState::new(Mono::now());
+            state = GuardState::new(Mono::now());
             journal.iter_mut().for_each(Journal::remove);
         }
     };
@@ -168,8 +169,8 @@ pub(super) fn serve(
 }
 
 /// Whether both the lease state and the shared disks allow a watchdog keepalive.
-fn may_feed(watch: &GuardState, watchdog: Option<&Watchdog>, now: Mono) -> bool {
-    watch.may_feed(now) && watchdog.is_some_and(|it| it.may_keep_running(now, watch.heard))
+fn may_feed(state: &GuardState, watchdog: Option<&Watchdog>, now: Mono) -> bool {
+    state.may_feed(now) && watchdog.is_some_and(|it| it.may_keep_running(now, state.heard))
 }
 
 /// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that no more
@@ -219,15 +220,15 @@ fn prefault_pages() -> std::io::Result<()> {
     let mut all = Ok(());
     let memory = std::fs::File::open("/proc/self/mem")?;
     for line in std::fs::read_to_string("/proc/self/maps")?.lines() {
-        let mut words = line.split_ascii_whitespace();
-        let (range, rights) = (words.next(), words.next());
-        let is_file = words.nth(3).is_some_and(|path| path.starts_with('/'));
-        if !is_file || !rights.is_some_and(|rights| rights.starts_with('r')) {
+        let mut fields = line.split_ascii_whitespace();
+        let (range, permissions) = (fields.next(), fields.next());
+        let is_file = fields.nth(3).is_some_and(|path| path.starts_with('/'));
+        if !is_file || !permissions.is_some_and(|permissions| permissions.starts_with('r')) {
             continue;
         }
-        let ends = range.and_then(|range| range.split_once('-'));
-        let ends = ends.map(|(from, to)| [from, to].map(|end| u64::from_str_radix(end, 16)));
-        let Some([Ok(from), Ok(to)]) = ends else {
+        let bounds = range.and_then(|range| range.split_once('-'));
+        let bounds = bounds.map(|(from, to)| [from, to].map(|end| u64::from_str_radix(end, 16)));
+        let Some([Ok(from), Ok(to)]) = bounds else {
             continue;
         };
         let mut pages = (from..to).step_by(PAGE);
@@ -241,7 +242,7 @@ fn prefault_pages() -> std::io::Result<()> {
 /// A connection to the current or a previous daemon.
 struct DaemonConnection {
     stream: UnixStream,
-    unread: Vec<u8>,
+    buffer: Vec<u8>,
     open: bool,
 }
 
@@ -249,10 +250,10 @@ struct DaemonConnection {
 fn wait_for_input(
     listener: &UnixListener,
     daemons: &[DaemonConnection],
-    bell: Option<BorrowedFd<'_>>,
+    wakeup_fd: Option<BorrowedFd<'_>>,
     ms: u64,
 ) {
-    let sources = std::iter::once(listener.as_fd()).chain(bell);
+    let sources = std::iter::once(listener.as_fd()).chain(wakeup_fd);
     let sources = sources.chain(daemons.iter().map(|d| d.stream.as_fd()));
     let mut fds: Vec<PollFd<'_>> = sources
         .map(|fd: BorrowedFd<'_>| PollFd::from_borrowed_fd(fd, PollFlags::IN))
@@ -268,42 +269,43 @@ fn wait_for_input(
 /// Processes pending messages from daemons. Returns true if one has signed off cleanly.
 fn process_messages(
     daemons: &mut Vec<DaemonConnection>,
-    watch: &mut GuardState,
+    state: &mut GuardState,
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
 ) -> bool {
-    let mut bye = false;
+    let mut signed_off = false;
     for daemon in daemons.iter_mut() {
         daemon.read();
-        while let Some(end) = daemon.unread.iter().position(|byte| *byte == b'\n') {
-            let line: Vec<u8> = daemon.unread.drain(..=end).collect();
+        while let Some(end) = daemon.buffer.iter().position(|byte| *byte == b'\n') {
+            let line: Vec<u8> = daemon.buffer.drain(..=end).collect();
             // A guard outlives its daemon, and the next daemon may be newer. Messages that were
             // added after the first release and expect a response therefore start with a question
             // mark.
-            let (asks, word) = match line.strip_prefix(b"?") {
-                Some(word) => (true, word),
+            let (expects_response, message) = match line.strip_prefix(b"?") {
+                Some(message) => (true, message),
                 None => (false, &line[..]),
             };
-            match serde_json::from_slice::<GuardMessage>(word) {
-                Ok(word) => {
-                    if let (GuardMessage::Reset, Some(watchdog)) = (&word, watchdog.as_deref_mut())
+            match serde_json::from_slice::<GuardMessage>(message) {
+                Ok(message) => {
+                    if let (GuardMessage::Reset, Some(watchdog)) =
+                        (&message, watchdog.as_deref_mut())
                     {
                         watchdog.reset(Mono::now());
                     }
-                    let answer = build_reply(&word, watchdog.as_deref_mut());
-                    bye |= watch.handle_message(Mono::now(), word.clone());
+                    let response = build_reply(&message, watchdog.as_deref_mut());
+                    signed_off |= state.handle_message(Mono::now(), message.clone());
                     if let Some(journal) = &mut journal {
-                        journal.record(&word, watch);
+                        journal.record(&message, state);
                     }
                     // A daemon that has stopped reading is not waiting for the response.
-                    if !answer.is_empty() && daemon.stream.write_all(&answer).is_err() {
+                    if !response.is_empty() && daemon.stream.write_all(&response).is_err() {
                         daemon.open = false;
                     }
                 }
                 Err(e) => {
                     tracing::warn!("the guard ignored an unrecognized message: {e}");
                     // An empty line cannot be mistaken for a real response.
-                    if asks && daemon.stream.write_all(b"\n").is_err() {
+                    if expects_response && daemon.stream.write_all(b"\n").is_err() {
                         daemon.open = false;
                     }
                 }
@@ -311,20 +313,20 @@ fn process_messages(
         }
     }
     daemons.retain(|daemon| daemon.open);
-    bye
+    signed_off
 }
 
-fn build_reply(word: &GuardMessage, watchdog: Option<&mut Watchdog>) -> Vec<u8> {
-    let mut answer = match word {
+fn build_reply(message: &GuardMessage, watchdog: Option<&mut Watchdog>) -> Vec<u8> {
+    let mut response = match message {
         GuardMessage::Health => {
-            let dog = watchdog.map(|watchdog| watchdog.status(Mono::now()));
-            serde_json::to_vec(&dog).unwrap_or_default()
+            let status = watchdog.map(|watchdog| watchdog.status(Mono::now()));
+            serde_json::to_vec(&status).unwrap_or_default()
         }
-        word if word.expects_ack() => Vec::new(),
+        message if message.expects_ack() => Vec::new(),
         _ => return Vec::new(),
     };
-    answer.push(b'\n');
-    answer
+    response.push(b'\n');
+    response
 }
 
 impl DaemonConnection {
@@ -333,15 +335,15 @@ impl DaemonConnection {
         while self.open {
             match self.stream.read(&mut chunk) {
                 Ok(0) => self.open = false,
-                Ok(n) => self.unread.extend_from_slice(&chunk[..n]),
+                Ok(n) => self.buffer.extend_from_slice(&chunk[..n]),
                 Err(e) if e.kind() == ErrorKind::WouldBlock => return,
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
                 Err(_) => self.open = false,
             }
-            if self.unread.len() > MAX_MESSAGE_BYTES {
+            if self.buffer.len() > MAX_MESSAGE_BYTES {
                 tracing::warn!("the guard closed a daemon's connection: message too long");
                 self.open = false;
-                self.unread.clear();
+                self.buffer.clear();
             }
         }
     }
@@ -363,7 +365,7 @@ mod tests {
     use crate::executor::Invocation;
     use crate::terms::AgentName;
 
-    fn stop_of(rsc: &str) -> Invocation {
+    fn stop_invocation(rsc: &str) -> Invocation {
         Invocation {
             agent: AgentName::new("ocf", Some("systole"), "IPaddr2"),
             rsc: rsc.into(),
@@ -383,9 +385,9 @@ mod tests {
         }
     }
 
-    fn until(what: &str, mut so: impl FnMut() -> bool) {
+    fn until(what: &str, mut condition: impl FnMut() -> bool) {
         for _ in 0..2_000 {
-            if so() {
+            if condition() {
                 return;
             }
             std::thread::sleep(Duration::from_millis(5));
@@ -394,7 +396,7 @@ mod tests {
     }
 
     /// Runs a guard against `daemon` and returns the resources it stopped.
-    fn guarded(daemon: impl FnOnce(&Path)) -> Vec<String> {
+    fn run_guard(daemon: impl FnOnce(&Path)) -> Vec<String> {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
         let stopped = Mutex::new(Vec::new());
@@ -417,15 +419,15 @@ mod tests {
 
     #[test]
     fn stops_resources_registered_just_before_the_daemon_froze() {
-        let stopped = guarded(|dir| {
-            let mut feeder = GuardClient::for_process(0, dir);
-            until("the guard's answer", || feeder.connect());
-            feeder
+        let stopped = run_guard(|dir| {
+            let mut guard_client = GuardClient::for_process(0, dir);
+            until("the guard's answer", || guard_client.connect());
+            guard_client
                 .lease(lease(Mono::now().plus(50).0))
                 .expect("it listens");
-            assert!(feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
-            assert!(feeder.resource(&"db".into(), Some(&stop_of("db"))));
-            assert!(feeder.resource(&"db".into(), None));
+            assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
+            assert!(guard_client.resource(&"db".into(), Some(&stop_invocation("db"))));
+            assert!(guard_client.resource(&"db".into(), None));
             // No more messages, but the connection stays open, as with a daemon that received
             // SIGSTOP.
             std::thread::sleep(Duration::from_millis(400));
@@ -436,9 +438,9 @@ mod tests {
     #[test]
     fn new_guard_receives_the_full_state() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let mut feeder = GuardClient::for_process(0, dir.path());
+        let mut guard_client = GuardClient::for_process(0, dir.path());
         assert!(
-            !feeder.resource(&"vip".into(), Some(&stop_of("vip"))),
+            !guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))),
             "nobody is there yet"
         );
         let socket = super::super::socket_of(dir.path());
@@ -450,8 +452,8 @@ mod tests {
                     true
                 })
             });
-            until("the guard's answer", || feeder.connect());
-            feeder
+            until("the guard's answer", || guard_client.connect());
+            guard_client
                 .lease(lease(Mono::now().plus(20).0))
                 .expect("it listens");
             guard
@@ -464,18 +466,18 @@ mod tests {
 
     #[test]
     fn skips_unknown_messages_and_responds_to_unknown_requests() {
-        let stopped = guarded(|dir| {
+        let stopped = run_guard(|dir| {
             let socket = super::super::socket_of(dir);
             until("the guard", || UnixStream::connect(&socket).is_ok());
             let mut daemon = UnixStream::connect(&socket).expect("it listens");
             let limit = Some(Duration::from_secs(10));
             daemon.set_read_timeout(limit).expect("a socket");
-            let words = "{\"Sing\":\"loud\"}\n?{\"Sing\":\"loud\"}\n?\"Health\"\n\"Bye\"\n";
-            daemon.write_all(words.as_bytes()).expect("it reads");
-            let mut answers = String::new();
-            daemon.read_to_string(&mut answers).expect("it answers");
+            let messages = "{\"Sing\":\"loud\"}\n?{\"Sing\":\"loud\"}\n?\"Health\"\n\"Bye\"\n";
+            daemon.write_all(messages.as_bytes()).expect("it reads");
+            let mut responses = String::new();
+            daemon.read_to_string(&mut responses).expect("it answers");
             assert_eq!(
-                answers, "\nnull\n",
+                responses, "\nnull\n",
                 "one to each question, none to the rest"
             );
         });
@@ -487,21 +489,21 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let device = dir.path().join("dog");
         std::fs::write(device.with_extension("nowayout"), "").expect("ours");
-        let wanted = WatchdogSettings {
+        let settings = WatchdogSettings {
             device: device.clone(),
             timeout_ms: 400,
             ..WatchdogSettings::default()
         };
         let socket = super::super::socket_of(dir.path());
         // This guard never exits.
-        std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
-        let mut feeder = GuardClient::for_process(0, dir.path());
-        until("the guard's answer", || feeder.connect());
-        feeder.bye();
-        let fed = || std::fs::read_to_string(&device).expect("it is there");
-        let left = fed();
-        until("food", || fed() != left);
-        assert!(!fed().contains("closed"));
+        std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
+        let mut guard_client = GuardClient::for_process(0, dir.path());
+        until("the guard's answer", || guard_client.connect());
+        guard_client.bye();
+        let read_device = || std::fs::read_to_string(&device).expect("it is there");
+        let left = read_device();
+        until("food", || read_device() != left);
+        assert!(!read_device().contains("closed"));
         let mut next = GuardClient::for_process(0, dir.path());
         until("an answer for the next daemon", || next.connect());
     }
@@ -510,13 +512,13 @@ mod tests {
     /// guard.
     #[test]
     fn missing_guard_is_not_an_error_after_sign_off() {
-        let stopped = guarded(|dir| {
-            let mut feeder = GuardClient::for_process(0, dir);
-            until("the guard's answer", || feeder.connect());
-            feeder.bye();
+        let stopped = run_guard(|dir| {
+            let mut guard_client = GuardClient::for_process(0, dir);
+            until("the guard's answer", || guard_client.connect());
+            guard_client.bye();
             until("the guard's end", || !super::super::is_alive(dir));
-            feeder.lease(lease(1)).expect("nobody is missed");
-            assert!(!feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
+            guard_client.lease(lease(1)).expect("nobody is missed");
+            assert!(!guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
         });
         assert_eq!(stopped, [""; 0]);
     }
@@ -525,9 +527,9 @@ mod tests {
     fn unread_socket_does_not_count_as_a_guard() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let _ended = UnixListener::bind(super::super::socket_of(dir.path())).expect("ours");
-        let mut feeder = GuardClient::for_process(0, dir.path());
-        assert!(!feeder.connect(), "nobody has answered");
-        assert!(!feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
+        let mut guard_client = GuardClient::for_process(0, dir.path());
+        assert!(!guard_client.connect(), "nobody has answered");
+        assert!(!guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
     }
 
     #[test]
@@ -535,35 +537,35 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
         let order = Mutex::new(Vec::new());
-        let note = |what: &'static str| order.lock().unwrap().push(what);
-        let is_there = || super::super::is_alive(dir.path());
-        assert!(!is_there(), "none was started yet");
+        let record = |what: &'static str| order.lock().unwrap().push(what);
+        let is_guard_alive = || super::super::is_alive(dir.path());
+        assert!(!is_guard_alive(), "none was started yet");
         std::thread::scope(|scope| {
             let first = scope.spawn(|| {
                 run(&socket, None, |_| {
                     std::thread::sleep(Duration::from_millis(200));
-                    note("stopped");
+                    record("stopped");
                     true
                 })
             });
-            let mut feeder = GuardClient::for_process(0, dir.path());
-            until("the first guard's answer", || feeder.connect());
-            feeder.lease(lease(1)).expect("it listens");
-            feeder.resource(&"vip".into(), Some(&stop_of("vip")));
+            let mut guard_client = GuardClient::for_process(0, dir.path());
+            until("the first guard's answer", || guard_client.connect());
+            guard_client.lease(lease(1)).expect("it listens");
+            guard_client.resource(&"vip".into(), Some(&stop_invocation("vip")));
             until("the first guard's end of listening", || {
                 !UnixStream::connect(&socket).is_ok()
             });
-            assert!(is_there(), "it does not listen, and is at work");
+            assert!(is_guard_alive(), "it does not listen, and is at work");
             let second = scope.spawn(|| {
                 run(&socket, None, |_| {
-                    note("stopped again");
+                    record("stopped again");
                     true
                 })
             });
-            let mut anew = GuardClient::for_process(0, dir.path());
-            until("the second guard's answer", || anew.connect());
-            note("connected");
-            anew.bye();
+            let mut new_client = GuardClient::for_process(0, dir.path());
+            until("the second guard's answer", || new_client.connect());
+            record("connected");
+            new_client.bye();
             first.join().unwrap().expect("the directory is ours");
             second.join().unwrap().expect("the directory is ours");
         });
@@ -571,14 +573,14 @@ mod tests {
     }
 
     /// Emulates the hardware: the machine is reset if the last keepalive is older than the timeout.
-    fn is_reset(dog: &Path) -> bool {
-        let text = std::fs::read_to_string(dog).unwrap_or_default();
+    fn is_reset(device: &Path) -> bool {
+        let text = std::fs::read_to_string(device).unwrap_or_default();
         let number = |name: &str| {
             let at = text.find(name)? + name.len();
             text[at..].split_whitespace().next()?.parse::<u64>().ok()
         };
         match (number("timeout_ms="), number("fed_at=")) {
-            (Some(timeout), Some(fed)) => Mono::now().since(Mono(fed)) > timeout,
+            (Some(timeout), Some(read_device)) => Mono::now().since(Mono(read_device)) > timeout,
             _ => false,
         }
     }
@@ -587,29 +589,29 @@ mod tests {
     fn watchdog_gets_keepalives_during_the_lease_and_is_disarmed_on_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
-        let wanted = WatchdogSettings {
+        let settings = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 1_000,
             ..WatchdogSettings::default()
         };
         std::thread::scope(|scope| {
-            let guard = scope.spawn(|| run(&socket, Some(&wanted), |_| true));
-            let mut feeder = GuardClient::for_process(0, dir.path());
-            until("the guard's answer", || feeder.connect());
-            let dog = feeder.watchdog().expect("this node has one");
-            assert_eq!((dog.timeout_ms, dog.why), (1_000, None));
-            assert!(feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
+            let guard = scope.spawn(|| run(&socket, Some(&settings), |_| true));
+            let mut guard_client = GuardClient::for_process(0, dir.path());
+            until("the guard's answer", || guard_client.connect());
+            let status = guard_client.watchdog().expect("this node has one");
+            assert_eq!((status.timeout_ms, status.why), (1_000, None));
+            assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
             for _ in 0..15 {
                 let until = Mono::now().plus(600);
-                feeder.lease(lease(until.0)).expect("it listens");
+                guard_client.lease(lease(until.0)).expect("it listens");
                 std::thread::sleep(Duration::from_millis(100));
-                assert!(!is_reset(&wanted.device));
+                assert!(!is_reset(&settings.device));
             }
-            assert!(feeder.resource(&"vip".into(), None));
-            feeder.bye();
+            assert!(guard_client.resource(&"vip".into(), None));
+            guard_client.bye();
             guard.join().unwrap().expect("the directory is ours");
         });
-        let text = std::fs::read_to_string(&wanted.device).expect("it is there");
+        let text = std::fs::read_to_string(&settings.device).expect("it is there");
         assert_eq!(text, "closed\n");
     }
 
@@ -618,25 +620,25 @@ mod tests {
     fn watchdog_resets_the_node_if_a_stop_fails() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let socket = super::super::socket_of(dir.path());
-        let wanted = WatchdogSettings {
+        let settings = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 500,
             ..WatchdogSettings::default()
         };
-        let (there, dog) = (socket.clone(), wanted.device.clone());
-        std::thread::spawn(move || run(&there, Some(&wanted), |_| false));
-        let mut feeder = GuardClient::for_process(0, dir.path());
-        until("the guard's answer", || feeder.connect());
-        feeder
+        let (socket_path, device) = (socket.clone(), settings.device.clone());
+        std::thread::spawn(move || run(&socket_path, Some(&settings), |_| false));
+        let mut guard_client = GuardClient::for_process(0, dir.path());
+        until("the guard's answer", || guard_client.connect());
+        guard_client
             .lease(lease(Mono::now().plus(300).0))
             .expect("it listens");
-        assert!(feeder.resource(&"vip".into(), Some(&stop_of("vip"))));
-        assert!(!is_reset(&dog));
-        until("the reset", || is_reset(&dog));
+        assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
+        assert!(!is_reset(&device));
+        until("the reset", || is_reset(&device));
         // A new guard would send keepalives again, but it must wait for the first, which never
         // exits.
-        let mut anew = GuardClient::for_process(0, dir.path());
-        assert!(!anew.connect());
-        assert!(is_reset(&dog));
+        let mut new_client = GuardClient::for_process(0, dir.path());
+        assert!(!new_client.connect());
+        assert!(is_reset(&device));
     }
 }

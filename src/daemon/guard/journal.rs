@@ -42,8 +42,8 @@ fn create(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-fn encode_line(word: &GuardMessage) -> Vec<u8> {
-    let mut line = serde_json::to_vec(word).unwrap_or_default();
+fn encode_line(message: &GuardMessage) -> Vec<u8> {
+    let mut line = serde_json::to_vec(message).unwrap_or_default();
     line.push(b'\n');
     line
 }
@@ -61,27 +61,27 @@ impl Journal {
 
     fn read(dir: &Path) -> Option<String> {
         let text = fs::read_to_string(dir.join("journal")).ok()?;
-        let (boot, words) = text.split_once('\n')?;
-        (boot == runtime::boot_id().to_string()).then(|| words.to_owned())
+        let (boot, messages) = text.split_once('\n')?;
+        (boot == runtime::boot_id().to_string()).then(|| messages.to_owned())
     }
 
-    /// Restores into `watch` what the previous guard left. Only the holder of the guard's lock may call this.
-    pub(super) fn open(dir: &Path, watch: &mut GuardState, now: Mono) -> io::Result<Self> {
-        if let Some(words) = Self::read(dir) {
+    /// Restores into `state` what the previous guard left. Only the holder of the guard's lock may call this.
+    pub(super) fn open(dir: &Path, state: &mut GuardState, now: Mono) -> io::Result<Self> {
+        if let Some(messages) = Self::read(dir) {
             let text = fs::read_to_string(Self::lease_file(dir)).unwrap_or_default();
             let lease = text
                 .split_once(' ')
                 .and_then(|(_, it)| serde_json::from_str::<Lease>(it).ok());
             // The last line may be incomplete.
-            let words = words
+            let messages = messages
                 .lines()
                 .filter_map(|line| serde_json::from_str(line).ok());
-            for word in words.chain(lease.map(GuardMessage::Lease)) {
+            for message in messages.chain(lease.map(GuardMessage::Lease)) {
                 // Replay with timestamp 0: no daemon is known to be alive.
-                watch.handle_message(Mono(0), word);
+                state.handle_message(Mono(0), message);
             }
-            if watch.stop_calls().is_empty() {
-                watch.handle_message(now, GuardMessage::Health);
+            if state.stop_calls().is_empty() {
+                state.handle_message(now, GuardMessage::Health);
             }
         }
         let mut journal = Self {
@@ -90,19 +90,19 @@ impl Journal {
             lease: create(&Self::lease_file(dir))?,
             lines_left: 0,
         };
-        journal.write_lease(watch)?;
-        journal.rewrite(watch)?;
+        journal.write_lease(state)?;
+        journal.rewrite(state)?;
         Ok(journal)
     }
 
-    /// Records a message that `watch` has just processed.
-    pub(super) fn record(&mut self, word: &GuardMessage, watch: &GuardState) {
-        let written = match word {
-            GuardMessage::Lease(_) | GuardMessage::Renewed(..) => self.write_lease(watch),
+    /// Records a message that `state` has just processed.
+    pub(super) fn record(&mut self, message: &GuardMessage, state: &GuardState) {
+        let written = match message {
+            GuardMessage::Lease(_) | GuardMessage::Renewed(..) => self.write_lease(state),
             GuardMessage::MayRun(_)
             | GuardMessage::Gone(_)
             | GuardMessage::Promoted(..)
-            | GuardMessage::Step(..) => self.append(word, watch),
+            | GuardMessage::Step(..) => self.append(message, state),
             GuardMessage::Hello(_)
             | GuardMessage::Health
             | GuardMessage::Reset
@@ -124,33 +124,33 @@ impl Journal {
         let _ = fs::remove_file(self.dir.join("journal"));
     }
 
-    fn append(&mut self, word: &GuardMessage, watch: &GuardState) -> io::Result<()> {
+    fn append(&mut self, message: &GuardMessage, state: &GuardState) -> io::Result<()> {
         match &mut self.journal {
             Some(journal) if self.lines_left > 0 => {
                 self.lines_left -= 1;
-                journal.write_all(&encode_line(word))
+                journal.write_all(&encode_line(message))
             }
-            _ => self.rewrite(watch),
+            _ => self.rewrite(state),
         }
     }
 
-    fn rewrite(&mut self, watch: &GuardState) -> io::Result<()> {
-        let words = watch.to_messages();
+    fn rewrite(&mut self, state: &GuardState) -> io::Result<()> {
+        let messages = state.to_messages();
         let mut text = format!("{}\n", runtime::boot_id()).into_bytes();
-        text.extend(words.iter().flat_map(encode_line));
+        text.extend(messages.iter().flat_map(encode_line));
         let new = self.dir.join("journal.new");
         let mut file = create(&new)?;
         file.set_len(0)?;
         file.write_all(&text)?;
         fs::rename(new, self.dir.join("journal"))?;
         self.journal = Some(file);
-        self.lines_left = words.len() + REWRITE_SLACK_LINES;
+        self.lines_left = messages.len() + REWRITE_SLACK_LINES;
         Ok(())
     }
 
-    fn write_lease(&self, watch: &GuardState) -> io::Result<()> {
-        let due = watch.next_removal_deadline().unwrap_or_default().0;
-        let line = format!("{due} {}", serde_json::to_string(&watch.current_lease())?);
+    fn write_lease(&self, state: &GuardState) -> io::Result<()> {
+        let due = state.next_removal_deadline().unwrap_or_default().0;
+        let line = format!("{due} {}", serde_json::to_string(&state.current_lease())?);
         self.lease
             .write_all_at(format!("{line:<LEASE_BYTES$}\n").as_bytes(), 0)
     }

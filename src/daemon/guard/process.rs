@@ -25,30 +25,34 @@ const RESPAWN_CHECK_INTERVAL_MS: u64 = 500;
 
 /// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
 /// waited for, so that the cluster sees what is left afterwards.
-pub(crate) async fn connect_or_spawn(paths: &Paths, program: &Path, feeder: &Mutex<GuardClient>) {
-    let connected = || feeder.lock().expect("lock is not poisoned").connect();
+pub(crate) async fn connect_or_spawn(
+    paths: &Paths,
+    program: &Path,
+    guard_client: &Mutex<GuardClient>,
+) {
+    let connected = || guard_client.lock().expect("lock is not poisoned").connect();
     if connected() {
         return;
     }
     spawn(&paths.data, program);
-    let (mut told, mut checked) = (Mono::now(), Mono::now());
-    let mut was_there = false;
+    let (mut logged_at, mut checked_at) = (Mono::now(), Mono::now());
+    let mut was_alive = false;
     while !connected() {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        if Mono::now().since(checked) >= RESPAWN_CHECK_INTERVAL_MS {
-            checked = Mono::now();
+        if Mono::now().since(checked_at) >= RESPAWN_CHECK_INTERVAL_MS {
+            checked_at = Mono::now();
             // The new guard may have found an expired lease in the journal, acted, and exited.
-            let is_there = is_alive(&paths.data);
-            was_there |= is_there;
-            if !is_there {
+            let is_running = is_alive(&paths.data);
+            was_alive |= is_running;
+            if !is_running {
                 spawn(&paths.data, program);
             }
         }
-        if Mono::now().since(told) < u64::from(STARTUP_TIMEOUT_MS) {
+        if Mono::now().since(logged_at) < u64::from(STARTUP_TIMEOUT_MS) {
             continue;
         }
-        told = Mono::now();
-        if !std::mem::take(&mut was_there) {
+        logged_at = Mono::now();
+        if !std::mem::take(&mut was_alive) {
             tracing::error!(
                 "the guard is not responding, so no resources will be started on this node"
             );
@@ -58,8 +62,8 @@ pub(crate) async fn connect_or_spawn(paths: &Paths, program: &Path, feeder: &Mut
             "the guard is still stopping resources of the previous daemon; this node joins the \
              cluster when that has finished"
         );
-        let more = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * STARTUP_TIMEOUT_MS);
-        let _ = sd_notify::notify(&[more]);
+        let extension = sd_notify::NotifyState::ExtendTimeoutUsec(2_000 * STARTUP_TIMEOUT_MS);
+        let _ = sd_notify::notify(&[extension]);
     }
 }
 
@@ -85,15 +89,15 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
         }
     };
     let watchdog = watchdog_settings(&paths, &config);
-    let place = agent_env::agent_environment(&paths, &config.name);
-    let (register, journal) = (
+    let agent_env = agent_env::agent_environment(&paths, &config.name);
+    let (registry, journal) = (
         runtime::agent_registry_path(&paths),
         runtime::guard_dir(&paths),
     );
     let socket = socket_of(&paths.data);
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let node = config.name.clone();
-    let watching = std::thread::spawn(move || {
+    let watcher = std::thread::spawn(move || {
         if let Err(e) = process::favour_this_thread() {
             tracing::debug!("the guard runs without real-time scheduling: {e}");
         }
@@ -107,9 +111,9 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
         })
     });
     for (job, progress) in inbox {
-        stopping::run_job(&place, &register, &job, &progress);
+        stopping::run_job(&agent_env, &registry, &job, &progress);
     }
-    match watching.join() {
+    match watcher.join() {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(e)) => {
             tracing::error!("the guard failed to listen on its socket: {e}");

@@ -31,56 +31,60 @@ const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Receives the results of the polling threads.
 pub(super) struct SlotPollers {
-    looks: Receiver<PollResult>,
-    bell: UnixStream,
+    results: Receiver<PollResult>,
+    wakeup_reader: UnixStream,
 }
 
 impl SlotPollers {
     pub(super) fn start(slots: &SbdSlots) -> io::Result<Self> {
-        let (tell, looks) = channel();
-        let (bell, ring) = UnixStream::pair()?;
-        bell.set_nonblocking(true)?;
-        ring.set_nonblocking(true)?;
+        let (sender, results) = channel();
+        let (wakeup_reader, wakeup_writer) = UnixStream::pair()?;
+        wakeup_reader.set_nonblocking(true)?;
+        wakeup_writer.set_nonblocking(true)?;
         for (disk, path) in slots.devices.iter().enumerate() {
-            let watcher = SlotPoller {
+            let poller = SlotPoller {
                 disk,
                 path: path.clone(),
                 slots: slots.clone(),
-                tell: tell.clone(),
-                ring: ring.try_clone()?,
+                sender: sender.clone(),
+                wakeup_writer: wakeup_writer.try_clone()?,
             };
             let name = format!("slot-{disk}");
             std::thread::Builder::new()
                 .name(name)
-                .spawn(move || watcher.run())?;
+                .spawn(move || poller.run())?;
         }
-        Ok(Self { looks, bell })
+        Ok(Self {
+            results,
+            wakeup_reader,
+        })
     }
 
     /// Returns a descriptor that becomes readable when a poison pill arrives.
     pub(super) fn wakeup_fd(&self) -> BorrowedFd<'_> {
-        self.bell.as_fd()
+        self.wakeup_reader.as_fd()
     }
 
     pub(super) fn drain_results(&mut self) -> impl Iterator<Item = PollResult> {
         // Drain the wake-up socket, which may be empty.
-        let _ = self.bell.read(&mut [0; 64]);
-        self.looks.try_iter()
+        let _ = self.wakeup_reader.read(&mut [0; 64]);
+        self.results.try_iter()
     }
 }
 
 /// Whether an earlier guard has read one of the slots since boot.
 pub(super) fn were_read_since_boot(slots: &SbdSlots) -> bool {
-    let marks = std::fs::read_dir(&slots.marks)
+    let markers = std::fs::read_dir(&slots.marks)
         .into_iter()
         .flatten()
         .flatten();
-    let mut marks = marks.filter(|mark| {
-        mark.file_name()
+    let mut markers = markers.filter(|marker| {
+        marker
+            .file_name()
             .to_string_lossy()
             .starts_with(MARKER_PREFIX)
     });
-    !slots.devices.is_empty() && marks.any(|mark| is_from_current_boot(&mark.path()))
+    !slots.devices.is_empty() && markers.any(|marker| is_from_current_boot(&marker.path()))
 }
 
 /// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
@@ -95,29 +99,29 @@ pub(super) fn watchdog_timeout_ms(slots: &SbdSlots) -> u64 {
 /// File name prefix of the markers, followed by the disk's UUID.
 const MARKER_PREFIX: &str = "sbd-";
 
-fn is_from_current_boot(mark: &Path) -> bool {
+fn is_from_current_boot(marker: &Path) -> bool {
     let read = |path: &Path| std::fs::read_to_string(path).ok();
-    read(mark).is_some_and(|boot| Some(boot) == read(Path::new(BOOT_ID_PATH)))
+    read(marker).is_some_and(|boot| Some(boot) == read(Path::new(BOOT_ID_PATH)))
 }
 
 struct SlotPoller {
     disk: usize,
     path: PathBuf,
     slots: SbdSlots,
-    tell: Sender<PollResult>,
-    ring: UnixStream,
+    sender: Sender<PollResult>,
+    wakeup_writer: UnixStream,
 }
 
 impl SlotPoller {
     /// Runs until the guard exits.
     fn run(mut self) {
-        let mut said = None;
+        let mut last_error = None;
         loop {
-            let Err(e) = self.poll_slot(&mut said);
+            let Err(e) = self.poll_slot(&mut last_error);
             let why = e.to_string();
-            if said.as_ref() != Some(&why) {
+            if last_error.as_ref() != Some(&why) {
                 tracing::error!("failed to read this node's SBD slot: {why}");
-                said = Some(why.clone());
+                last_error = Some(why.clone());
             }
             self.send_result(Mono::now(), Err(why));
             std::thread::sleep(RETRY_DELAY);
@@ -125,60 +129,69 @@ impl SlotPoller {
     }
 
     /// Polls the slot until an error occurs.
-    fn poll_slot(&mut self, said: &mut Option<String>) -> Result<std::convert::Infallible, Error> {
+    fn poll_slot(
+        &mut self,
+        last_error: &mut Option<String>,
+    ) -> Result<std::convert::Infallible, Error> {
         let node = self.slots.node.clone();
         let mut disk = Disk::open(&self.path, true)?;
         let slot = disk.slot_of(&node)?;
         let uuid = disk.header.uuid;
-        let mark = self
+        let marker = self
             .slots
             .marks
             .join(format!("{MARKER_PREFIX}{}", uuid.unwrap_or_default()));
-        let mut is_marked = is_from_current_boot(&mark);
-        let pause_ms = u64::from(disk.header.loop_s.max(1)) * 500;
+        let mut has_marker = is_from_current_boot(&marker);
+        let interval_ms = u64::from(disk.header.loop_s.max(1)) * 500;
         tracing::info!(
             "watching SBD slot {slot} of {} for node {node}",
             self.path.display()
         );
-        *said = None;
+        *last_error = None;
         loop {
-            let began = Mono::now();
-            let end = match decide_reaction(&disk.orders(slot, &node)?, !is_marked) {
+            let started_at = Mono::now();
+            let action = match decide_reaction(&disk.orders(slot, &node)?, !has_marker) {
                 SlotReaction::Nothing => None,
                 SlotReaction::Clear(why) => {
                     tracing::warn!("SBD slot on {}: {why}", self.path.display());
                     disk.order(slot, Message::Clear, &node)?;
                     None
                 }
-                SlotReaction::Obey(end) => Some(end),
+                SlotReaction::Obey(action) => Some(action),
             };
-            if !is_marked {
-                is_marked = true;
+            if !has_marker {
+                has_marker = true;
                 let marked =
-                    std::fs::read(BOOT_ID_PATH).and_then(|boot| files::replace(&mark, &boot));
+                    std::fs::read(BOOT_ID_PATH).and_then(|boot| files::replace(&marker, &boot));
                 if let Err(e) = marked {
-                    tracing::warn!("{}: {e}", mark.display());
+                    tracing::warn!("{}: {e}", marker.display());
                 }
             }
-            let found = SlotReading {
+            let reading = SlotReading {
                 uuid,
                 msgwait_ms: u64::from(disk.header.msgwait_s) * 1_000,
-                pause_ms,
-                end,
+                interval_ms,
+                action,
             };
-            self.send_result(began, Ok(found));
-            std::thread::sleep(Duration::from_millis(pause_ms));
+            self.send_result(started_at, Ok(reading));
+            std::thread::sleep(Duration::from_millis(interval_ms));
         }
     }
 
-    fn send_result(&mut self, began: Mono, found: Result<SlotReading, String>) {
-        let is_urgent = found.as_ref().is_ok_and(|found| found.end.is_some());
+    fn send_result(&mut self, started_at: Mono, reading: Result<SlotReading, String>) {
+        let is_urgent = reading
+            .as_ref()
+            .is_ok_and(|reading| reading.action.is_some());
         let disk = self.disk;
         // The receiver is gone only when the process is exiting.
-        let _ = self.tell.send(PollResult { disk, began, found });
+        let _ = self.sender.send(PollResult {
+            disk,
+            started_at,
+            reading,
+        });
         if is_urgent {
             // If the socket is full, a wake-up is already pending.
-            let _ = self.ring.write(&[1]);
+            let _ = self.wakeup_writer.write(&[1]);
         }
     }
 }
@@ -190,9 +203,9 @@ mod tests {
     use super::*;
     use crate::sbd::Header;
 
-    fn until(what: &str, mut so: impl FnMut() -> bool) {
+    fn until(what: &str, mut condition: impl FnMut() -> bool) {
         for _ in 0..2_000 {
-            if so() {
+            if condition() {
                 return;
             }
             std::thread::sleep(Duration::from_millis(5));
@@ -202,7 +215,7 @@ mod tests {
 
     /// Sets up a node with files as its watchdog and shared disk. Its guard never exits, so the
     /// thread is leaked.
-    fn guarded(dir: &Path) -> (WatchdogSettings, Disk) {
+    fn set_up_node(dir: &Path) -> (WatchdogSettings, Disk) {
         let path = dir.join("disk");
         std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
         let header = Header {
@@ -215,7 +228,7 @@ mod tests {
         };
         Disk::create(&path, header).expect("ours");
         let disk = Disk::open(&path, true).expect("it was made");
-        let wanted = WatchdogSettings {
+        let settings = WatchdogSettings {
             device: dir.join("dog"),
             timeout_ms: 1_000,
             slots: SbdSlots {
@@ -224,55 +237,61 @@ mod tests {
                 marks: dir.into(),
             },
         };
-        (wanted, disk)
+        (settings, disk)
     }
 
-    fn start(dir: &Path, wanted: &WatchdogSettings) -> GuardClient {
-        let (socket, wanted) = (socket_of(dir), wanted.clone());
-        std::thread::spawn(move || run(&socket, Some(&wanted), |_| true));
-        let mut feeder = GuardClient::for_process(0, dir);
-        until("the guard's answer", || feeder.connect());
-        feeder
+    fn start(dir: &Path, settings: &WatchdogSettings) -> GuardClient {
+        let (socket, settings) = (socket_of(dir), settings.clone());
+        std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
+        let mut guard_client = GuardClient::for_process(0, dir);
+        until("the guard's answer", || guard_client.connect());
+        guard_client
     }
 
-    fn obeys(feeder: &GuardClient) -> bool {
-        feeder.watchdog().is_some_and(|dog| dog.obeys().is_ok())
+    fn is_fenceable(guard_client: &GuardClient) -> bool {
+        guard_client
+            .watchdog()
+            .is_some_and(|status| status.obeys().is_ok())
     }
 
     #[test]
     fn poison_pill_fences_the_node_unless_it_predates_the_boot() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let (wanted, mut disk) = guarded(dir.path());
+        let (settings, mut disk) = set_up_node(dir.path());
         let slot = disk.slot_of("h1").expect("there is room");
         disk.order(slot, Message::Reset, "h2").expect("ours");
-        let feeder = start(dir.path(), &wanted);
+        let guard_client = start(dir.path(), &settings);
         until("an empty slot", || {
             disk.orders(slot, "h1").expect("it is there").message == Ok(Message::Clear)
         });
-        until("its word that it obeys", || obeys(&feeder));
-        let dog = || std::fs::read_to_string(&wanted.device).expect("it is there");
-        assert!(dog().starts_with("timeout_ms=1000 "), "{}", dog());
+        until("its word that it obeys", || is_fenceable(&guard_client));
+        let read_device = || std::fs::read_to_string(&settings.device).expect("it is there");
+        assert!(
+            read_device().starts_with("timeout_ms=1000 "),
+            "{}",
+            read_device()
+        );
         disk.order(slot, Message::Off, "h2").expect("ours");
         until("the end", || {
-            dog().starts_with("timeout_ms=0 ") && dog().contains("Off")
+            read_device().starts_with("timeout_ms=0 ") && read_device().contains("Off")
         });
-        let said = dog();
+        let last_keepalive = read_device();
         std::thread::sleep(Duration::from_millis(600));
-        assert_eq!(dog(), said, "nobody feeds it any more");
+        assert_eq!(read_device(), last_keepalive, "nobody feeds it any more");
     }
 
     #[test]
     fn node_without_its_disk_survives_while_a_majority_hears_it() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let (wanted, _) = guarded(dir.path());
-        let mut feeder = start(dir.path(), &wanted);
-        until("its word that it obeys", || obeys(&feeder));
-        std::fs::write(&wanted.slots.devices[0], vec![0; 1 << 20]).expect("ours");
-        let fed = || std::fs::read_to_string(&wanted.device).expect("it is there");
-        let is_fed = || {
-            let before = fed();
+        let (settings, _) = set_up_node(dir.path());
+        let mut guard_client = start(dir.path(), &settings);
+        until("its word that it obeys", || is_fenceable(&guard_client));
+        std::fs::write(&settings.slots.devices[0], vec![0; 1 << 20]).expect("ours");
+        let read_device = || std::fs::read_to_string(&settings.device).expect("it is there");
+        let gets_keepalives = || {
+            let before = read_device();
             std::thread::sleep(Duration::from_millis(600));
-            fed() != before
+            read_device() != before
         };
         for _ in 0..30 {
             let now = Mono::now();
@@ -282,15 +301,20 @@ mod tests {
                 keep: false,
                 heard: now.0,
             };
-            feeder.lease(lease).expect("it listens");
+            guard_client.lease(lease).expect("it listens");
             std::thread::sleep(Duration::from_millis(100));
         }
-        assert!(!obeys(&feeder), "its peers know that it reads nothing");
-        let before = fed();
-        until("food", || fed() != before || feeder.watchdog().is_none());
+        assert!(
+            !is_fenceable(&guard_client),
+            "its peers know that it reads nothing"
+        );
+        let before = read_device();
+        until("food", || {
+            read_device() != before || guard_client.watchdog().is_none()
+        });
         // The lease is still valid, but no majority hears from the node.
-        until("the end of food", || !is_fed());
-        assert!(!fed().contains("closed"), "{}", fed());
+        until("the end of food", || !gets_keepalives());
+        assert!(!read_device().contains("closed"), "{}", read_device());
     }
 
     #[test]
@@ -299,16 +323,16 @@ mod tests {
             [(60, 120, 60_000), (60, 20, 10_000), (0, 2, 1_000)]
         {
             let dir = tempfile::tempdir().expect("temporary directory");
-            let (wanted, disk) = guarded(dir.path());
+            let (settings, disk) = set_up_node(dir.path());
             let header = Header {
                 watchdog_s,
                 msgwait_s,
                 ..disk.header
             };
-            Disk::create(&wanted.slots.devices[0], header).expect("writable");
+            Disk::create(&settings.slots.devices[0], header).expect("writable");
             // A busy machine may miss the time limit for the header.
             until("the timeout", || {
-                let mut watchdog = Watchdog::arm(&wanted, Mono::now());
+                let mut watchdog = Watchdog::arm(&settings, Mono::now());
                 watchdog.status(Mono::now()).timeout_ms == expected_ms
             });
         }

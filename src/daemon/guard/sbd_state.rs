@@ -42,9 +42,9 @@ pub(super) enum SlotReaction {
 
 /// Decides how to react to a slot's message. A pill from before this boot targeted an earlier
 /// incarnation of the machine.
-pub(super) fn decide_reaction(mailbox: &Mailbox, is_older: bool) -> SlotReaction {
-    let (word, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
-    let end = match mailbox.message {
+pub(super) fn decide_reaction(mailbox: &Mailbox, predates_boot: bool) -> SlotReaction {
+    let (message_name, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
+    let action = match mailbox.message {
         Ok(Message::Clear) => return SlotReaction::Nothing,
         Ok(Message::Test) => {
             return SlotReaction::Clear(format!("received a test message from {from}"));
@@ -63,11 +63,11 @@ pub(super) fn decide_reaction(mailbox: &Mailbox, is_older: bool) -> SlotReaction
         Ok(Message::Off) => SelfFenceAction::Off,
         Ok(Message::Crashdump) => SelfFenceAction::Crashdump,
     };
-    match is_older {
-        false => SlotReaction::Obey(end),
+    match predates_boot {
+        false => SlotReaction::Obey(action),
         true => SlotReaction::Clear(format!(
             "cleared a poison pill that {from} sent before this boot ({})",
-            word.unwrap_or_default()
+            message_name.unwrap_or_default()
         )),
     }
 }
@@ -96,10 +96,10 @@ pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<D
             "its watchdog is not armed, so it would not be reset if it lost its disks".into(),
         );
     }
-    let hasty = |disk: &&SharedDisk| disk.msgwait_ms > 0 && disk.msgwait_ms < 2 * timeout_ms;
+    let is_too_short = |disk: &&SharedDisk| disk.msgwait_ms > 0 && disk.msgwait_ms < 2 * timeout_ms;
     if let Some(SharedDisk {
         device, msgwait_ms, ..
-    }) = disks.iter().find(hasty)
+    }) = disks.iter().find(is_too_short)
     {
         let (has, needs) = (msgwait_ms / 1_000, (2 * timeout_ms).div_ceil(1_000));
         return Err(format!(
@@ -132,8 +132,8 @@ pub(super) struct PollResult {
     /// Index of the disk.
     pub(super) disk: usize,
     /// When the poll began. Later writes may be missing from it.
-    pub(super) began: Mono,
-    pub(super) found: Result<SlotReading, String>,
+    pub(super) started_at: Mono,
+    pub(super) reading: Result<SlotReading, String>,
 }
 
 /// The data from a successful poll.
@@ -142,8 +142,8 @@ pub(super) struct SlotReading {
     pub(super) uuid: Option<Uuid>,
     pub(super) msgwait_ms: u64,
     /// Poll interval.
-    pub(super) pause_ms: u64,
-    pub(super) end: Option<SelfFenceAction>,
+    pub(super) interval_ms: u64,
+    pub(super) action: Option<SelfFenceAction>,
 }
 
 /// The combined state of all slots.
@@ -154,14 +154,14 @@ pub(super) struct SbdState {
     timeout_ms: u64,
     /// Set once peers may rely on this node honouring poison pills. As far as an earlier guard
     /// knew, none was sent before this time.
-    counted_on: Option<Mono>,
-    end: Option<SelfFenceAction>,
+    relied_on: Option<Mono>,
+    action: Option<SelfFenceAction>,
 }
 
 impl SbdState {
-    /// `counted_on`: an earlier guard read a slot during this boot, so peers may rely on this guard
+    /// `relied_on`: an earlier guard read a slot during this boot, so peers may rely on this guard
     /// too.
-    pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, counted_on: bool) -> Self {
+    pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, relied_on: bool) -> Self {
         let disk = |device: &String| SharedDisk {
             device: device.clone(),
             ..SharedDisk::default()
@@ -172,23 +172,23 @@ impl SbdState {
                 .map(|device| (disk(device), None, 0))
                 .collect(),
             timeout_ms,
-            counted_on: (counted_on && !devices.is_empty()).then_some(now),
-            end: None,
+            relied_on: (relied_on && !devices.is_empty()).then_some(now),
+            action: None,
         }
     }
 
-    pub(super) fn record_poll(&mut self, look: PollResult) {
-        let Some((disk, read_at, stale_ms)) = self.disks.get_mut(look.disk) else {
+    pub(super) fn record_poll(&mut self, result: PollResult) {
+        let Some((disk, read_at, stale_ms)) = self.disks.get_mut(result.disk) else {
             return;
         };
-        match look.found {
-            Ok(found) => {
-                disk.uuid = found.uuid;
-                disk.msgwait_ms = found.msgwait_ms;
+        match result.reading {
+            Ok(reading) => {
+                disk.uuid = reading.uuid;
+                disk.msgwait_ms = reading.msgwait_ms;
                 disk.why = None;
-                *read_at = Some(look.began);
-                *stale_ms = found.pause_ms * MAX_MISSED_POLLS;
-                self.end = self.end.or(found.end);
+                *read_at = Some(result.started_at);
+                *stale_ms = reading.interval_ms * MAX_MISSED_POLLS;
+                self.action = self.action.or(reading.action);
             }
             Err(why) => disk.why = Some(why),
         }
@@ -196,7 +196,7 @@ impl SbdState {
 
     /// Returns how to self-fence, if a poison pill was received.
     pub(super) fn self_fence_action(&self) -> Option<SelfFenceAction> {
-        self.end
+        self.action
     }
 
     /// Returns the current disk status. Once the disks have been usable, peers may rely on them.
@@ -208,35 +208,35 @@ impl SbdState {
         });
         let disks: Vec<SharedDisk> = disks.collect();
         if !disks.is_empty() && fenceable_disks(&disks, self.timeout_ms).is_ok() {
-            self.counted_on.get_or_insert(Mono(0));
+            self.relied_on.get_or_insert(Mono(0));
         }
         disks
     }
 
     /// Records a clean daemon shutdown. Peers do not rely on fencing a node that runs nothing.
     pub(super) fn record_clean_shutdown(&mut self) {
-        self.counted_on = None;
+        self.relied_on = None;
     }
 
     /// Whether the machine may keep running. `heard` is when a majority last heard from it.
     pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
-        if self.end.is_some() {
+        if self.action.is_some() {
             return false;
         }
-        let Some(since) = self.counted_on else {
+        let Some(since) = self.relied_on else {
             return true;
         };
         let mut reads: Vec<Mono> = self.disks.iter().filter_map(|(_, at, _)| *at).collect();
         reads.sort_unstable_by(|a, b| b.cmp(a));
         let read = reads.get(read_quorum(self.disks.len()).saturating_sub(1));
-        let known = since.max(heard).max(read.copied().unwrap_or(Mono(0)));
-        now < known.plus(self.grace_period_ms())
+        let evidence_at = since.max(heard).max(read.copied().unwrap_or(Mono(0)));
+        now < evidence_at.plus(self.grace_period_ms())
     }
 
     /// Returns the shortest `msgwait`, minus the watchdog timeout and a safety margin.
     fn grace_period_ms(&self) -> u64 {
-        let known = self.disks.iter().map(|(disk, ..)| disk.msgwait_ms);
-        let msgwait_ms = known.filter(|ms| *ms > 0).min();
+        let timeouts = self.disks.iter().map(|(disk, ..)| disk.msgwait_ms);
+        let msgwait_ms = timeouts.filter(|ms| *ms > 0).min();
         let left_ms = msgwait_ms.unwrap_or(0).max(2 * self.timeout_ms) - self.timeout_ms;
         left_ms - self.timeout_ms / 5
     }
@@ -246,44 +246,44 @@ impl SbdState {
 mod tests {
     use super::*;
 
-    fn look(disk: usize, at: u64, end: Option<SelfFenceAction>) -> PollResult {
-        let found = SlotReading {
+    fn poll_result(disk: usize, at: u64, action: Option<SelfFenceAction>) -> PollResult {
+        let reading = SlotReading {
             uuid: Some(Uuid::from_u128(disk as u128 + 1)),
             msgwait_ms: 10_000,
-            pause_ms: 500,
-            end,
+            interval_ms: 500,
+            action,
         };
         PollResult {
             disk,
-            began: Mono(at),
-            found: Ok(found),
+            started_at: Mono(at),
+            reading: Ok(reading),
         }
     }
 
     #[test]
     fn node_without_shared_disks_never_self_fences_for_them() {
-        let mut sight = SbdState::new(Mono(1_000), &[], 5_000, true);
-        assert!(sight.disks(Mono(2_000)).is_empty());
-        assert!(sight.may_keep_running(Mono(1_000_000), Mono(0)));
+        let mut state = SbdState::new(Mono(1_000), &[], 5_000, true);
+        assert!(state.disks(Mono(2_000)).is_empty());
+        assert!(state.may_keep_running(Mono(1_000_000), Mono(0)));
     }
 
     /// A node with a 5 s watchdog that read all its disks at 1 s.
-    fn sight(disks: usize) -> SbdState {
+    fn state(disks: usize) -> SbdState {
         let names: Vec<String> = (0..disks).map(|disk| format!("/dev/{disk}")).collect();
-        let mut sight = SbdState::new(Mono(0), &names, 5_000, false);
-        (0..disks).for_each(|disk| sight.record_poll(look(disk, 1_000, None)));
-        let seen = sight.disks(Mono(1_100));
+        let mut state = SbdState::new(Mono(0), &names, 5_000, false);
+        (0..disks).for_each(|disk| state.record_poll(poll_result(disk, 1_000, None)));
+        let statuses = state.disks(Mono(1_100));
         assert_eq!(
-            fenceable_disks(&seen, 5_000).map(|disks| disks.count()),
+            fenceable_disks(&statuses, 5_000).map(|disks| disks.count()),
             Ok(disks)
         );
-        sight
+        state
     }
 
     #[test]
     fn self_fences_within_msgwait_without_disks_and_peers() {
-        let disk_broke = Mono(1_000);
-        for (now, heard, goes_on) in [
+        let disk_failed_at = Mono(1_000);
+        for (now, heard, keeps_running) in [
             (4_900, 0, true),
             // With the last keepalive now, the reset is at 10 s: one second before a pill sent at 1
             // s is assumed to have taken effect.
@@ -291,18 +291,18 @@ mod tests {
             (60_000, 58_000, true),
             (62_000, 58_000, false),
         ] {
-            let sight = sight(1);
+            let state = state(1);
             assert_eq!(
-                sight.may_keep_running(Mono(now), Mono(heard)),
-                goes_on,
-                "{disk_broke:?} {now}"
+                state.may_keep_running(Mono(now), Mono(heard)),
+                keeps_running,
+                "{disk_failed_at:?} {now}"
             );
         }
     }
 
     #[test]
     fn readable_disks_must_overlap_every_majority() {
-        for (disks, readable, goes_on) in [
+        for (disks, readable, keeps_running) in [
             (1, 0, false),
             (1, 1, true),
             (2, 0, false),
@@ -310,17 +310,17 @@ mod tests {
             (3, 1, false),
             (3, 2, true),
         ] {
-            let mut sight = sight(disks);
-            (0..readable).for_each(|disk| sight.record_poll(look(disk, 59_000, None)));
+            let mut state = state(disks);
+            (0..readable).for_each(|disk| state.record_poll(poll_result(disk, 59_000, None)));
             assert_eq!(
-                sight.may_keep_running(Mono(60_000), Mono(0)),
-                goes_on,
+                state.may_keep_running(Mono(60_000), Mono(0)),
+                keeps_running,
                 "{readable} of {disks}"
             );
-            let seen = sight.disks(Mono(60_000));
+            let statuses = state.disks(Mono(60_000));
             assert_eq!(
-                fenceable_disks(&seen, 5_000).is_ok(),
-                goes_on,
+                fenceable_disks(&statuses, 5_000).is_ok(),
+                keeps_running,
                 "{readable} of {disks}"
             );
         }
@@ -328,62 +328,62 @@ mod tests {
 
     #[test]
     fn node_that_never_read_its_slot_is_not_reset() {
-        let mut sight = SbdState::new(Mono(0), &["/dev/a".into()], 5_000, false);
-        sight.record_poll(PollResult {
+        let mut state = SbdState::new(Mono(0), &["/dev/a".into()], 5_000, false);
+        state.record_poll(PollResult {
             disk: 0,
-            began: Mono(10),
-            found: Err("/dev/a: not there".into()),
+            started_at: Mono(10),
+            reading: Err("/dev/a: not there".into()),
         });
-        let why = fenceable_disks(&sight.disks(Mono(20)), 5_000);
+        let why = fenceable_disks(&state.disks(Mono(20)), 5_000);
         assert_eq!(why, Err("/dev/a: not there".into()));
-        assert!(sight.may_keep_running(Mono(99_000), Mono(0)));
+        assert!(state.may_keep_running(Mono(99_000), Mono(0)));
         // A restarted guard has to be told that the slot was read before.
-        let anew = SbdState::new(Mono(50_000), &["/dev/a".into()], 5_000, true);
-        assert!(anew.may_keep_running(Mono(53_000), Mono(0)));
-        assert!(!anew.may_keep_running(Mono(55_000), Mono(0)));
+        let restarted = SbdState::new(Mono(50_000), &["/dev/a".into()], 5_000, true);
+        assert!(restarted.may_keep_running(Mono(53_000), Mono(0)));
+        assert!(!restarted.may_keep_running(Mono(55_000), Mono(0)));
     }
 
     #[test]
     fn poison_pill_fences_the_node_even_while_peers_hear_it() {
-        let mut sight = sight(3);
-        sight.record_poll(look(2, 2_000, Some(SelfFenceAction::Off)));
-        sight.record_poll(look(2, 2_500, None));
-        assert_eq!(sight.self_fence_action(), Some(SelfFenceAction::Off));
-        assert!(!sight.may_keep_running(Mono(2_600), Mono(2_600)));
+        let mut state = state(3);
+        state.record_poll(poll_result(2, 2_000, Some(SelfFenceAction::Off)));
+        state.record_poll(poll_result(2, 2_500, None));
+        assert_eq!(state.self_fence_action(), Some(SelfFenceAction::Off));
+        assert!(!state.may_keep_running(Mono(2_600), Mono(2_600)));
     }
 
     #[test]
     fn rejects_msgwait_below_twice_the_watchdog_timeout() {
-        let mut sight = sight(1);
-        let seen = sight.disks(Mono(1_100));
-        let why = fenceable_disks(&seen, 6_000).expect_err("twice 6 s is more than 10 s");
+        let mut state = state(1);
+        let statuses = state.disks(Mono(1_100));
+        let why = fenceable_disks(&statuses, 6_000).expect_err("twice 6 s is more than 10 s");
         assert!(why.contains("-4 12 create"), "{why}");
-        assert!(fenceable_disks(&seen, 0).is_err());
+        assert!(fenceable_disks(&statuses, 0).is_err());
     }
 
     #[test]
     fn handles_each_slot_message() {
-        let said = |message, is_older| {
+        let react = |message, predates_boot| {
             let from = "h1".to_owned();
-            decide_reaction(&Mailbox { message, from }, is_older)
+            decide_reaction(&Mailbox { message, from }, predates_boot)
         };
-        assert_eq!(said(Ok(Message::Clear), false), SlotReaction::Nothing);
+        assert_eq!(react(Ok(Message::Clear), false), SlotReaction::Nothing);
         assert_eq!(
-            said(Ok(Message::Reset), false),
+            react(Ok(Message::Reset), false),
             SlotReaction::Obey(SelfFenceAction::Reset)
         );
         assert_eq!(
-            said(Ok(Message::Off), false),
+            react(Ok(Message::Off), false),
             SlotReaction::Obey(SelfFenceAction::Off)
         );
         assert_eq!(
-            said(Ok(Message::Crashdump), false),
+            react(Ok(Message::Crashdump), false),
             SlotReaction::Obey(SelfFenceAction::Crashdump)
         );
-        let is_cleared = |answer| matches!(answer, SlotReaction::Clear(_));
-        assert!(is_cleared(said(Ok(Message::Reset), true)));
-        assert!(is_cleared(said(Ok(Message::Test), false)));
-        assert!(is_cleared(said(Ok(Message::Exit), false)));
-        assert!(is_cleared(said(Err(9), false)));
+        let is_cleared = |reaction| matches!(reaction, SlotReaction::Clear(_));
+        assert!(is_cleared(react(Ok(Message::Reset), true)));
+        assert!(is_cleared(react(Ok(Message::Test), false)));
+        assert!(is_cleared(react(Ok(Message::Exit), false)));
+        assert!(is_cleared(react(Err(9), false)));
     }
 }

@@ -65,8 +65,8 @@ pub(super) fn enforce_deadlines(
 
 /// Runs the agents of a job.
 pub(super) fn run_job(
-    place: &AgentEnvironment,
-    register: &Path,
+    agent_env: &AgentEnvironment,
+    registry: &Path,
     job: &GuardJob,
     progress: &Sender<Progress>,
 ) {
@@ -77,13 +77,13 @@ pub(super) fn run_job(
         return;
     };
     let stopper = ResourceStopper {
-        place,
+        agent_env,
         ended: watch::Sender::default(),
         progress,
     };
     let stopped = if job.replaces_daemon {
         // A start that keeps running unobserved could finish after its stop.
-        let killed = process::kill_leftovers(register);
+        let killed = process::kill_leftovers(registry);
         tracing::error!(
             "the daemon did not stop {} resources in time: killed it and {killed} of its agents; \
              the guard is stopping the resources",
@@ -98,14 +98,14 @@ pub(super) fn run_job(
         ))
     };
     if job.replaces_daemon {
-        let is_over = |task: &&StopTask| {
+        let has_stopped = |task: &&StopTask| {
             task.stops && !LINGERING_AGENTS.contains(&task.call.agent.kind.as_str())
         };
         kill_leftover_processes(
-            place,
+            agent_env,
             job.tasks
                 .iter()
-                .filter(is_over)
+                .filter(has_stopped)
                 .map(|task| task.call.rsc.as_str())
                 .collect(),
         );
@@ -113,13 +113,13 @@ pub(super) fn run_job(
     let _ = progress.send(Progress::Finished(stopped.into_iter().all(|it| it)));
 }
 
-fn kill_leftover_processes(place: &AgentEnvironment, resources: Vec<&str>) {
-    let groups = ControlGroup::base(place.node.as_str());
-    executor::driver::kill_what_is_left(groups.as_ref(), &place.node, resources);
+fn kill_leftover_processes(agent_env: &AgentEnvironment, resources: Vec<&str>) {
+    let groups = ControlGroup::base(agent_env.node.as_str());
+    executor::driver::kill_what_is_left(groups.as_ref(), &agent_env.node, resources);
 }
 
 struct ResourceStopper<'a> {
-    place: &'a AgentEnvironment,
+    agent_env: &'a AgentEnvironment,
     ended: watch::Sender<BTreeSet<RscId>>,
     progress: &'a Sender<Progress>,
 }
@@ -181,9 +181,9 @@ impl ResourceStopper<'_> {
             self.run_agent(task, systemd::KILL.into(), task.call.timeout_ms)
                 .await;
         }
-        let (place, rsc) = (self.place.clone(), task.call.rsc.clone());
+        let (agent_env, rsc) = (self.agent_env.clone(), task.call.rsc.clone());
         let killing = tokio::task::spawn_blocking(move || {
-            kill_leftover_processes(&place, vec![rsc.as_str()])
+            kill_leftover_processes(&agent_env, vec![rsc.as_str()])
         });
         let _ = killing.await;
         self.run_agent(task, Verb::Stop, task.call.timeout_ms).await
@@ -210,7 +210,8 @@ impl ResourceStopper<'_> {
             timeout_ms,
             kill_process_only: false,
         };
-        let outcome = executor::driver::run_agent(self.place, invocation, None, None, end).await;
+        let outcome =
+            executor::driver::run_agent(self.agent_env, invocation, None, None, end).await;
         let (rsc, result) = (&call.rsc, outcome.rc.text());
         match verb {
             Verb::Stop => tracing::warn!("{rsc}: stopped by the guard: {result}"),
@@ -244,7 +245,7 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
 
     struct Node {
         dir: tempfile::TempDir,
-        place: AgentEnvironment,
+        agent_env: AgentEnvironment,
     }
 
     impl Node {
@@ -256,12 +257,12 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             std::fs::write(&agent, AGENT).expect("writable");
             std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).expect("ours");
             let name = NodeName::from(format!("guard-{}", root.display()));
-            let place = AgentEnvironment {
+            let agent_env = AgentEnvironment {
                 ocf_root: root.join("ocf"),
                 rsctmp: root.to_owned(),
                 ..agent_env::agent_environment(&Paths::new(Some(root.to_owned())), &name)
             };
-            Self { dir, place }
+            Self { dir, agent_env }
         }
 
         fn started(&self, rsc: &str, params: &[(&str, &str)]) -> StopTask {
@@ -285,8 +286,13 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build();
-            let run =
-                executor::driver::run_agent(&self.place, start, None, None, std::future::pending());
+            let run = executor::driver::run_agent(
+                &self.agent_env,
+                start,
+                None,
+                None,
+                std::future::pending(),
+            );
             assert_eq!(runtime.expect("a runtime").block_on(run).rc, OcfExit::OK);
             assert!(self.runs(rsc));
             StopTask {
@@ -314,15 +320,15 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
                 replaces_daemon: true,
             };
             run_job(
-                &self.place,
+                &self.agent_env,
                 &self.dir.path().join("agents"),
                 &job,
                 &progress,
             );
             assert!(enforce_deadlines(None, BTreeMap::new(), &reports));
-            let mut looks = 0..1000;
+            let mut attempts = 0..1000;
             while names.iter().any(|rsc| self.runs(rsc.as_str())) {
-                assert!(looks.next().is_some(), "a process is left");
+                assert!(attempts.next().is_some(), "a process is left");
                 std::thread::sleep(Duration::from_millis(10));
             }
             let calls = std::fs::read_to_string(self.dir.path().join("calls"));

@@ -23,7 +23,7 @@ pub(crate) struct GuardState {
     pub(crate) pid: Option<i32>,
     lease_until: Mono,
     stop_by: Mono,
-    fed_at: Mono,
+    last_message_at: Mono,
     keep: bool,
     /// When a majority last heard from this node.
     pub(crate) heard: Mono,
@@ -66,17 +66,17 @@ pub(crate) enum GuardDecision {
 impl GuardState {
     pub(crate) fn new(now: Mono) -> Self {
         Self {
-            fed_at: now,
+            last_message_at: now,
             ..Self::default()
         }
     }
 
     /// Processes a message from the daemon. Returns true if the daemon has signed off cleanly.
-    pub(crate) fn handle_message(&mut self, now: Mono, word: GuardMessage) -> bool {
-        if !matches!(word, GuardMessage::Renewed(..)) {
-            self.fed_at = now;
+    pub(crate) fn handle_message(&mut self, now: Mono, message: GuardMessage) -> bool {
+        if !matches!(message, GuardMessage::Renewed(..)) {
+            self.last_message_at = now;
         }
-        match word {
+        match message {
             GuardMessage::Hello(pid) => {
                 self.pid = Some(pid);
                 if seeded(Bug::GuardForgets) {
@@ -114,9 +114,9 @@ impl GuardState {
         self.is_daemon_new = lease.until == 0;
         self.heard = self.heard.max(Mono(lease.heard));
         // A restarted daemon has no lease yet; its predecessor's lease still applies.
-        let longer = u64::from(seeded(Bug::GuardTrustsLonger)) * 5_000;
-        self.lease_until = self.lease_until.max(Mono(lease.until + longer));
-        self.stop_by = self.stop_by.max(Mono(lease.stop_by + longer));
+        let extension_ms = u64::from(seeded(Bug::GuardTrustsLonger)) * 5_000;
+        self.lease_until = self.lease_until.max(Mono(lease.until + extension_ms));
+        self.stop_by = self.stop_by.max(Mono(lease.stop_by + extension_ms));
     }
 
     pub(crate) fn decide(&self, now: Mono) -> GuardDecision {
@@ -132,7 +132,8 @@ impl GuardState {
         }
         if self.may_run.is_empty() {
             // Nothing is running, so exit only once the daemon has been gone for a long time.
-            return if now < self.stop_by.plus(IDLE_EXIT_MS) || now < self.fed_at.plus(IDLE_EXIT_MS)
+            return if now < self.stop_by.plus(IDLE_EXIT_MS)
+                || now < self.last_message_at.plus(IDLE_EXIT_MS)
             {
                 GuardDecision::Wait(now.plus(1_000))
             } else {
@@ -142,7 +143,7 @@ impl GuardState {
         if self.keep || self.lease_bound_resources().next().is_none() {
             return GuardDecision::Wait(now.plus(1_000));
         }
-        let mut until = self.fed_at.plus(DAEMON_TIMEOUT_MS);
+        let mut until = self.last_message_at.plus(DAEMON_TIMEOUT_MS);
         // Without any lease so far there is no deadline.
         if self.lease_until != Mono(0) && !seeded(Bug::DeadlineIgnored) {
             let deadline = |(_, step): (_, Option<&StopStep>)| match step {
@@ -196,9 +197,9 @@ impl GuardState {
 
     /// When an address under the short lease is removed by force.
     fn removal_deadline(&self, step: &StopStep) -> Option<Mono> {
-        let undertaking = step.undertaking;
+        let commitment = step.undertaking;
         let after_ms =
-            undertaking.short_lease_ms? + undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS);
+            commitment.short_lease_ms? + commitment.budget_ms.saturating_sub(KILL_RESERVE_MS);
         (!self.keep && self.heard != Mono(0)).then(|| self.heard.plus(after_ms))
     }
 
@@ -252,19 +253,19 @@ impl GuardState {
 
     /// The local resources that stop before a step, also by way of resources that run elsewhere.
     fn predecessors(&self, step: &StopStep) -> BTreeSet<RscId> {
-        let mut seen: BTreeSet<&str> = BTreeSet::new();
-        let mut open: Vec<&RscId> = step.after.iter().collect();
-        while let Some(id) = open.pop() {
-            if seen.insert(id.as_str()) {
-                open.extend(self.plan.get(id).into_iter().flat_map(|it| &it.after));
+        let mut visited: BTreeSet<&str> = BTreeSet::new();
+        let mut to_visit: Vec<&RscId> = step.after.iter().collect();
+        while let Some(id) = to_visit.pop() {
+            if visited.insert(id.as_str()) {
+                to_visit.extend(self.plan.get(id).into_iter().flat_map(|it| &it.after));
             }
         }
-        if seen.is_empty() {
+        if visited.is_empty() {
             return BTreeSet::new();
         }
         let local = self.lease_bound_resources().map(|(call, _)| &call.rsc);
         local
-            .filter(|id| seen.contains(id.base()))
+            .filter(|id| visited.contains(id.base()))
             .cloned()
             .collect()
     }

@@ -88,27 +88,27 @@ enum Device {
 pub(super) struct Watchdog {
     device: Option<Device>,
     /// Whether it cannot be disarmed because the driver was loaded with `nowayout`.
-    is_endless: bool,
-    dog: WatchdogStatus,
-    fed_at: Mono,
+    is_nowayout: bool,
+    status: WatchdogStatus,
+    keepalive_at: Mono,
     /// Only open if the watchdog is a kernel device.
     sysrq: Option<Sysrq>,
-    sight: SbdState,
-    watchers: Option<SlotPollers>,
+    sbd: SbdState,
+    pollers: Option<SlotPollers>,
     /// Whether the machine is self-fencing. The watchdog then gets no keepalives and is not
     /// disarmed.
-    ends: bool,
+    is_self_fencing: bool,
 }
 
 impl Watchdog {
     /// Arms the watchdog. On failure the reason is recorded, and the node is unprotected.
-    pub(super) fn arm(wanted: &WatchdogSettings, now: Mono) -> Self {
-        let mut dog = WatchdogStatus {
-            device: wanted.device.display().to_string(),
+    pub(super) fn arm(settings: &WatchdogSettings, now: Mono) -> Self {
+        let mut status = WatchdogStatus {
+            device: settings.device.display().to_string(),
             ..WatchdogStatus::default()
         };
         let allows_file = std::env::var_os(TEST_FILE_VARIABLE).is_some_and(|value| value == "1");
-        let kind = classify(&wanted.device, allows_file || cfg!(test));
+        let kind = classify(&settings.device, allows_file || cfg!(test));
         let sysrq = match kind {
             Ok(DeviceKind::Kernel(_)) => Sysrq::open()
                 .inspect_err(|e| {
@@ -117,32 +117,32 @@ impl Watchdog {
                 .ok(),
             Ok(DeviceKind::TestFile) | Err(_) => None,
         };
-        let is_endless = matches!(kind, Ok(kind) if has_nowayout(kind, &wanted.device));
-        let device = match kind.and_then(|kind| open_device(kind, wanted, &mut dog)) {
+        let is_nowayout = matches!(kind, Ok(kind) if has_nowayout(kind, &settings.device));
+        let device = match kind.and_then(|kind| open_device(kind, settings, &mut status)) {
             Ok(device) => Some(device),
             Err(why) => {
-                tracing::error!("the watchdog {} is not armed: {why}", dog.device);
-                dog.timeout_ms = 0;
-                dog.why = Some(why);
+                tracing::error!("the watchdog {} is not armed: {why}", status.device);
+                status.timeout_ms = 0;
+                status.why = Some(why);
                 None
             }
         };
-        let devices = wanted.slots.devices.iter();
+        let devices = settings.slots.devices.iter();
         let devices: Vec<String> = devices.map(|it| it.display().to_string()).collect();
-        let counted_on = sbd_poller::were_read_since_boot(&wanted.slots);
+        let relied_on = sbd_poller::were_read_since_boot(&settings.slots);
         let mut watchdog = Self {
-            is_endless: device.is_some() && is_endless,
+            is_nowayout: device.is_some() && is_nowayout,
             device,
-            sight: SbdState::new(now, &devices, dog.timeout_ms, counted_on),
-            watchers: None,
-            dog,
-            fed_at: now,
+            sbd: SbdState::new(now, &devices, status.timeout_ms, relied_on),
+            pollers: None,
+            status,
+            keepalive_at: now,
             sysrq,
-            ends: false,
+            is_self_fencing: false,
         };
         if !devices.is_empty() {
-            match SlotPollers::start(&wanted.slots) {
-                Ok(watchers) => watchdog.watchers = Some(watchers),
+            match SlotPollers::start(&settings.slots) {
+                Ok(pollers) => watchdog.pollers = Some(pollers),
                 Err(e) => tracing::error!("failed to start polling this node's SBD slots: {e}"),
             }
         }
@@ -152,9 +152,9 @@ impl Watchdog {
                 identity,
                 timeout_ms,
                 ..
-            } = &watchdog.dog;
+            } = &watchdog.status;
             tracing::info!("the watchdog {device} ({identity}) is armed: {timeout_ms} ms");
-            if watchdog.is_endless {
+            if watchdog.is_nowayout {
                 tracing::warn!(
                     "{device} cannot be disarmed (nowayout), so the guard sends keepalives for as \
                      long as the machine is up, even without a daemon"
@@ -166,57 +166,57 @@ impl Watchdog {
                     "{device} is a software watchdog: it does not help when the kernel hangs"
                 );
             }
-            watchdog.feed(now);
+            watchdog.send_keepalive(now);
         }
         watchdog
     }
 
     /// Whether the watchdog needs keepalives for as long as the machine is up.
     pub(super) fn is_nowayout(&self) -> bool {
-        self.is_endless
+        self.is_nowayout
     }
 
     /// Whether the machine is self-fencing.
     pub(super) fn is_self_fencing(&self) -> bool {
-        self.ends
+        self.is_self_fencing
     }
 
     /// Returns the current status of the watchdog and the disks.
     pub(super) fn status(&mut self, now: Mono) -> WatchdogStatus {
         WatchdogStatus {
-            disks: self.sight.disks(now),
-            ..self.dog.clone()
+            disks: self.sbd.disks(now),
+            ..self.status.clone()
         }
     }
 
     /// Returns a descriptor that becomes readable when a poison pill arrives.
     pub(super) fn wakeup_fd(&self) -> Option<BorrowedFd<'_>> {
-        self.watchers.as_ref().map(SlotPollers::wakeup_fd)
+        self.pollers.as_ref().map(SlotPollers::wakeup_fd)
     }
 
     /// Processes the poll results of the disks, and self-fences on a poison pill.
     pub(super) fn process_disk_polls(&mut self, now: Mono) {
-        let Some(watchers) = &mut self.watchers else {
+        let Some(pollers) = &mut self.pollers else {
             return;
         };
-        watchers
+        pollers
             .drain_results()
-            .for_each(|look| self.sight.record_poll(look));
-        self.sight.disks(now);
-        if let Some(end) = self.sight.self_fence_action()
-            && !self.ends
+            .for_each(|result| self.sbd.record_poll(result));
+        self.sbd.disks(now);
+        if let Some(action) = self.sbd.self_fence_action()
+            && !self.is_self_fencing
         {
-            self.ends = true;
-            tracing::error!("this machine is fenced by a shared disk: {end:?}");
-            self.self_fence(now, end);
+            self.is_self_fencing = true;
+            tracing::error!("this machine is fenced by a shared disk: {action:?}");
+            self.self_fence(now, action);
         }
     }
 
     /// Resets the machine, as an expired watchdog would. Does nothing without a watchdog, since
     /// peers do not expect a reset then.
     pub(super) fn reset(&mut self, now: Mono) {
-        if self.device.is_some() && !self.ends {
-            self.ends = true;
+        if self.device.is_some() && !self.is_self_fencing {
+            self.is_self_fencing = true;
             tracing::error!("this machine is fenced by its watchdog");
             self.self_fence(now, SelfFenceAction::Reset);
         }
@@ -230,7 +230,7 @@ impl Watchdog {
                 if let Err(e) = overwrite_file(file, &text) {
                     tracing::error!(
                         "failed to write the reset request to {}: {e}",
-                        self.dog.device
+                        self.status.device
                     );
                 }
             }
@@ -246,7 +246,7 @@ impl Watchdog {
         }
         if let Some(sysrq) = self.sysrq.take() {
             // No later than the watchdog would fire.
-            let grace_ms = self.fed_at.plus(self.dog.timeout_ms).since(now);
+            let grace_ms = self.keepalive_at.plus(self.status.timeout_ms).since(now);
             let grace_ms = if self.device.is_some() {
                 grace_ms
             } else {
@@ -258,52 +258,55 @@ impl Watchdog {
 
     /// Records a clean daemon shutdown.
     pub(super) fn record_clean_shutdown(&mut self) {
-        self.sight.record_clean_shutdown();
+        self.sbd.record_clean_shutdown();
     }
 
     /// Whether the machine is not self-fencing and cannot have missed a poison pill.
     pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
-        !self.ends && self.sight.may_keep_running(now, heard)
+        !self.is_self_fencing && self.sbd.may_keep_running(now, heard)
     }
 
     /// Returns when the next keepalive is due, or `None` if the watchdog is not armed.
     pub(super) fn next_keepalive_at(&self) -> Option<Mono> {
         self.device.as_ref()?;
-        Some(self.fed_at.plus((self.dog.timeout_ms / 4).min(1_000)))
+        Some(
+            self.keepalive_at
+                .plus((self.status.timeout_ms / 4).min(1_000)),
+        )
     }
 
     /// Sends a keepalive if one is due.
     pub(super) fn feed_if_due(&mut self, now: Mono) {
         if self.next_keepalive_at().is_some_and(|at| now >= at) {
-            self.feed(now);
+            self.send_keepalive(now);
         }
     }
 
-    fn feed(&mut self, now: Mono) {
-        let gap_ms = now.since(self.fed_at);
-        let fed = match &mut self.device {
+    fn send_keepalive(&mut self, now: Mono) {
+        let gap_ms = now.since(self.keepalive_at);
+        let sent = match &mut self.device {
             None => return,
             Some(Device::Kernel(device)) => device.keep_alive().map_err(std::io::Error::from),
             Some(Device::File(file)) => {
-                let ms = self.dog.timeout_ms;
+                let ms = self.status.timeout_ms;
                 overwrite_file(file, &format!("timeout_ms={ms} fed_at={}\n", now.0))
             }
         };
-        if let Err(e) = fed {
+        if let Err(e) = sent {
             tracing::error!(
                 "failed to send keepalive to watchdog {}: {e}",
-                self.dog.device
+                self.status.device
             );
             return;
         }
-        self.fed_at = now;
-        self.dog.longest_gap_ms = self.dog.longest_gap_ms.max(gap_ms);
-        if gap_ms * 2 > self.dog.timeout_ms {
-            self.dog.near_misses += 1;
+        self.keepalive_at = now;
+        self.status.longest_gap_ms = self.status.longest_gap_ms.max(gap_ms);
+        if gap_ms * 2 > self.status.timeout_ms {
+            self.status.near_misses += 1;
             tracing::warn!(
                 "keepalive for watchdog {} was sent after {gap_ms} ms; its timeout is {} ms",
-                self.dog.device,
-                self.dog.timeout_ms
+                self.status.device,
+                self.status.timeout_ms
             );
         }
     }
@@ -316,27 +319,27 @@ impl Watchdog {
             Some(Device::File(file)) => overwrite_file(file, "closed\n"),
         };
         if let Err(e) = closed {
-            tracing::error!("failed to disarm watchdog {}: {e}", self.dog.device);
+            tracing::error!("failed to disarm watchdog {}: {e}", self.status.device);
         }
     }
 }
 
 fn open_device(
     kind: DeviceKind,
-    wanted: &WatchdogSettings,
-    dog: &mut WatchdogStatus,
+    settings: &WatchdogSettings,
+    status: &mut WatchdogStatus,
 ) -> Result<Device, String> {
-    dog.timeout_ms = wanted
+    status.timeout_ms = settings
         .timeout_ms
-        .max(sbd_poller::watchdog_timeout_ms(&wanted.slots));
-    if dog.timeout_ms > wanted.timeout_ms {
-        let timeout_ms = dog.timeout_ms;
+        .max(sbd_poller::watchdog_timeout_ms(&settings.slots));
+    if status.timeout_ms > settings.timeout_ms {
+        let timeout_ms = status.timeout_ms;
         tracing::info!("using the watchdog timeout of the shared disks: {timeout_ms} ms");
     }
     let DeviceKind::Kernel(id) = kind else {
-        dog.identity = "a file in place of a watchdog".into();
-        dog.is_test_file = true;
-        return open_test_file(&wanted.device)
+        status.identity = "a file in place of a watchdog".into();
+        status.is_test_file = true;
+        return open_test_file(&settings.device)
             .map(Device::File)
             .map_err(|e| e.to_string());
     };
@@ -345,8 +348,8 @@ fn open_device(
         Some(id) => watchdog_device::Watchdog::new_by_id(id),
     };
     let mut device = device.map_err(|e| e.to_string())?;
-    let can = |option| device.is_option_supported(&option).unwrap_or(false);
-    if can(OptionFlags::AlarmOnly) {
+    let supports = |option| device.is_option_supported(&option).unwrap_or(false);
+    if supports(OptionFlags::AlarmOnly) {
         let _ = device.magic_close();
         return Err(
             "it only raises an alarm and does not reset the machine; set another device in \
@@ -354,21 +357,21 @@ fn open_device(
                 .into(),
         );
     }
-    if !can(OptionFlags::MagicClose) {
+    if !supports(OptionFlags::MagicClose) {
         tracing::warn!(
             "watchdog {} is disarmed whenever the guard exits, so the node is unprotected if the \
              guard is killed",
-            wanted.device.display()
+            settings.device.display()
         );
     }
-    let seconds = dog.timeout_ms.div_ceil(1_000).max(1);
+    let seconds = status.timeout_ms.div_ceil(1_000).max(1);
     let set = device.set_timeout(i32::try_from(seconds).unwrap_or(i32::MAX));
     // If the timeout cannot be set, use the driver's own.
     match set.or_else(|_| device.get_timeout()) {
         Ok(seconds) if seconds > 0 => {
-            dog.timeout_ms = u64::from(seconds.unsigned_abs()) * 1_000;
+            status.timeout_ms = u64::from(seconds.unsigned_abs()) * 1_000;
             let identity = device.get_driver_identity().unwrap_or_default();
-            dog.identity = identity.trim_end_matches('\0').to_owned();
+            status.identity = identity.trim_end_matches('\0').to_owned();
             Ok(Device::Kernel(device))
         }
         other => {
@@ -432,8 +435,8 @@ fn overwrite_file(file: &mut File, text: &str) -> std::io::Result<()> {
 #[derive(Debug, Default)]
 pub struct CachedWatchdogStatus {
     configured: bool,
-    looked_at: Option<Mono>,
-    dog: Option<WatchdogStatus>,
+    polled_at: Option<Mono>,
+    status: Option<WatchdogStatus>,
     warned: Option<String>,
 }
 
@@ -450,34 +453,37 @@ impl CachedWatchdogStatus {
     }
 
     /// Polls the guard if that is due. Returns true if the status changed.
-    pub fn look(&mut self, now: Mono, feeder: &Mutex<GuardClient>) -> bool {
+    pub fn look(&mut self, now: Mono, guard_client: &Mutex<GuardClient>) -> bool {
         let due = self
-            .looked_at
+            .polled_at
             .is_none_or(|at| now.since(at) >= POLL_INTERVAL_MS);
         if !self.configured || !due {
             return false;
         }
-        self.looked_at = Some(now);
-        let dog = feeder.lock().expect("lock is not poisoned").watchdog();
-        let changed = dog != self.dog;
-        self.dog = dog;
+        self.polled_at = Some(now);
+        let status = guard_client
+            .lock()
+            .expect("lock is not poisoned")
+            .watchdog();
+        let changed = status != self.status;
+        self.status = status;
         changed
     }
 
     /// Returns the watchdog timeout, or 0 if no watchdog is armed.
     pub fn armed_ms(&self) -> u64 {
-        self.dog.as_ref().map_or(0, |dog| dog.timeout_ms)
+        self.status.as_ref().map_or(0, |status| status.timeout_ms)
     }
 
     /// Returns the shared disks through which this node can be fenced.
     pub fn disks(&self) -> Disks {
-        let obeyed = self.dog.as_ref().and_then(|dog| dog.obeys().ok());
-        obeyed.unwrap_or(Disks::NONE)
+        let fenceable = self.status.as_ref().and_then(|status| status.obeys().ok());
+        fenceable.unwrap_or(Disks::NONE)
     }
 
     /// Returns the status that the guard last reported.
     pub fn state(&self) -> Option<WatchdogStatus> {
-        self.dog.clone()
+        self.status.clone()
     }
 
     /// Warns once if `stonith-watchdog-timeout` does not fit this node's watchdog.
@@ -485,14 +491,14 @@ impl CachedWatchdogStatus {
     pub fn compare(&mut self, cib: &Cib, name: &NodeName) {
         let own_ms = self.armed_ms();
         let text = options::value(cib, "stonith-watchdog-timeout").unwrap_or_default();
-        let wanted_ms = span::ms_or_zero(Some(text));
-        let warning = if wanted_ms > 0 && own_ms == 0 {
+        let option_ms = span::ms_or_zero(Some(text));
+        let warning = if option_ms > 0 && own_ms == 0 {
             Some(format!(
                 "stonith-watchdog-timeout is {text}, but {name} has no armed watchdog, so \
                  watchdog fencing does not apply to it; configure one in its \
                  /etc/systole/systole.toml: [watchdog] device = \"/dev/watchdog\""
             ))
-        } else if wanted_ms > 0 && wanted_ms < own_ms {
+        } else if option_ms > 0 && option_ms < own_ms {
             Some(format!(
                 "stonith-watchdog-timeout is {text}, but the watchdog of {name} takes {own_ms} \
                  ms, so the cluster waits that long instead; set the option to at least twice that"
@@ -527,24 +533,24 @@ mod tests {
     #[test]
     fn counts_late_keepalives_and_disarms_on_clean_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let wanted = WatchdogSettings {
+        let settings = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 2_000,
             ..WatchdogSettings::default()
         };
-        let text = || std::fs::read_to_string(&wanted.device).expect("it is there");
-        let mut watchdog = Watchdog::arm(&wanted, Mono(1_000));
+        let text = || std::fs::read_to_string(&settings.device).expect("it is there");
+        let mut watchdog = Watchdog::arm(&settings, Mono(1_000));
         assert_eq!(text(), "timeout_ms=2000 fed_at=1000\n");
         watchdog.feed_if_due(Mono(1_499));
         assert_eq!(text(), "timeout_ms=2000 fed_at=1000\n");
         watchdog.feed_if_due(Mono(1_500));
         assert_eq!(
-            (watchdog.dog.near_misses, watchdog.dog.longest_gap_ms),
+            (watchdog.status.near_misses, watchdog.status.longest_gap_ms),
             (0, 500)
         );
         watchdog.feed_if_due(Mono(2_600));
         assert_eq!(
-            (watchdog.dog.near_misses, watchdog.dog.longest_gap_ms),
+            (watchdog.status.near_misses, watchdog.status.longest_gap_ms),
             (1, 1_100)
         );
         assert_eq!(text(), "timeout_ms=2000 fed_at=2600\n");
@@ -558,8 +564,11 @@ mod tests {
             },
             Mono(1),
         );
-        assert_eq!((none.dog.timeout_ms, none.next_keepalive_at()), (0, None));
-        assert!(none.dog.why.is_some());
+        assert_eq!(
+            (none.status.timeout_ms, none.next_keepalive_at()),
+            (0, None)
+        );
+        assert!(none.status.why.is_some());
     }
 
     #[test]

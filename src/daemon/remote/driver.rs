@@ -35,14 +35,14 @@ pub(crate) struct Settings {
     pub(crate) keys: Keyring,
     pub(crate) certificates: Arc<CertificateManager>,
     pub(crate) containers: Arc<ContainerEnrollment>,
-    pub(crate) teller: CoordinatorNotifier,
-    pub(crate) newest: Arc<AtomicU64>,
+    pub(crate) notifier: CoordinatorNotifier,
+    pub(crate) highest_term: Arc<AtomicU64>,
     pub(crate) executor: executor::driver::Handle,
     pub(crate) attributes: attributes::driver::Handle,
     /// Channel to the daemon's main loop.
-    pub(crate) asks: mpsc::UnboundedSender<RouterRequest>,
+    pub(crate) router_requests: mpsc::UnboundedSender<RouterRequest>,
     /// Channel to the handler of forwarded client requests.
-    pub(crate) asked: mpsc::UnboundedSender<ForwardedRequest>,
+    pub(crate) forwarded_requests: mpsc::UnboundedSender<ForwardedRequest>,
 }
 
 /// Handle to this member's remote connections.
@@ -54,18 +54,18 @@ pub(crate) struct RemoteConnections {
 #[derive(Debug)]
 enum Input {
     Task(RunId, Box<OperationCommand>),
-    Called(
+    Connected(
         RscId,
         AttemptId,
         Result<RemoteChannel<FromRemote, ToRemote>, String>,
     ),
-    Said(RscId, AttemptId, Result<FromRemote, String>),
-    Entered(RscId, AttemptId, Result<(), String>),
+    Message(RscId, AttemptId, Result<FromRemote, String>),
+    Recorded(RscId, AttemptId, Result<(), String>),
     Broken(RscId, AttemptId, String),
     Command(NodeName, Box<Command>, oneshot::Sender<bool>),
     Write(RemoteReports),
     TermSeen(Term),
-    Alone,
+    Isolated,
 }
 
 impl RemoteConnections {
@@ -73,13 +73,13 @@ impl RemoteConnections {
     /// have in flight.
     pub(crate) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
-        let shell = Driver {
+        let driver = Driver {
             settings,
             inputs: inputs.clone(),
-            links: BTreeMap::new(),
-            alone: watch::Sender::new(0),
+            connections: BTreeMap::new(),
+            isolations: watch::Sender::new(0),
         };
-        tokio::spawn(shell.run(inbox));
+        tokio::spawn(driver.run(inbox));
         Self { inputs }
     }
 
@@ -89,20 +89,20 @@ impl RemoteConnections {
     }
 
     /// Runs an operation on a connection resource. Its result goes to the executor.
-    pub(crate) fn run_operation(&self, run: RunId, order: Box<OperationCommand>) {
-        self.send_input(Input::Task(run, order));
+    pub(crate) fn run_operation(&self, run: RunId, operation: Box<OperationCommand>) {
+        self.send_input(Input::Task(run, operation));
     }
 
     /// Sends a command to a remote node. Returns false if this member has no connection to it.
     pub(crate) async fn send_command(&self, node: &NodeName, command: Command) -> bool {
-        let (answer, answered) = oneshot::channel();
-        self.send_input(Input::Command(node.clone(), Box::new(command), answer));
-        answered.await.unwrap_or(false)
+        let (reply, result) = oneshot::channel();
+        self.send_input(Input::Command(node.clone(), Box::new(command), reply));
+        result.await.unwrap_or(false)
     }
 
     /// Writes a remote node's reports to the CIB on its behalf.
-    pub(crate) fn write_reports(&self, told: RemoteReports) {
-        self.send_input(Input::Write(told));
+    pub(crate) fn write_reports(&self, batch: RemoteReports) {
+        self.send_input(Input::Write(batch));
     }
 
     /// Forwards a newer Raft term to the remote nodes.
@@ -113,7 +113,7 @@ impl RemoteConnections {
     /// Drops all connections because this member is isolated. Resources on remote nodes keep
     /// running: the majority reconnects from another node, and this member would only interfere.
     pub(crate) fn disconnect_all(&self) {
-        self.send_input(Input::Alone);
+        self.send_input(Input::Isolated);
     }
 }
 
@@ -121,7 +121,7 @@ impl RemoteConnections {
 #[derive(Default)]
 struct RemoteConnection {
     machine: Machine,
-    line: Option<OpenConnection>,
+    connection: Option<OpenConnection>,
 }
 
 struct OpenConnection {
@@ -130,13 +130,13 @@ struct OpenConnection {
     /// Channel to the connection's writer, once the remote node has accepted the connection.
     reports: Option<mpsc::UnboundedSender<(u64, Vec<Report>)>>,
     /// Whether the remote node requested a graceful shutdown.
-    leaves: bool,
+    is_leaving: bool,
     /// The trusted CAs last sent to the remote node.
     trusted: Vec<String>,
     /// The remote node's current certificate.
-    shown: Option<RemoteCertificateInfo>,
+    certificate: Option<RemoteCertificateInfo>,
     /// When it was last asked to renew its certificate.
-    told: Option<Mono>,
+    renewal_requested_at: Option<Mono>,
 }
 
 /// Interval between certificate checks.
@@ -149,16 +149,19 @@ const ENROLLMENT_DELAY: Duration = Duration::from_millis(100);
 struct Driver {
     settings: Settings,
     inputs: mpsc::UnboundedSender<Input>,
-    links: BTreeMap<RscId, RemoteConnection>,
-    alone: watch::Sender<u64>,
+    connections: BTreeMap<RscId, RemoteConnection>,
+    isolations: watch::Sender<u64>,
 }
 
 impl Driver {
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Input>) {
-        let mut look = tokio::time::interval(CERTIFICATE_CHECK_INTERVAL);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut interval = tokio::time::interval(CERTIFICATE_CHECK_INTERVAL);
+        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            let wakes = self.links.values().filter_map(|it| it.machine.next_wake());
+            let wakes = self
+                .connections
+                .values()
+                .filter_map(|it| it.machine.next_wake());
             let wake = wakes.min().map(|at| at.wait_from(Mono::now()));
             let input = tokio::select! {
                 input = inbox.recv() => match input {
@@ -166,7 +169,7 @@ impl Driver {
                     None => return,
                 },
                 () = sleep_or_pending(wake) => None,
-                _ = look.tick() => {
+                _ = interval.tick() => {
                     self.renew_certificates();
                     continue;
                 }
@@ -174,7 +177,7 @@ impl Driver {
             match input {
                 Some(input) => self.handle_input(input).await,
                 None => {
-                    for rsc in self.links.keys().cloned().collect::<Vec<_>>() {
+                    for rsc in self.connections.keys().cloned().collect::<Vec<_>>() {
                         self.step(&rsc, Event::Tick).await;
                     }
                 }
@@ -184,25 +187,29 @@ impl Driver {
 
     async fn handle_input(&mut self, input: Input) {
         match input {
-            Input::Task(run, order) => {
-                let task = ConnectionTask::from_command(run, &order);
-                self.step(&order.op.rsc, Event::Task(task)).await;
+            Input::Task(run, operation) => {
+                let task = ConnectionTask::from_command(run, &operation);
+                self.step(&operation.op.rsc, Event::Task(task)).await;
             }
-            Input::Called(rsc, attempt, Ok(line)) => self.on_connected(&rsc, attempt, line).await,
-            Input::Called(rsc, attempt, Err(why)) => {
+            Input::Connected(rsc, attempt, Ok(channel)) => {
+                self.on_connected(&rsc, attempt, channel).await
+            }
+            Input::Connected(rsc, attempt, Err(why)) => {
                 self.step(&rsc, Event::Failed(attempt, why)).await;
             }
-            Input::Said(rsc, attempt, Ok(word)) => self.on_message(&rsc, attempt, word).await,
-            Input::Said(rsc, attempt, Err(why)) | Input::Broken(rsc, attempt, why) => {
+            Input::Message(rsc, attempt, Ok(message)) => {
+                self.on_message(&rsc, attempt, message).await
+            }
+            Input::Message(rsc, attempt, Err(why)) | Input::Broken(rsc, attempt, why) => {
                 self.step(&rsc, Event::Lost(attempt, why)).await;
             }
-            Input::Entered(rsc, attempt, result) => {
-                self.step(&rsc, Event::Entered(attempt, result)).await;
+            Input::Recorded(rsc, attempt, result) => {
+                self.step(&rsc, Event::Recorded(attempt, result)).await;
             }
-            Input::Command(node, command, answer) => {
-                if let Command::Execute(order) = &*command
-                    && order.op.task == Verb::Start
-                    && mounts_authkey(&order.params)
+            Input::Command(node, command, reply) => {
+                if let Command::Execute(operation) = &*command
+                    && operation.op.task == Verb::Start
+                    && mounts_authkey(&operation.params)
                 {
                     match self.settings.containers.authkey() {
                         Ok(text) => drop(self.send_message(&node, ToRemote::Authkey(text)).await),
@@ -213,13 +220,13 @@ impl Driver {
                 }
                 let sent = self.send_message(&node, ToRemote::Execute(command)).await;
                 // The caller is gone; retrying is its responsibility.
-                let _ = answer.send(sent);
+                let _ = reply.send(sent);
             }
-            Input::Write(told) => {
-                let line = self.open_connection_for(&told.node, told.attempt);
-                if let Some(reports) = line.and_then(|line| line.reports.as_ref()) {
+            Input::Write(batch) => {
+                let channel = self.open_connection_for(&batch.node, batch.attempt);
+                if let Some(reports) = channel.and_then(|channel| channel.reports.as_ref()) {
                     // A writer that has exited has already reported why.
-                    let _ = reports.send((told.number, told.reports));
+                    let _ = reports.send((batch.number, batch.reports));
                 }
             }
             Input::TermSeen(term) => {
@@ -227,12 +234,14 @@ impl Driver {
                     self.send_message(&node, ToRemote::TermSeen(term)).await;
                 }
             }
-            Input::Alone => {
-                self.alone.send_modify(|times| *times += 1);
+            Input::Isolated => {
+                self.isolations.send_modify(|times| *times += 1);
                 for node in self.connected_nodes() {
                     let rsc = RscId::from(node.as_str());
-                    let Some(attempt) =
-                        self.links.get(&rsc).and_then(|it| it.machine.established())
+                    let Some(attempt) = self
+                        .connections
+                        .get(&rsc)
+                        .and_then(|it| it.machine.established())
                     else {
                         continue;
                     };
@@ -246,35 +255,45 @@ impl Driver {
     /// Sends CA updates and renewal requests to remote nodes when they are due.
     fn renew_certificates(&mut self) {
         let trusted: Vec<String> = self.settings.keys.trusted().into_values().collect();
-        for link in self.links.values_mut() {
-            let Some(line) = link.line.as_mut().filter(|line| line.reports.is_some()) else {
+        for remote in self.connections.values_mut() {
+            let Some(connection) = remote
+                .connection
+                .as_mut()
+                .filter(|connection| connection.reports.is_some())
+            else {
                 continue;
             };
             // If the queue is full, the next check retries.
-            if line.trusted != trusted
-                && line.out.try_send(ToRemote::Trust(trusted.clone())).is_ok()
+            if connection.trusted != trusted
+                && connection
+                    .out
+                    .try_send(ToRemote::Trust(trusted.clone()))
+                    .is_ok()
             {
-                line.trusted.clone_from(&trusted);
+                connection.trusted.clone_from(&trusted);
             }
             let now = Mono::now();
-            let waits = line.told.is_some_and(|at| now.since(at) < RENEWAL_RETRY_MS);
-            let due =
-                |shown: &RemoteCertificateInfo| self.settings.certificates.remote_is_due(shown);
-            if !waits
-                && line.shown.as_ref().is_some_and(due)
-                && line.out.try_send(ToRemote::Renew).is_ok()
+            let is_pending = connection
+                .renewal_requested_at
+                .is_some_and(|at| now.since(at) < RENEWAL_RETRY_MS);
+            let due = |certificate: &RemoteCertificateInfo| {
+                self.settings.certificates.remote_is_due(certificate)
+            };
+            if !is_pending
+                && connection.certificate.as_ref().is_some_and(due)
+                && connection.out.try_send(ToRemote::Renew).is_ok()
             {
-                line.told = Some(now);
+                connection.renewal_requested_at = Some(now);
             }
         }
     }
 
-    fn sign_certificate(&self, node: &NodeName, request: &[u8], line: &mpsc::Sender<ToRemote>) {
+    fn sign_certificate(&self, node: &NodeName, request: &[u8], sender: &mpsc::Sender<ToRemote>) {
         match self.settings.certificates.sign_remote(request, node) {
             Ok(pem) => {
                 // A connection with a full queue is about to be lost; the request is repeated on
                 // the next one.
-                let _ = line.try_send(ToRemote::Certificate(pem));
+                let _ = sender.try_send(ToRemote::Certificate(pem));
             }
             Err(why) => {
                 tracing::warn!("failed to sign a new certificate for remote node {node}: {why}")
@@ -284,7 +303,7 @@ impl Driver {
 
     fn connected_nodes(&self) -> Vec<NodeName> {
         let up = self
-            .links
+            .connections
             .iter()
             .filter(|(_, it)| it.machine.established().is_some());
         up.map(|(rsc, _)| NodeName::from(rsc.as_str())).collect()
@@ -293,21 +312,28 @@ impl Driver {
     /// Returns the connection of this attempt, if it is still open. A connection resource has the
     /// name of its remote node.
     fn open_connection_for(&self, node: &NodeName, attempt: AttemptId) -> Option<&OpenConnection> {
-        let link = self.links.get(&RscId::from(node.as_str()))?;
-        link.line.as_ref().filter(|line| line.attempt == attempt)
+        let remote = self.connections.get(&RscId::from(node.as_str()))?;
+        remote
+            .connection
+            .as_ref()
+            .filter(|connection| connection.attempt == attempt)
     }
 
     /// Sends a message to a connected remote node. If its queue is full, the connection counts as
     /// lost, so that later work does not block on it.
-    async fn send_message(&mut self, node: &NodeName, word: ToRemote) -> bool {
+    async fn send_message(&mut self, node: &NodeName, message: ToRemote) -> bool {
         let rsc = RscId::from(node.as_str());
-        let Some(attempt) = self.links.get(&rsc).and_then(|it| it.machine.established()) else {
+        let Some(attempt) = self
+            .connections
+            .get(&rsc)
+            .and_then(|it| it.machine.established())
+        else {
             return false;
         };
-        let Some(line) = self.open_connection_for(node, attempt) else {
+        let Some(connection) = self.open_connection_for(node, attempt) else {
             return false;
         };
-        if line.out.try_send(word).is_ok() {
+        if connection.out.try_send(message).is_ok() {
             return true;
         }
         // Queue the event: the state machine must not be stepped re-entrantly.
@@ -320,26 +346,29 @@ impl Driver {
         &mut self,
         rsc: &RscId,
         attempt: AttemptId,
-        line: RemoteChannel<FromRemote, ToRemote>,
+        channel: RemoteChannel<FromRemote, ToRemote>,
     ) {
-        let Some(link) = self.links.get_mut(rsc) else {
+        let Some(remote) = self.connections.get_mut(rsc) else {
             return;
         };
-        let RemoteChannel { mut words, out } = line;
-        link.line = Some(OpenConnection {
+        let RemoteChannel {
+            words: mut messages,
+            out,
+        } = channel;
+        remote.connection = Some(OpenConnection {
             attempt,
             out,
             reports: None,
-            leaves: false,
+            is_leaving: false,
             trusted: Vec::new(),
-            shown: None,
-            told: None,
+            certificate: None,
+            renewal_requested_at: None,
         });
         let (inputs, name) = (self.inputs.clone(), rsc.clone());
         tokio::spawn(async move {
-            while let Some(word) = words.recv().await {
+            while let Some(message) = messages.recv().await {
                 if inputs
-                    .send(Input::Said(name.clone(), attempt, word))
+                    .send(Input::Message(name.clone(), attempt, message))
                     .is_err()
                 {
                     return;
@@ -349,43 +378,54 @@ impl Driver {
         self.step(rsc, Event::Connected(attempt)).await;
     }
 
-    async fn on_message(&mut self, rsc: &RscId, attempt: AttemptId, word: FromRemote) {
+    async fn on_message(&mut self, rsc: &RscId, attempt: AttemptId, message: FromRemote) {
         let node = NodeName::from(rsc.as_str());
-        let line = self.links.get_mut(rsc).and_then(|it| it.line.as_mut());
-        let Some(line) = line.filter(|line| line.attempt == attempt) else {
+        let connection = self
+            .connections
+            .get_mut(rsc)
+            .and_then(|it| it.connection.as_mut());
+        let Some(connection) = connection.filter(|connection| connection.attempt == attempt) else {
             return;
         };
-        match word {
-            FromRemote::Welcome { life } => self.step(rsc, Event::Welcomed(attempt, life)).await,
+        match message {
+            FromRemote::Welcome { life: incarnation } => {
+                self.step(rsc, Event::Accepted(attempt, incarnation)).await
+            }
             FromRemote::Replaced { by } => self.step(rsc, Event::Replaced(attempt, by)).await,
-            FromRemote::Poked(number) => self.step(rsc, Event::Poked(attempt, number)).await,
+            FromRemote::Poked(number) => self.step(rsc, Event::Pong(attempt, number)).await,
             FromRemote::Reports(number, reports) => {
-                let told = RemoteReports {
+                let batch = RemoteReports {
                     node,
                     attempt,
                     number,
                     reports,
                 };
                 // A closed channel means that the daemon is shutting down.
-                let _ = self.settings.asks.send(RouterRequest::Remote(told));
+                let _ = self
+                    .settings
+                    .router_requests
+                    .send(RouterRequest::Remote(batch));
             }
             FromRemote::Ask(number, caller, request) => {
-                let asked = ForwardedRequest {
+                let forwarded = ForwardedRequest {
                     node,
                     number,
                     caller,
                     request: *request,
-                    line: line.out.clone(),
+                    sender: connection.out.clone(),
                 };
-                let _ = self.settings.asked.send(asked);
+                let _ = self.settings.forwarded_requests.send(forwarded);
             }
-            FromRemote::Shows(shown) => (line.shown, line.told) = (Some(shown), None),
+            FromRemote::Shows(certificate) => {
+                (connection.certificate, connection.renewal_requested_at) =
+                    (Some(certificate), None)
+            }
             FromRemote::Sign(request) => {
-                let out = line.out.clone();
+                let out = connection.out.clone();
                 self.sign_certificate(&node, &request, &out);
             }
             FromRemote::Leaving => {
-                line.leaves = true;
+                connection.is_leaving = true;
                 tracing::info!("remote node {node} requested a graceful shutdown");
                 self.request_shutdown(node);
             }
@@ -413,8 +453,8 @@ impl Driver {
 
     async fn step(&mut self, rsc: &RscId, event: Event) {
         let mut effects = Vec::new();
-        let link = self.links.entry(rsc.clone()).or_default();
-        link.machine.step(Mono::now(), event, &mut effects);
+        let remote = self.connections.entry(rsc.clone()).or_default();
+        remote.machine.step(Mono::now(), event, &mut effects);
         for effect in effects {
             self.perform_effect(rsc, effect).await;
         }
@@ -423,39 +463,41 @@ impl Driver {
     async fn perform_effect(&mut self, rsc: &RscId, effect: Effect) {
         let node = NodeName::from(rsc.as_str());
         match effect {
-            Effect::Call(attempt, target) => self.connect(rsc.clone(), attempt, target),
-            Effect::Greet(attempt, stamp) => {
+            Effect::Connect(attempt, target) => self.connect(rsc.clone(), attempt, target),
+            Effect::SendHello(attempt, stamp) => {
                 let hello = ToRemote::Hello {
                     host: self.settings.name.clone(),
                     stamp,
                     term: Term(
                         self.settings
-                            .newest
+                            .highest_term
                             .load(std::sync::atomic::Ordering::Acquire),
                     ),
                     trusted: self.settings.keys.trusted().into_values().collect(),
                 };
-                if let Some(line) = self.open_connection_for(&node, attempt) {
+                if let Some(connection) = self.open_connection_for(&node, attempt) {
                     // The queue always has room for the first message.
-                    let _ = line.out.try_send(hello);
+                    let _ = connection.out.try_send(hello);
                 }
             }
-            Effect::Enter(attempt, stamp, life) => self.record_connect(rsc, attempt, stamp, life),
-            Effect::HangUp(attempt) => self.disconnect(rsc, attempt),
-            Effect::Leave(stamp) => self.record_disconnect(node, stamp),
-            Effect::Poke(attempt, number) => {
-                if let Some(line) = self.open_connection_for(&node, attempt) {
+            Effect::RecordConnect(attempt, stamp, incarnation) => {
+                self.record_connect(rsc, attempt, stamp, incarnation)
+            }
+            Effect::Disconnect(attempt) => self.disconnect(rsc, attempt),
+            Effect::RecordDisconnect(stamp) => self.record_disconnect(node, stamp),
+            Effect::Ping(attempt, number) => {
+                if let Some(connection) = self.open_connection_for(&node, attempt) {
                     // If the ping cannot be sent, the monitor times out.
-                    let _ = line.out.try_send(ToRemote::Poke(number));
+                    let _ = connection.out.try_send(ToRemote::Poke(number));
                 }
             }
-            Effect::End(run, outcome) => {
+            Effect::Complete(run, outcome) => {
                 let ended = executor::Event::Ended(run, outcome);
                 self.settings.executor.send(ended).await;
             }
-            Effect::Look => {
-                let look = executor::Event::Look(rsc.clone());
-                self.settings.executor.send(look).await;
+            Effect::MonitorNow => {
+                let monitor = executor::Event::Look(rsc.clone());
+                self.settings.executor.send(monitor).await;
             }
         }
     }
@@ -469,52 +511,58 @@ impl Driver {
         tokio::spawn(async move {
             let server = (target.server.as_str(), target.port);
             let call = async || {
-                let line = rpc::call_remote(&keys, &name, server.0, server.1).await;
-                line.map_err(|e| e.to_string())
+                let channel = rpc::call_remote(&keys, &name, server.0, server.1).await;
+                channel.map_err(|e| e.to_string())
             };
-            let mut line = call().await;
-            if let (Err(_), Some(containers)) = (&line, containers) {
+            let mut channel = call().await;
+            if let (Err(_), Some(containers)) = (&channel, containers) {
                 match containers.enroll(&name, server).await {
                     Ok(true) => {
                         // Give it time to start listening with its new identity.
                         tokio::time::sleep(ENROLLMENT_DELAY).await;
-                        line = call().await;
+                        channel = call().await;
                     }
                     Ok(false) => {}
-                    Err(why) => line = Err(why),
+                    Err(why) => channel = Err(why),
                 }
             }
-            let _ = inputs.send(Input::Called(rsc, attempt, line));
+            let _ = inputs.send(Input::Connected(rsc, attempt, channel));
         });
     }
 
-    fn record_connect(&mut self, rsc: &RscId, attempt: AttemptId, stamp: CommandStamp, life: u64) {
-        let Some(link) = self.links.get_mut(rsc) else {
+    fn record_connect(
+        &mut self,
+        rsc: &RscId,
+        attempt: AttemptId,
+        stamp: CommandStamp,
+        incarnation: u64,
+    ) {
+        let Some(remote) = self.connections.get_mut(rsc) else {
             return;
         };
-        let line = link.line.as_mut();
-        let Some(line) = line.filter(|line| line.attempt == attempt) else {
+        let connection = remote.connection.as_mut();
+        let Some(connection) = connection.filter(|connection| connection.attempt == attempt) else {
             return;
         };
         let (reports, inbox) = mpsc::unbounded_channel();
-        line.reports = Some(reports);
+        connection.reports = Some(reports);
         let mut writer = ConnectionWriter {
             raft: self.settings.raft.clone(),
-            teller: self.settings.teller.clone(),
-            newest: Arc::clone(&self.settings.newest),
+            notifier: self.settings.notifier.clone(),
+            highest_term: Arc::clone(&self.settings.highest_term),
             host: self.settings.name.clone(),
             node: NodeName::from(rsc.as_str()),
             attempt,
             stamp,
-            line: line.out.clone(),
-            alone: self.alone.subscribe(),
+            sender: connection.out.clone(),
+            isolations: self.isolations.subscribe(),
         };
         let (inputs, rsc) = (self.inputs.clone(), rsc.clone());
         tokio::spawn(async move {
-            let entered = writer.record_connect(life).await;
-            let fine = entered.is_ok();
-            let _ = inputs.send(Input::Entered(rsc.clone(), attempt, entered));
-            if fine {
+            let recorded = writer.record_connect(incarnation).await;
+            let is_recorded = recorded.is_ok();
+            let _ = inputs.send(Input::Recorded(rsc.clone(), attempt, recorded));
+            if is_recorded {
                 let attempt = writer.attempt;
                 let why = writer.serve(inbox).await;
                 let _ = inputs.send(Input::Broken(rsc, attempt, why));
@@ -525,15 +573,18 @@ impl Driver {
     /// Sends the final message. The connection closes once the remote node has received it or is
     /// gone.
     fn disconnect(&mut self, rsc: &RscId, attempt: AttemptId) {
-        let Some(link) = self.links.get_mut(rsc) else {
+        let Some(remote) = self.connections.get_mut(rsc) else {
             return;
         };
-        let Some(line) = link.line.take_if(|line| line.attempt == attempt) else {
+        let Some(connection) = remote
+            .connection
+            .take_if(|connection| connection.attempt == attempt)
+        else {
             return;
         };
-        let leave = line.leaves;
+        let leave = connection.is_leaving;
         // If sending fails, the connection is lost, which has the same effect.
-        let _ = line.out.try_send(ToRemote::Bye { leave });
+        let _ = connection.out.try_send(ToRemote::Bye { leave });
         if leave {
             let node = NodeName::from(rsc.as_str());
             let attributes = self.settings.attributes.clone();

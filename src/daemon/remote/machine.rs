@@ -2,9 +2,9 @@
 //! responses are effects, and their results return as events.
 //!
 //! ```text
-//!   Idle ──start──► Calling ──line──► Greeting ──welcome──► Entering ──written──► Up
-//!    ▲                │ ▲ (retried until the operation times out)                  │
-//!    └──stop, loss────┴─┴──────────────────────────────────────────────────────────┘
+//!   Idle ──start──► Connecting ──accepted, and recorded in the CIB──► Up ──┬──► Broken (lost)
+//!    ▲               (retried until the operation times out)               └──► Replaced
+//!    └──stop, from any state
 //! ```
 //!
 //! A lost connection is reported immediately as a failed monitor; it is never reconnected
@@ -26,7 +26,7 @@ const RETRY_DELAY_MS: u64 = 500;
 pub(super) struct Machine {
     state: State,
     last: AttemptId,
-    next_poke: u64,
+    next_ping: u64,
 }
 
 #[derive(Debug, Default)]
@@ -35,12 +35,12 @@ enum State {
     Idle,
     /// The connection was lost unexpectedly.
     Broken(String),
-    Trying(PendingStart),
+    Connecting(PendingStart),
     Up(EstablishedConnection),
     /// The remote node has accepted a newer connection.
-    Taken {
+    Replaced {
         by: CommandStamp,
-        moving: bool,
+        is_migrating: bool,
     },
 }
 
@@ -51,10 +51,10 @@ struct PendingStart {
     attempt: AttemptId,
     target: RemoteEndpoint,
     stamp: CommandStamp,
-    begun: Mono,
-    until: Mono,
+    started_at: Mono,
+    deadline: Mono,
     /// When to retry; `None` while an attempt is in progress.
-    again: Option<Mono>,
+    retry_at: Option<Mono>,
     why: String,
 }
 
@@ -63,16 +63,16 @@ struct EstablishedConnection {
     attempt: AttemptId,
     stamp: CommandStamp,
     /// Whether the connection is migrating to another member, so that losing it is not a failure.
-    moving: bool,
-    pokes: Vec<PendingPing>,
+    is_migrating: bool,
+    pings: Vec<PendingPing>,
 }
 
 #[derive(Debug)]
 struct PendingPing {
     number: u64,
     run: RunId,
-    begun: Mono,
-    until: Mono,
+    started_at: Mono,
+    deadline: Mono,
 }
 
 impl Machine {
@@ -87,8 +87,11 @@ impl Machine {
     /// When [`Event::Tick`] is due.
     pub(super) fn next_wake(&self) -> Option<Mono> {
         match &self.state {
-            State::Trying(it) => Some(it.again.map_or(it.until, |again| again.min(it.until))),
-            State::Up(up) => up.pokes.iter().map(|poke| poke.until).min(),
+            State::Connecting(it) => Some(
+                it.retry_at
+                    .map_or(it.deadline, |retry_at| retry_at.min(it.deadline)),
+            ),
+            State::Up(up) => up.pings.iter().map(|ping| ping.deadline).min(),
             _ => None,
         }
     }
@@ -98,24 +101,24 @@ impl Machine {
         match event {
             Event::Task(task) => self.on_task(now, task, effects),
             Event::Connected(attempt) => {
-                if let State::Trying(it) = &self.state
+                if let State::Connecting(it) = &self.state
                     && it.attempt == attempt
                 {
-                    effects.push(Effect::Greet(attempt, it.stamp));
+                    effects.push(Effect::SendHello(attempt, it.stamp));
                 }
             }
             Event::Failed(attempt, why) => self.on_failed(now, attempt, why),
-            Event::Welcomed(attempt, life) => {
-                if let State::Trying(it) = &self.state
+            Event::Accepted(attempt, incarnation) => {
+                if let State::Connecting(it) = &self.state
                     && it.attempt == attempt
                 {
-                    effects.push(Effect::Enter(attempt, it.stamp, life));
+                    effects.push(Effect::RecordConnect(attempt, it.stamp, incarnation));
                 }
             }
-            Event::Entered(attempt, result) => self.on_recorded(now, attempt, result, effects),
+            Event::Recorded(attempt, result) => self.on_recorded(now, attempt, result, effects),
             Event::Replaced(attempt, by) => self.on_replaced(now, attempt, by, effects),
             Event::Lost(attempt, why) => self.on_lost(now, attempt, &why, effects),
-            Event::Poked(attempt, number) => self.on_pong(now, attempt, number, effects),
+            Event::Pong(attempt, number) => self.on_pong(now, attempt, number, effects),
             Event::Tick => {}
         }
         self.tick(now, effects);
@@ -127,25 +130,27 @@ impl Machine {
             Verb::Start | Verb::MigrateFrom => self.start(now, task, effects),
             Verb::Stop => {
                 self.disconnect(effects);
-                effects.push(Effect::End(run, Outcome::done(0)));
+                effects.push(Effect::Complete(run, Outcome::done(0)));
             }
             Verb::Monitor => self.monitor(now, task, effects),
             Verb::MigrateTo => {
                 let outcome = match &mut self.state {
                     State::Up(up) => {
-                        up.moving = true;
+                        up.is_migrating = true;
                         Outcome::done(0)
                     }
                     _ => error_outcome("there is no connection to migrate"),
                 };
-                effects.push(Effect::End(run, outcome));
+                effects.push(Effect::Complete(run, outcome));
             }
             // The policy engine decides which changes need a restart.
-            Verb::Reload | Verb::ReloadAgent => effects.push(Effect::End(run, Outcome::done(0))),
+            Verb::Reload | Verb::ReloadAgent => {
+                effects.push(Effect::Complete(run, Outcome::done(0)))
+            }
             other => {
                 let why = format!("a remote connection does not support the action `{other}`");
                 let (status, rc) = (ExecStatus::NotSupported, OcfExit::UNIMPLEMENTED);
-                effects.push(Effect::End(run, Outcome::failed(status, rc, why)));
+                effects.push(Effect::Complete(run, Outcome::failed(status, rc, why)));
             }
         }
     }
@@ -156,20 +161,20 @@ impl Machine {
             Ok(target) => target,
             Err(why) => {
                 let (status, rc) = (ExecStatus::Error, OcfExit::NOT_CONFIGURED);
-                effects.push(Effect::End(task.run, Outcome::failed(status, rc, why)));
+                effects.push(Effect::Complete(task.run, Outcome::failed(status, rc, why)));
                 return;
             }
         };
         self.last.0 += 1;
-        effects.push(Effect::Call(self.last, target.clone()));
-        self.state = State::Trying(PendingStart {
+        effects.push(Effect::Connect(self.last, target.clone()));
+        self.state = State::Connecting(PendingStart {
             run: task.run,
             attempt: self.last,
             target,
             stamp: task.stamp,
-            begun: now,
-            until: now.plus(task.timeout_ms),
-            again: None,
+            started_at: now,
+            deadline: now.plus(task.timeout_ms),
+            retry_at: None,
             why: "no response".to_owned(),
         });
     }
@@ -177,55 +182,57 @@ impl Machine {
     fn monitor(&mut self, now: Now, task: ConnectionTask, effects: &mut Vec<Effect>) {
         let outcome = match &mut self.state {
             State::Up(up) => {
-                self.next_poke += 1;
-                let poke = PendingPing {
-                    number: self.next_poke,
+                self.next_ping += 1;
+                let ping = PendingPing {
+                    number: self.next_ping,
                     run: task.run,
-                    begun: now,
-                    until: now.plus(task.timeout_ms),
+                    started_at: now,
+                    deadline: now.plus(task.timeout_ms),
                 };
-                effects.push(Effect::Poke(up.attempt, poke.number));
-                up.pokes.push(poke);
+                effects.push(Effect::Ping(up.attempt, ping.number));
+                up.pings.push(ping);
                 return;
             }
             State::Broken(why) if task.recurring => error_outcome(why),
-            State::Taken { moving: true, .. } => Outcome::done(0),
-            State::Taken { by, .. } if task.recurring => error_outcome(&format!(
+            State::Replaced {
+                is_migrating: true, ..
+            } => Outcome::done(0),
+            State::Replaced { by, .. } if task.recurring => error_outcome(&format!(
                 "the remote node has accepted a newer connection ({by})"
             )),
             _ => Outcome::done(OcfExit::NOT_RUNNING.0),
         };
-        effects.push(Effect::End(task.run, outcome));
+        effects.push(Effect::Complete(task.run, outcome));
     }
 
     /// Closes the connection or aborts the attempt, on request.
     fn disconnect(&mut self, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
-            State::Trying(it) => {
-                effects.push(Effect::HangUp(it.attempt));
-                effects.push(Effect::End(
+            State::Connecting(it) => {
+                effects.push(Effect::Disconnect(it.attempt));
+                effects.push(Effect::Complete(
                     it.run,
                     error_outcome("the connection was stopped during the operation"),
                 ));
             }
             State::Up(up) => {
-                for poke in up.pokes {
+                for ping in up.pings {
                     let outcome = error_outcome("the connection was stopped during the operation");
-                    effects.push(Effect::End(poke.run, outcome));
+                    effects.push(Effect::Complete(ping.run, outcome));
                 }
-                effects.push(Effect::HangUp(up.attempt));
-                effects.push(Effect::Leave(up.stamp));
+                effects.push(Effect::Disconnect(up.attempt));
+                effects.push(Effect::RecordDisconnect(up.stamp));
             }
-            State::Idle | State::Broken(_) | State::Taken { .. } => {}
+            State::Idle | State::Broken(_) | State::Replaced { .. } => {}
         }
     }
 
     fn on_failed(&mut self, now: Now, attempt: AttemptId, why: String) {
-        if let State::Trying(it) = &mut self.state
+        if let State::Connecting(it) = &mut self.state
             && it.attempt == attempt
         {
             it.why = why;
-            it.again = Some(now.plus(RETRY_DELAY_MS));
+            it.retry_at = Some(now.plus(RETRY_DELAY_MS));
         }
     }
 
@@ -237,7 +244,7 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         let it = match std::mem::take(&mut self.state) {
-            State::Trying(it) if it.attempt == attempt => it,
+            State::Connecting(it) if it.attempt == attempt => it,
             other => {
                 self.state = other;
                 return;
@@ -248,17 +255,20 @@ impl Machine {
                 self.state = State::Up(EstablishedConnection {
                     attempt,
                     stamp: it.stamp,
-                    moving: false,
-                    pokes: Vec::new(),
+                    is_migrating: false,
+                    pings: Vec::new(),
                 });
                 Outcome::done(0)
             }
             Err(why) => {
-                effects.push(Effect::HangUp(attempt));
+                effects.push(Effect::Disconnect(attempt));
                 error_outcome(&why)
             }
         };
-        effects.push(Effect::End(it.run, with_run_time(outcome, it.begun, now)));
+        effects.push(Effect::Complete(
+            it.run,
+            with_run_time(outcome, it.started_at, now),
+        ));
     }
 
     fn on_replaced(
@@ -269,27 +279,27 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         match std::mem::take(&mut self.state) {
-            State::Trying(it) if it.attempt == attempt => {
+            State::Connecting(it) if it.attempt == attempt => {
                 let why = format!("the remote node has accepted a newer connection ({by})");
-                effects.push(Effect::HangUp(attempt));
-                effects.push(Effect::End(
+                effects.push(Effect::Disconnect(attempt));
+                effects.push(Effect::Complete(
                     it.run,
-                    with_run_time(error_outcome(&why), it.begun, now),
+                    with_run_time(error_outcome(&why), it.started_at, now),
                 ));
             }
             State::Up(up) if up.attempt == attempt => {
-                for poke in up.pokes {
+                for ping in up.pings {
                     let outcome = error_outcome("the connection was taken over");
-                    effects.push(Effect::End(
-                        poke.run,
-                        with_run_time(outcome, poke.begun, now),
+                    effects.push(Effect::Complete(
+                        ping.run,
+                        with_run_time(outcome, ping.started_at, now),
                     ));
                 }
-                let moving = up.moving;
-                self.state = State::Taken { by, moving };
-                effects.push(Effect::HangUp(attempt));
-                if !moving {
-                    effects.push(Effect::Look);
+                let is_migrating = up.is_migrating;
+                self.state = State::Replaced { by, is_migrating };
+                effects.push(Effect::Disconnect(attempt));
+                if !is_migrating {
+                    effects.push(Effect::MonitorNow);
                 }
             }
             other => self.state = other,
@@ -299,21 +309,21 @@ impl Machine {
     fn on_lost(&mut self, now: Now, attempt: AttemptId, why: &str, effects: &mut Vec<Effect>) {
         match std::mem::take(&mut self.state) {
             // Retry: the remote node may just have been restarted.
-            State::Trying(it) if it.attempt == attempt => {
-                effects.push(Effect::HangUp(attempt));
-                self.state = State::Trying(it);
+            State::Connecting(it) if it.attempt == attempt => {
+                effects.push(Effect::Disconnect(attempt));
+                self.state = State::Connecting(it);
                 self.on_failed(now, attempt, why.to_owned());
             }
             State::Up(up) if up.attempt == attempt => {
                 let why = format!("the connection was lost: {why}");
-                for poke in up.pokes {
-                    let outcome = with_run_time(error_outcome(&why), poke.begun, now);
-                    effects.push(Effect::End(poke.run, outcome));
+                for ping in up.pings {
+                    let outcome = with_run_time(error_outcome(&why), ping.started_at, now);
+                    effects.push(Effect::Complete(ping.run, outcome));
                 }
                 self.state = State::Broken(why);
-                effects.push(Effect::HangUp(attempt));
-                effects.push(Effect::Leave(up.stamp));
-                effects.push(Effect::Look);
+                effects.push(Effect::Disconnect(attempt));
+                effects.push(Effect::RecordDisconnect(up.stamp));
+                effects.push(Effect::MonitorNow);
             }
             other => self.state = other,
         }
@@ -327,43 +337,46 @@ impl Machine {
             return;
         }
         // A response to a later ping also completes the earlier ones.
-        let (answered, open) = std::mem::take(&mut up.pokes)
+        let (answered, open) = std::mem::take(&mut up.pings)
             .into_iter()
-            .partition(|poke: &PendingPing| poke.number <= number);
-        up.pokes = open;
-        for poke in answered {
-            let outcome = with_run_time(Outcome::done(0), poke.begun, now);
-            effects.push(Effect::End(poke.run, outcome));
+            .partition(|ping: &PendingPing| ping.number <= number);
+        up.pings = open;
+        for ping in answered {
+            let outcome = with_run_time(Outcome::done(0), ping.started_at, now);
+            effects.push(Effect::Complete(ping.run, outcome));
         }
     }
 
     fn tick(&mut self, now: Now, effects: &mut Vec<Effect>) {
         match &mut self.state {
-            State::Trying(it) if it.until <= now => {
+            State::Connecting(it) if it.deadline <= now => {
                 let why = format!("failed to connect in time: {}", it.why);
                 let outcome = Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why);
-                effects.push(Effect::HangUp(it.attempt));
-                effects.push(Effect::End(it.run, with_run_time(outcome, it.begun, now)));
+                effects.push(Effect::Disconnect(it.attempt));
+                effects.push(Effect::Complete(
+                    it.run,
+                    with_run_time(outcome, it.started_at, now),
+                ));
                 self.state = State::Idle;
             }
-            State::Trying(it) if it.again.is_some_and(|again| again <= now) => {
+            State::Connecting(it) if it.retry_at.is_some_and(|retry_at| retry_at <= now) => {
                 self.last.0 += 1;
                 it.attempt = self.last;
-                it.again = None;
-                effects.push(Effect::Call(it.attempt, it.target.clone()));
+                it.retry_at = None;
+                effects.push(Effect::Connect(it.attempt, it.target.clone()));
             }
             State::Up(up) => {
-                let (late, open) = std::mem::take(&mut up.pokes)
+                let (late, open) = std::mem::take(&mut up.pings)
                     .into_iter()
-                    .partition(|poke: &PendingPing| poke.until <= now);
-                up.pokes = open;
+                    .partition(|ping: &PendingPing| ping.deadline <= now);
+                up.pings = open;
                 let late: Vec<PendingPing> = late;
-                for poke in late {
+                for ping in late {
                     let why = "the remote node did not respond in time";
                     let outcome = Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, why);
-                    effects.push(Effect::End(
-                        poke.run,
-                        with_run_time(outcome, poke.begun, now),
+                    effects.push(Effect::Complete(
+                        ping.run,
+                        with_run_time(outcome, ping.started_at, now),
                     ));
                 }
             }
@@ -376,8 +389,8 @@ fn error_outcome(why: &str) -> Outcome {
     Outcome::failed(ExecStatus::Error, OcfExit::ERROR, why)
 }
 
-fn with_run_time(mut outcome: Outcome, begun: Mono, now: Mono) -> Outcome {
-    outcome.run_ms = now.since(begun);
+fn with_run_time(mut outcome: Outcome, started_at: Mono, now: Mono) -> Outcome {
+    outcome.run_ms = now.since(started_at);
     outcome
 }
 
@@ -409,77 +422,94 @@ mod tests {
 
     /// Test harness that renders each effect as a string.
     #[derive(Default)]
-    struct Lab {
+    struct Harness {
         machine: Machine,
         now: u64,
     }
 
-    impl Lab {
+    impl Harness {
         fn step(&mut self, event: Event) -> Vec<String> {
             let mut effects = Vec::new();
             self.machine.step(Mono(self.now), event, &mut effects);
-            let word = |effect: Effect| match effect {
-                Effect::End(run, it) => format!("end {} {} {}", run.0, it.status.code(), it.rc.0),
-                Effect::Call(attempt, _) => format!("call {}", attempt.0),
-                Effect::Greet(attempt, _) => format!("greet {}", attempt.0),
-                Effect::Enter(attempt, _, life) => format!("enter {} {life}", attempt.0),
-                Effect::HangUp(attempt) => format!("hang up {}", attempt.0),
-                Effect::Poke(_, number) => format!("poke {number}"),
-                Effect::Leave(_) => "leave".into(),
-                Effect::Look => "look".into(),
+            let message = |effect: Effect| match effect {
+                Effect::Complete(run, it) => {
+                    format!("complete {} {} {}", run.0, it.status.code(), it.rc.0)
+                }
+                Effect::Connect(attempt, _) => format!("connect {}", attempt.0),
+                Effect::SendHello(attempt, _) => format!("hello {}", attempt.0),
+                Effect::RecordConnect(attempt, _, incarnation) => {
+                    format!("record {} {incarnation}", attempt.0)
+                }
+                Effect::Disconnect(attempt) => format!("disconnect {}", attempt.0),
+                Effect::Ping(_, number) => format!("ping {number}"),
+                Effect::RecordDisconnect(_) => "record end".into(),
+                Effect::MonitorNow => "monitor".into(),
             };
-            effects.into_iter().map(word).collect()
+            effects.into_iter().map(message).collect()
         }
 
         fn up() -> Self {
-            let mut lab = Self::default();
+            let mut harness = Self::default();
             let at = AttemptId(1);
-            assert_eq!(lab.step(task(1, "start", false)), ["call 1"]);
-            assert_eq!(lab.step(Event::Connected(at)), ["greet 1"]);
-            assert_eq!(lab.step(Event::Welcomed(at, 7)), ["enter 1 7"]);
-            assert_eq!(lab.step(Event::Entered(at, Ok(()))), ["end 1 0 0"]);
-            lab
+            assert_eq!(harness.step(task(1, "start", false)), ["connect 1"]);
+            assert_eq!(harness.step(Event::Connected(at)), ["hello 1"]);
+            assert_eq!(harness.step(Event::Accepted(at, 7)), ["record 1 7"]);
+            assert_eq!(
+                harness.step(Event::Recorded(at, Ok(()))),
+                ["complete 1 0 0"]
+            );
+            harness
         }
     }
 
     #[test]
     fn start_is_retried_until_it_times_out() {
-        let mut lab = Lab::default();
-        assert_eq!(lab.step(task(1, "start", false)), ["call 1"]);
+        let mut harness = Harness::default();
+        assert_eq!(harness.step(task(1, "start", false)), ["connect 1"]);
         assert!(
-            lab.step(Event::Failed(AttemptId(1), "refused".into()))
+            harness
+                .step(Event::Failed(AttemptId(1), "refused".into()))
                 .is_empty()
         );
-        lab.now = 500;
-        assert_eq!(lab.step(Event::Tick), ["call 2"]);
+        harness.now = 500;
+        assert_eq!(harness.step(Event::Tick), ["connect 2"]);
         // Late events from the first attempt are ignored.
-        assert!(lab.step(Event::Connected(AttemptId(1))).is_empty());
-        assert_eq!(lab.step(Event::Connected(AttemptId(2))), ["greet 2"]);
-        lab.now = 2_000;
-        assert_eq!(lab.step(Event::Tick), ["hang up 2", "end 1 2 1"]);
-        assert_eq!(lab.step(task(2, "monitor", false)), ["end 2 0 7"]);
+        assert!(harness.step(Event::Connected(AttemptId(1))).is_empty());
+        assert_eq!(harness.step(Event::Connected(AttemptId(2))), ["hello 2"]);
+        harness.now = 2_000;
+        assert_eq!(
+            harness.step(Event::Tick),
+            ["disconnect 2", "complete 1 2 1"]
+        );
+        assert_eq!(harness.step(task(2, "monitor", false)), ["complete 2 0 7"]);
     }
 
     #[test]
     fn lost_connection_fails_the_monitor_immediately() {
-        let mut lab = Lab::up();
-        assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
-        let lost = lab.step(Event::Lost(AttemptId(1), "reset".into()));
-        assert_eq!(lost, ["end 2 4 1", "hang up 1", "leave", "look"]);
-        assert_eq!(lab.step(task(3, "monitor", true)), ["end 3 4 1"]);
+        let mut harness = Harness::up();
+        assert_eq!(harness.step(task(2, "monitor", true)), ["ping 1"]);
+        let lost = harness.step(Event::Lost(AttemptId(1), "reset".into()));
+        assert_eq!(
+            lost,
+            ["complete 2 4 1", "disconnect 1", "record end", "monitor"]
+        );
+        assert_eq!(harness.step(task(3, "monitor", true)), ["complete 3 4 1"]);
         // A probe correctly reports that the connection is not running.
-        assert_eq!(lab.step(task(4, "monitor", false)), ["end 4 0 7"]);
-        assert_eq!(lab.step(task(5, "stop", false)), ["end 5 0 0"]);
+        assert_eq!(harness.step(task(4, "monitor", false)), ["complete 4 0 7"]);
+        assert_eq!(harness.step(task(5, "stop", false)), ["complete 5 0 0"]);
     }
 
     #[test]
     fn monitor_completes_on_response_or_timeout() {
-        let mut lab = Lab::up();
-        assert_eq!(lab.step(task(2, "monitor", true)), ["poke 1"]);
-        assert_eq!(lab.step(Event::Poked(AttemptId(1), 1)), ["end 2 0 0"]);
-        assert_eq!(lab.step(task(3, "monitor", true)), ["poke 2"]);
-        lab.now = 2_000;
-        assert_eq!(lab.step(Event::Tick), ["end 3 2 1"]);
+        let mut harness = Harness::up();
+        assert_eq!(harness.step(task(2, "monitor", true)), ["ping 1"]);
+        assert_eq!(
+            harness.step(Event::Pong(AttemptId(1), 1)),
+            ["complete 2 0 0"]
+        );
+        assert_eq!(harness.step(task(3, "monitor", true)), ["ping 2"]);
+        harness.now = 2_000;
+        assert_eq!(harness.step(Event::Tick), ["complete 3 2 1"]);
     }
 
     #[test]
@@ -488,35 +518,44 @@ mod tests {
             action: 9,
             ..CommandStamp::default()
         };
-        let mut lab = Lab::up();
-        assert_eq!(lab.step(task(2, "migrate_to", false)), ["end 2 0 0"]);
-        assert_eq!(lab.step(Event::Replaced(AttemptId(1), by)), ["hang up 1"]);
-        assert_eq!(lab.step(task(3, "monitor", true)), ["end 3 0 0"]);
-        assert_eq!(lab.step(task(4, "stop", false)), ["end 4 0 0"]);
+        let mut harness = Harness::up();
+        assert_eq!(
+            harness.step(task(2, "migrate_to", false)),
+            ["complete 2 0 0"]
+        );
+        assert_eq!(
+            harness.step(Event::Replaced(AttemptId(1), by)),
+            ["disconnect 1"]
+        );
+        assert_eq!(harness.step(task(3, "monitor", true)), ["complete 3 0 0"]);
+        assert_eq!(harness.step(task(4, "stop", false)), ["complete 4 0 0"]);
 
-        let mut deposed = Lab::up();
+        let mut deposed = Harness::up();
         let replaced = deposed.step(Event::Replaced(AttemptId(1), by));
-        assert_eq!(replaced, ["hang up 1", "look"]);
-        assert_eq!(deposed.step(task(3, "monitor", true)), ["end 3 4 1"]);
+        assert_eq!(replaced, ["disconnect 1", "monitor"]);
+        assert_eq!(deposed.step(task(3, "monitor", true)), ["complete 3 4 1"]);
     }
 
     #[test]
     fn stop_closes_the_connection_in_any_state() {
-        let mut lab = Lab::up();
-        let stopped = lab.step(task(2, "stop", false));
-        assert_eq!(stopped, ["hang up 1", "leave", "end 2 0 0"]);
-        assert_eq!(lab.step(task(3, "start", false)), ["call 2"]);
-        let stopped = lab.step(task(4, "stop", false));
-        assert_eq!(stopped, ["hang up 2", "end 3 4 1", "end 4 0 0"]);
+        let mut harness = Harness::up();
+        let stopped = harness.step(task(2, "stop", false));
+        assert_eq!(stopped, ["disconnect 1", "record end", "complete 2 0 0"]);
+        assert_eq!(harness.step(task(3, "start", false)), ["connect 2"]);
+        let stopped = harness.step(task(4, "stop", false));
+        assert_eq!(
+            stopped,
+            ["disconnect 2", "complete 3 4 1", "complete 4 0 0"]
+        );
     }
 
     #[test]
     fn deposed_host_cannot_connect() {
-        let mut lab = Lab::default();
-        lab.step(task(1, "start", false));
-        lab.step(Event::Connected(AttemptId(1)));
-        let refused = lab.step(Event::Replaced(AttemptId(1), CommandStamp::default()));
-        assert_eq!(refused, ["hang up 1", "end 1 4 1"]);
-        assert_eq!(lab.machine.established(), None);
+        let mut harness = Harness::default();
+        harness.step(task(1, "start", false));
+        harness.step(Event::Connected(AttemptId(1)));
+        let refused = harness.step(Event::Replaced(AttemptId(1), CommandStamp::default()));
+        assert_eq!(refused, ["disconnect 1", "complete 1 4 1"]);
+        assert_eq!(harness.machine.established(), None);
     }
 }

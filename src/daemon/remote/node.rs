@@ -130,8 +130,8 @@ async fn load_identity(options: &RemoteArgs, paths: &Paths) -> Result<RemoteConf
     let authkey = Path::new(AUTHKEY);
     // The key file alone is not conclusive: container hosts and former Pacemaker nodes have it too.
     let contained = options.called_by_container || pid1::is_contained();
-    let known = RemoteConfig::is_there(paths) || paths.config().exists();
-    if contained && !known && authkey.exists() {
+    let has_identity = RemoteConfig::is_there(paths) || paths.config().exists();
+    if contained && !has_identity && authkey.exists() {
         return rpc::await_name(paths, authkey, &listen_addresses(options)).await;
     }
     RemoteConfig::load(paths)
@@ -144,9 +144,11 @@ fn listen_addresses(options: &RemoteArgs) -> Vec<SocketAddr> {
         IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     ];
-    let wanted = options.address.map_or(everywhere.to_vec(), |one| vec![one]);
-    let wanted = wanted.into_iter();
-    wanted.map(|ip| SocketAddr::new(ip, options.port)).collect()
+    let addresses = options.address.map_or(everywhere.to_vec(), |one| vec![one]);
+    let addresses = addresses.into_iter();
+    addresses
+        .map(|ip| SocketAddr::new(ip, options.port))
+        .collect()
 }
 
 async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
@@ -156,8 +158,8 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     let program = std::env::current_exe().context("failed to find the path of this binary")?;
     start::prepare_directories(&paths, &program)?;
     let keys = RemoteKeys::load(&paths, &config)?;
-    let kept = StampFile(paths.data.join("connection"));
-    let stamp = kept.read();
+    let stamp_file = StampFile(paths.data.join("connection"));
+    let stamp = stamp_file.read();
 
     let (executor, reports) = executor::driver::start(executor::driver::Config {
         place: start::agent_environment(&paths, &name),
@@ -169,15 +171,15 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
         guard: None,
         ready: None,
     });
-    let (lines, incoming) = mpsc::channel(16);
-    let (_listening, address) = listen(options, &keys, lines).await?;
-    let stopper = ShutdownHandle::new();
+    let (connections, incoming) = mpsc::channel(16);
+    let (_listening, address) = listen(options, &keys, connections).await?;
+    let shutdown_handle = ShutdownHandle::new();
     let proxy = Arc::new(Proxy {
         name: name.clone(),
         cluster_name: config.cluster_name.clone(),
         admin_group: config.admin_group.clone(),
-        questions: Mutex::default(),
-        stopper: stopper.clone(),
+        pending: Mutex::default(),
+        shutdown_handle: shutdown_handle.clone(),
     });
     let service = Arc::clone(&proxy) as Arc<dyn AdminService>;
     let _tools = rpc::serve_tools(&paths.socket, &config.admin_group, service).await?;
@@ -187,26 +189,26 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     tracing::info!("remote node {name} is up and waiting for the cluster on {address}");
 
     let (events, inbox) = mpsc::unbounded_channel();
-    let shell = Driver {
-        door: RemoteSession::new(rand::random::<u64>().max(1), stamp),
-        kept,
+    let driver = Driver {
+        session: RemoteSession::new(rand::random::<u64>().max(1), stamp),
+        stamp_file,
         keys,
         executor,
         proxy,
-        lines: BTreeMap::new(),
+        connections: BTreeMap::new(),
     };
-    tokio::spawn(wait_for_shutdown(stopper, events.clone()));
-    shell.run(inbox, events, incoming, reports).await
+    tokio::spawn(wait_for_shutdown(shutdown_handle, events.clone()));
+    driver.run(inbox, events, incoming, reports).await
 }
 
 async fn listen(
     options: &RemoteArgs,
     keys: &RemoteKeys,
-    lines: mpsc::Sender<rpc::Incoming>,
+    connections: mpsc::Sender<rpc::Incoming>,
 ) -> anyhow::Result<(ListenerHandle, SocketAddr)> {
     let mut last = None;
     for address in listen_addresses(options) {
-        match rpc::serve_remote(&[address], keys.clone(), lines.clone()).await {
+        match rpc::serve_remote(&[address], keys.clone(), connections.clone()).await {
             Ok(listening) => {
                 let bound = listening.addresses.first().copied().unwrap_or(address);
                 return Ok((listening, bound));
@@ -217,7 +219,7 @@ async fn listen(
     Err(last.context("no address to listen on")?.into())
 }
 
-async fn wait_for_shutdown(stopper: ShutdownHandle, events: mpsc::UnboundedSender<Input>) {
+async fn wait_for_shutdown(shutdown_handle: ShutdownHandle, events: mpsc::UnboundedSender<Input>) {
     let (Ok(mut terminate), Ok(mut interrupt)) = (
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
@@ -229,13 +231,13 @@ async fn wait_for_shutdown(stopper: ShutdownHandle, events: mpsc::UnboundedSende
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        () = stopper.requested() => {}
+        () = shutdown_handle.requested() => {}
     }
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     // If the loop is gone, the process is already exiting.
     let _ = events.send(match pid1::is_contained() {
-        true => Input::End,
-        false => Input::Door(Event::Stop),
+        true => Input::Exit,
+        false => Input::Session(Event::Stop),
     });
 }
 
@@ -256,20 +258,20 @@ impl StampFile {
 }
 
 enum Input {
-    Door(Event),
+    Session(Event),
     /// Exit without requesting a graceful shutdown.
-    End,
+    Exit,
     /// A client request. The number matches the response to the waiting client.
-    Ask(u64, Caller, Box<AdminRequest>),
+    Request(u64, Caller, Box<AdminRequest>),
 }
 
 struct Driver {
-    door: RemoteSession,
-    kept: StampFile,
+    session: RemoteSession,
+    stamp_file: StampFile,
     keys: RemoteKeys,
     executor: executor::driver::Handle,
     proxy: Arc<Proxy>,
-    lines: BTreeMap<ConnectionId, mpsc::Sender<FromRemote>>,
+    connections: BTreeMap<ConnectionId, mpsc::Sender<FromRemote>>,
 }
 
 impl Driver {
@@ -292,35 +294,35 @@ impl Driver {
                         continue;
                     }
                 },
-                Some((host, line)) = incoming.recv() => {
+                Some((host, connection)) = incoming.recv() => {
                     last += 1;
                     tracing::info!("cluster node {host} connected");
-                    self.on_opened(ConnectionId(last), line, events.clone());
+                    self.on_opened(ConnectionId(last), connection, events.clone());
                     continue;
                 }
                 Some(input) = inbox.recv() => match input {
-                    Input::Door(event) => event,
-                    Input::End => return Ok(()),
-                    Input::Ask(number, caller, request) => {
+                    Input::Session(event) => event,
+                    Input::Exit => return Ok(()),
+                    Input::Request(number, caller, request) => {
                         self.forward_request(current, number, caller, request);
                         continue;
                     }
                 },
             };
             let mut effects = Vec::new();
-            self.door.step(event, &mut effects);
+            self.session.step(event, &mut effects);
             for effect in effects {
                 match effect {
-                    Effect::End => return Ok(()),
-                    Effect::Line(line) => {
-                        current = line;
-                        if let Some(line) = line {
-                            self.report_certificate(line);
+                    Effect::Exit => return Ok(()),
+                    Effect::SetConnection(connection) => {
+                        current = connection;
+                        if let Some(connection) = connection {
+                            self.report_certificate(connection);
                         }
                         self.proxy
-                            .set_connection(line.is_some().then(|| events.clone()));
+                            .set_connection(connection.is_some().then(|| events.clone()));
                     }
-                    effect => self.effect(effect).await?,
+                    effect => self.perform_effect(effect).await?,
                 }
             }
         }
@@ -341,27 +343,35 @@ impl Driver {
     fn on_opened(
         &mut self,
         id: ConnectionId,
-        line: RemoteChannel<ToRemote, FromRemote>,
+        connection: RemoteChannel<ToRemote, FromRemote>,
         events: mpsc::UnboundedSender<Input>,
     ) {
-        let RemoteChannel { mut words, out } = line;
-        self.lines.insert(id, out);
+        let RemoteChannel {
+            words: mut messages,
+            out,
+        } = connection;
+        self.connections.insert(id, out);
         tokio::spawn(async move {
-            while let Some(Ok(word)) = words.recv().await {
-                if events.send(Input::Door(Event::Said(id, word))).is_err() {
+            while let Some(Ok(message)) = messages.recv().await {
+                if events
+                    .send(Input::Session(Event::Message(id, message)))
+                    .is_err()
+                {
                     return;
                 }
             }
-            let _ = events.send(Input::Door(Event::Closed(id)));
+            let _ = events.send(Input::Session(Event::Closed(id)));
         });
     }
 
-    async fn effect(&mut self, effect: Effect) -> anyhow::Result<()> {
+    async fn perform_effect(&mut self, effect: Effect) -> anyhow::Result<()> {
         match effect {
             // Fatal on error: without the stamp on disk, a restart could readmit a deposed member.
-            Effect::Keep(stamp) => self.kept.write(stamp).map_err(anyhow::Error::msg)?,
-            Effect::Say(line, word) => self.say(line, word),
-            Effect::Close(line) => drop(self.lines.remove(&line)),
+            Effect::PersistStamp(stamp) => {
+                self.stamp_file.write(stamp).map_err(anyhow::Error::msg)?
+            }
+            Effect::Send(connection, message) => self.send(connection, message),
+            Effect::Close(connection) => drop(self.connections.remove(&connection)),
             Effect::Executor(event) => self.executor.send(event).await,
             Effect::Authkey(text) => {
                 // Without the file the start fails with an error that names it.
@@ -376,54 +386,54 @@ impl Driver {
                     );
                 }
             }
-            Effect::Renew(line) => match self.keys.draw() {
-                Ok(request) => self.say(line, FromRemote::Sign(request)),
+            Effect::Renew(connection) => match self.keys.draw() {
+                Ok(request) => self.send(connection, FromRemote::Sign(request)),
                 Err(e) => tracing::warn!("failed to generate a key for a new certificate: {e}"),
             },
-            Effect::Certificate(line, pem) => match self.keys.replace(&pem) {
+            Effect::Certificate(connection, pem) => match self.keys.replace(&pem) {
                 Ok(()) => {
                     tracing::info!("this remote node has a new certificate");
-                    self.report_certificate(line);
+                    self.report_certificate(connection);
                 }
                 Err(e) => tracing::warn!(
                     "failed to install the new certificate; keeping the previous one: {e}"
                 ),
             },
-            Effect::Answered(number, answer) => self.proxy.on_response(number, *answer),
-            Effect::Line(_) | Effect::End => {}
+            Effect::Response(number, response) => self.proxy.on_response(number, *response),
+            Effect::SetConnection(_) | Effect::Exit => {}
         }
         Ok(())
     }
 
     /// Reports this node's certificate, so that the member can decide whether to renew it.
-    fn report_certificate(&mut self, line: ConnectionId) {
+    fn report_certificate(&mut self, connection: ConnectionId) {
         match self.keys.shows() {
-            Ok(shown) => self.say(line, FromRemote::Shows(shown)),
+            Ok(certificate) => self.send(connection, FromRemote::Shows(certificate)),
             Err(e) => tracing::warn!("failed to read this remote node's certificate: {e}"),
         }
     }
 
     /// Sends a message. If the queue is full, disconnects; the member reconnects and everything is
     /// resent.
-    fn say(&mut self, line: ConnectionId, word: FromRemote) {
-        let Some(out) = self.lines.get(&line) else {
+    fn send(&mut self, connection: ConnectionId, message: FromRemote) {
+        let Some(out) = self.connections.get(&connection) else {
             return;
         };
-        if out.try_send(word).is_err() {
+        if out.try_send(message).is_err() {
             tracing::warn!("the cluster node is not reading messages: closing the connection");
-            self.lines.remove(&line);
+            self.connections.remove(&connection);
         }
     }
 
     fn forward_request(
         &mut self,
-        line: Option<ConnectionId>,
+        connection: Option<ConnectionId>,
         number: u64,
         caller: Caller,
         request: Box<AdminRequest>,
     ) {
-        match line {
-            Some(line) => self.say(line, FromRemote::Ask(number, caller, request)),
+        match connection {
+            Some(connection) => self.send(connection, FromRemote::Ask(number, caller, request)),
             None => self.proxy.on_response(number, not_connected_error()),
         }
     }
@@ -442,14 +452,14 @@ struct Proxy {
     name: NodeName,
     cluster_name: String,
     admin_group: String,
-    questions: Mutex<PendingRequests>,
-    stopper: ShutdownHandle,
+    pending: Mutex<PendingRequests>,
+    shutdown_handle: ShutdownHandle,
 }
 
 #[derive(Default)]
 struct PendingRequests {
     /// Channel to the connection; `None` while disconnected.
-    line: Option<mpsc::UnboundedSender<Input>>,
+    connection: Option<mpsc::UnboundedSender<Input>>,
     last: u64,
     waiting: BTreeMap<u64, oneshot::Sender<AdminResponse>>,
 }
@@ -461,23 +471,23 @@ const CIB_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Proxy {
     fn pending_requests(&self) -> std::sync::MutexGuard<'_, PendingRequests> {
-        self.questions.lock().expect("lock is not poisoned")
+        self.pending.lock().expect("lock is not poisoned")
     }
 
-    fn set_connection(&self, line: Option<mpsc::UnboundedSender<Input>>) {
-        let mut questions = self.pending_requests();
-        let gone = line.is_none();
-        questions.line = line;
-        if gone {
+    fn set_connection(&self, connection: Option<mpsc::UnboundedSender<Input>>) {
+        let mut pending = self.pending_requests();
+        let is_closed = connection.is_none();
+        pending.connection = connection;
+        if is_closed {
             // Fail the pending requests, which can no longer get a response.
-            questions.waiting.clear();
+            pending.waiting.clear();
         }
     }
 
-    fn on_response(&self, number: u64, answer: AdminResponse) {
-        if let Some(tool) = self.pending_requests().waiting.remove(&number) {
+    fn on_response(&self, number: u64, response: AdminResponse) {
+        if let Some(client) = self.pending_requests().waiting.remove(&number) {
             // The client may have disconnected.
-            let _ = tool.send(answer);
+            let _ = client.send(response);
         }
     }
 
@@ -488,25 +498,25 @@ impl Proxy {
         if !caller.admin || caller.is_trusted() {
             return caller.admin;
         }
-        let question = AdminRequest::Call("administrator".into(), serde_json::Value::Null);
-        let answer = self.forward_request(caller.clone(), question).await;
-        !matches!(answer, AdminResponse::Failed { exit, .. } if exit == CrmExit::INSUFFICIENT_PRIV)
+        let request = AdminRequest::Call("administrator".into(), serde_json::Value::Null);
+        let response = self.forward_request(caller.clone(), request).await;
+        !matches!(response, AdminResponse::Failed { exit, .. } if exit == CrmExit::INSUFFICIENT_PRIV)
     }
 
     async fn forward_request(&self, caller: Caller, request: AdminRequest) -> AdminResponse {
-        let (answer, answered) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         {
-            let mut questions = self.pending_requests();
-            let Some(line) = questions.line.clone() else {
+            let mut pending = self.pending_requests();
+            let Some(connection) = pending.connection.clone() else {
                 return not_connected_error();
             };
-            questions.last += 1;
-            let number = questions.last;
-            questions.waiting.insert(number, answer);
-            let _ = line.send(Input::Ask(number, caller, Box::new(request)));
+            pending.last += 1;
+            let number = pending.last;
+            pending.waiting.insert(number, reply);
+            let _ = connection.send(Input::Request(number, caller, Box::new(request)));
         }
-        match tokio::time::timeout(REQUEST_TIMEOUT, answered).await {
-            Ok(Ok(answer)) => answer,
+        match tokio::time::timeout(REQUEST_TIMEOUT, receiver).await {
+            Ok(Ok(response)) => response,
             Ok(Err(_)) => AdminResponse::failed(
                 CrmExit::INDETERMINATE,
                 "the connection to the cluster was lost before a response arrived",
@@ -538,7 +548,7 @@ impl AdminService for Proxy {
         let stops = request == AdminRequest::Shutdown && self.is_administrator(&caller).await;
         match request {
             AdminRequest::Shutdown if stops => {
-                self.stopper.stop();
+                self.shutdown_handle.stop();
                 AdminResponse::Done
             }
             AdminRequest::Shutdown if caller.admin => AdminResponse::failed(
@@ -566,7 +576,7 @@ impl AdminService for Proxy {
                             ..ClusterStatus::default()
                         }))
                     }
-                    answer => answer,
+                    response => response,
                 }
             }
             request => self.forward_request(caller, request).await,

@@ -57,33 +57,33 @@ pub(super) fn supervise_if_pid1() -> Option<u8> {
 
 async fn supervise_child() -> std::io::Result<u8> {
     // Register before spawning, so that the child's exit is not missed.
-    let mut ends = signal(SignalKind::child())?;
+    let mut child_exits = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hangup = signal(SignalKind::hangup())?;
-    let mut words = std::env::args_os();
+    let mut args = std::env::args_os();
     #[expect(
         clippy::disallowed_methods,
         reason = "re-executes this binary, not an agent"
     )]
-    let mut again = Command::new(std::env::current_exe()?);
+    let mut command = Command::new(std::env::current_exe()?);
     // The binary dispatches on `argv[0]`.
-    again.arg0(words.next().unwrap_or_default()).args(words);
-    again.env(CONTAINED_VARIABLE, "1");
+    command.arg0(args.next().unwrap_or_default()).args(args);
+    command.env(CONTAINED_VARIABLE, "1");
     if std::env::var_os(LOG_FILE_VARIABLE).is_none() {
-        again.env(LOG_FILE_VARIABLE, DEFAULT_LOG_FILE);
+        command.env(LOG_FILE_VARIABLE, DEFAULT_LOG_FILE);
     }
-    let child = again.spawn()?.id().cast_signed();
+    let child = command.spawn()?.id().cast_signed();
     let child = Pid::from_raw(child)
         .ok_or_else(|| std::io::Error::other("the child process has no valid PID"))?;
     loop {
-        let passed = tokio::select! {
-            _ = ends.recv() => {
+        let forwarded = tokio::select! {
+            _ = child_exits.recv() => {
                 if let Some(code) = reap_exited(child) {
                     // Process group 1 addresses all other processes. Those that outlast the timeout
                     // are killed.
                     let _ = kill_process_group(Pid::INIT, Signal::TERM);
-                    let _ = tokio::time::timeout(SHUTDOWN_GRACE, reap_all(&mut ends)).await;
+                    let _ = tokio::time::timeout(SHUTDOWN_GRACE, reap_all(&mut child_exits)).await;
                     return Ok(code);
                 }
                 continue;
@@ -93,16 +93,16 @@ async fn supervise_child() -> std::io::Result<u8> {
             _ = hangup.recv() => Signal::HUP,
         };
         // If the child has already exited, SIGCHLD arrives next.
-        let _ = kill_process(child, passed);
+        let _ = kill_process(child, forwarded);
     }
 }
 
 /// Reaps children until `wait` fails, which means that none are left.
-async fn reap_all(ends: &mut tokio::signal::unix::Signal) {
+async fn reap_all(child_exits: &mut tokio::signal::unix::Signal) {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some(_)) => {}
-            Ok(None) => drop(ends.recv().await),
+            Ok(None) => drop(child_exits.recv().await),
             Err(_) => return,
         }
     }

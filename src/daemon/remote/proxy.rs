@@ -22,9 +22,9 @@ use crate::terms::{CrmExit, NodeName};
 pub(crate) async fn serve(
     service: Arc<Service>,
     admin_group: String,
-    mut asked: mpsc::UnboundedReceiver<ForwardedRequest>,
+    mut requests: mpsc::UnboundedReceiver<ForwardedRequest>,
 ) {
-    while let Some(one) = asked.recv().await {
+    while let Some(forwarded) = requests.recv().await {
         let (service, admin_group) = (Arc::clone(&service), admin_group.clone());
         tokio::spawn(async move {
             let ForwardedRequest {
@@ -32,11 +32,13 @@ pub(crate) async fn serve(
                 number,
                 caller,
                 request,
-                line,
-            } = one;
-            let answer = handle_request(&service, &admin_group, &node, caller, request).await;
+                sender,
+            } = forwarded;
+            let response = handle_request(&service, &admin_group, &node, caller, request).await;
             // The connection may be gone, and the client with it.
-            let _ = line.send(ToRemote::Answer(number, Box::new(answer))).await;
+            let _ = sender
+                .send(ToRemote::Answer(number, Box::new(response)))
+                .await;
         });
     }
 }
@@ -67,7 +69,7 @@ async fn handle_request(
             status.remote = Some(node.clone());
             AdminResponse::Status(status)
         }
-        answer => answer,
+        response => response,
     }
 }
 
@@ -107,16 +109,17 @@ fn rewrite_local_node(node: &NodeName, request: &mut AdminRequest) {
             set_origin_node(node, command);
         }
         AdminRequest::Call(name, body) => match AdminCall::read(name, body.clone()) {
-            Ok(AdminCall::Attributes(mut asked)) => {
+            Ok(AdminCall::Attributes(mut attribute_request)) => {
                 if let Request::Update { node: of, .. } | Request::Query { node: of, .. } =
-                    &mut asked
+                    &mut attribute_request
                 {
-                    let here = |name: &NodeName| matches!(name.as_str(), "" | "auto" | "localhost");
-                    if of.as_ref().is_none_or(here) {
+                    let is_local =
+                        |name: &NodeName| matches!(name.as_str(), "" | "auto" | "localhost");
+                    if of.as_ref().is_none_or(is_local) {
                         *of = Some(node.clone());
                     }
                 }
-                *request = AdminCall::Attributes(asked).into();
+                *request = AdminCall::Attributes(attribute_request).into();
             }
             // These calls name their target explicitly. The handler rejects malformed ones.
             Ok(
@@ -147,25 +150,25 @@ fn set_origin_node(node: &NodeName, command: &mut Command) {
 impl Router {
     /// Processes a remote node's reports and has the connection that delivered them write them to
     /// the CIB.
-    pub(crate) fn on_remote(&mut self, told: super::RemoteReports) {
+    pub(crate) fn on_remote(&mut self, batch: super::RemoteReports) {
         if self.node.is_alone() {
             // The connection is being closed. The reports are resent on the next one.
             return;
         }
-        self.alert_results(&told.reports);
-        self.forward_outcomes(&told.reports, &told.node);
-        self.links.write_reports(told);
+        self.alert_results(&batch.reports);
+        self.forward_outcomes(&batch.reports, &batch.node);
+        self.remote_connections.write_reports(batch);
     }
 
     /// Notifies the coordinator of outcomes that produce no CIB write.
-    fn forward_outcomes(&self, told: &[executor::Report], node: &NodeName) {
-        for key in reports::completed_actions(told) {
+    fn forward_outcomes(&self, batch: &[executor::Report], node: &NodeName) {
+        for key in reports::completed_actions(batch) {
             let done = crate::coordinator::Event::Done(key.clone());
             self.coordinator.tell(done);
         }
-        for (key, why) in reports::rejected_actions(told) {
+        for (key, why) in reports::rejected_actions(batch) {
             tracing::info!("action was not executed on {node}: {why}");
-            self.teller
+            self.notifier
                 .notify_not_executed(key.clone(), format!("{why} on {node}"));
         }
     }

@@ -22,7 +22,7 @@ pub(super) struct ConnectionId(pub(super) u64);
 #[derive(Debug, Clone)]
 pub(super) enum Event {
     /// A message from a member.
-    Said(ConnectionId, ToRemote),
+    Message(ConnectionId, ToRemote),
     /// A connection was lost.
     Closed(ConnectionId),
     /// Reports from the executor.
@@ -35,9 +35,9 @@ pub(super) enum Event {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Effect {
     /// Persist this stamp before anything else. Lower stamps are rejected from now on.
-    Keep(CommandStamp),
+    PersistStamp(CommandStamp),
     /// Send a message to a member.
-    Say(ConnectionId, FromRemote),
+    Send(ConnectionId, FromRemote),
     /// Close a connection.
     Close(ConnectionId),
     /// Send an event to the executor.
@@ -51,11 +51,11 @@ pub(super) enum Effect {
     /// Install this certificate for the new key and confirm it over this connection.
     Certificate(ConnectionId, String),
     /// The response to a client's request.
-    Answered(u64, Box<AdminResponse>),
+    Response(u64, Box<AdminResponse>),
     /// Forward client requests over this connection from now on, or over none.
-    Line(Option<ConnectionId>),
+    SetConnection(Option<ConnectionId>),
     /// The daemon may exit.
-    End,
+    Exit,
 }
 
 /// Maximum number of report batches buffered while disconnected. Dropped state is resent on `Tell`.
@@ -64,11 +64,11 @@ const MAX_BUFFERED_BATCHES: usize = 4096;
 /// The connection state machine of a remote node.
 #[derive(Debug)]
 pub(super) struct RemoteSession {
-    life: u64,
+    incarnation: u64,
     stamp: Option<CommandStamp>,
-    line: Option<ConnectionId>,
+    connection: Option<ConnectionId>,
     next: u64,
-    untold: VecDeque<(u64, Vec<Report>)>,
+    unacknowledged: VecDeque<(u64, Vec<Report>)>,
     /// Operations that wait until their pending entry is written.
     pending: BTreeSet<i64>,
     stopping: bool,
@@ -76,13 +76,13 @@ pub(super) struct RemoteSession {
 
 impl RemoteSession {
     /// `stamp` is the highest stamp ever accepted on this node.
-    pub(super) fn new(life: u64, stamp: Option<CommandStamp>) -> Self {
+    pub(super) fn new(incarnation: u64, stamp: Option<CommandStamp>) -> Self {
         Self {
-            life,
+            incarnation,
             stamp,
-            line: None,
+            connection: None,
             next: 1,
-            untold: VecDeque::new(),
+            unacknowledged: VecDeque::new(),
             pending: BTreeSet::new(),
             stopping: false,
         }
@@ -91,8 +91,8 @@ impl RemoteSession {
     /// Handles one event and appends the resulting effects to `effects`.
     pub(super) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
-            Event::Said(
-                line,
+            Event::Message(
+                connection,
                 ToRemote::Hello {
                     stamp,
                     term,
@@ -100,93 +100,117 @@ impl RemoteSession {
                     ..
                 },
             ) => {
-                self.on_hello(line, stamp, effects);
-                if self.line == Some(line) {
+                self.on_hello(connection, stamp, effects);
+                if self.connection == Some(connection) {
                     effects.push(Effect::Trust(trusted));
                     effects.push(Effect::Executor(executor::Event::TermSeen(term)));
                 }
             }
             // Ignore messages on any connection but the accepted one.
-            Event::Said(line, _) if self.line != Some(line) => {}
-            Event::Said(line, word) => self.on_message(line, word, effects),
-            Event::Closed(line) if self.line == Some(line) => self.on_closed(effects),
+            Event::Message(connection, _) if self.connection != Some(connection) => {}
+            Event::Message(connection, message) => self.on_message(connection, message, effects),
+            Event::Closed(connection) if self.connection == Some(connection) => {
+                self.on_closed(effects)
+            }
             Event::Closed(_) => {}
             Event::Reported(reports) => self.on_reports(reports, effects),
-            Event::Stop => match self.line {
-                Some(line) => {
+            Event::Stop => match self.connection {
+                Some(connection) => {
                     self.stopping = true;
-                    effects.push(Effect::Say(line, FromRemote::Leaving));
+                    effects.push(Effect::Send(connection, FromRemote::Leaving));
                 }
                 // Without a connection the cluster cannot move resources away.
-                None => effects.push(Effect::End),
+                None => effects.push(Effect::Exit),
             },
         }
     }
 
-    fn on_hello(&mut self, line: ConnectionId, stamp: CommandStamp, effects: &mut Vec<Effect>) {
+    fn on_hello(
+        &mut self,
+        connection: ConnectionId,
+        stamp: CommandStamp,
+        effects: &mut Vec<Effect>,
+    ) {
         if let Some(by) = self.stamp.filter(|newest| stamp < *newest) {
-            effects.push(Effect::Say(line, FromRemote::Replaced { by }));
-            effects.push(Effect::Close(line));
+            effects.push(Effect::Send(connection, FromRemote::Replaced { by }));
+            effects.push(Effect::Close(connection));
             return;
         }
         if self.stamp != Some(stamp) {
             self.stamp = Some(stamp);
-            effects.push(Effect::Keep(stamp));
+            effects.push(Effect::PersistStamp(stamp));
         }
-        if let Some(before) = self.line.filter(|before| *before != line) {
-            effects.push(Effect::Say(before, FromRemote::Replaced { by: stamp }));
+        if let Some(before) = self.connection.filter(|before| *before != connection) {
+            effects.push(Effect::Send(before, FromRemote::Replaced { by: stamp }));
             effects.push(Effect::Close(before));
             self.on_closed(effects);
         }
-        self.line = Some(line);
-        let life = self.life;
-        effects.push(Effect::Say(line, FromRemote::Welcome { life }));
+        self.connection = Some(connection);
+        let incarnation = self.incarnation;
+        effects.push(Effect::Send(
+            connection,
+            FromRemote::Welcome { life: incarnation },
+        ));
         // Send the whole backlog as one message, because the connection's queue is bounded.
-        if let Some((number, _)) = self.untold.back() {
-            let all = self.untold.iter().flat_map(|(_, reports)| reports.clone());
+        if let Some((number, _)) = self.unacknowledged.back() {
+            let all = self
+                .unacknowledged
+                .iter()
+                .flat_map(|(_, reports)| reports.clone());
             let again = FromRemote::Reports(*number, all.collect());
-            effects.push(Effect::Say(line, again));
+            effects.push(Effect::Send(connection, again));
         }
-        effects.push(Effect::Line(Some(line)));
+        effects.push(Effect::SetConnection(Some(connection)));
         if self.stopping {
-            effects.push(Effect::Say(line, FromRemote::Leaving));
+            effects.push(Effect::Send(connection, FromRemote::Leaving));
         }
     }
 
-    fn on_message(&mut self, line: ConnectionId, word: ToRemote, effects: &mut Vec<Effect>) {
-        use executor::Event as Tell;
-        match word {
+    fn on_message(
+        &mut self,
+        connection: ConnectionId,
+        message: ToRemote,
+        effects: &mut Vec<Effect>,
+    ) {
+        use executor::Event as ExecutorEvent;
+        match message {
             ToRemote::Hello { .. } => {}
-            ToRemote::TermSeen(term) => effects.push(Effect::Executor(Tell::TermSeen(term))),
+            ToRemote::TermSeen(term) => {
+                effects.push(Effect::Executor(ExecutorEvent::TermSeen(term)))
+            }
             ToRemote::Authkey(text) => effects.push(Effect::Authkey(text)),
-            ToRemote::Execute(command) => effects.push(Effect::Executor(Tell::Command(command))),
+            ToRemote::Execute(command) => {
+                effects.push(Effect::Executor(ExecutorEvent::Command(command)))
+            }
             ToRemote::Pending(ticket, written) => {
                 self.pending.remove(&ticket);
                 effects.push(Effect::Executor(match written {
-                    true => Tell::PendingWritten(ticket),
-                    false => Tell::PendingLost(ticket),
+                    true => ExecutorEvent::PendingWritten(ticket),
+                    false => ExecutorEvent::PendingLost(ticket),
                 }));
             }
-            ToRemote::Taken(number) => self.untold.retain(|(other, _)| *other > number),
-            ToRemote::Tell => effects.push(Effect::Executor(Tell::Tell)),
+            ToRemote::Taken(number) => self.unacknowledged.retain(|(other, _)| *other > number),
+            ToRemote::Tell => effects.push(Effect::Executor(ExecutorEvent::Tell)),
             ToRemote::Trust(trusted) => effects.push(Effect::Trust(trusted)),
-            ToRemote::Renew => effects.push(Effect::Renew(line)),
-            ToRemote::Certificate(pem) => effects.push(Effect::Certificate(line, pem)),
-            ToRemote::Poke(number) => effects.push(Effect::Say(line, FromRemote::Poked(number))),
-            ToRemote::Answer(number, answer) => effects.push(Effect::Answered(number, answer)),
+            ToRemote::Renew => effects.push(Effect::Renew(connection)),
+            ToRemote::Certificate(pem) => effects.push(Effect::Certificate(connection, pem)),
+            ToRemote::Poke(number) => {
+                effects.push(Effect::Send(connection, FromRemote::Poked(number)))
+            }
+            ToRemote::Answer(number, answer) => effects.push(Effect::Response(number, answer)),
             ToRemote::Bye { leave } => {
-                effects.push(Effect::Close(line));
+                effects.push(Effect::Close(connection));
                 self.on_closed(effects);
                 if leave && self.stopping {
-                    effects.push(Effect::End);
+                    effects.push(Effect::Exit);
                 }
             }
         }
     }
 
     fn on_closed(&mut self, effects: &mut Vec<Effect>) {
-        self.line = None;
-        effects.push(Effect::Line(None));
+        self.connection = None;
+        effects.push(Effect::SetConnection(None));
         for ticket in std::mem::take(&mut self.pending) {
             effects.push(Effect::Executor(executor::Event::PendingLost(ticket)));
         }
@@ -197,7 +221,7 @@ impl RemoteSession {
             let Report::Pending(execution) = report else {
                 continue;
             };
-            if self.line.is_some() {
+            if self.connection.is_some() {
                 self.pending.insert(execution.ticket);
             } else {
                 let lost = executor::Event::PendingLost(execution.ticket);
@@ -206,15 +230,15 @@ impl RemoteSession {
         }
         let number = self.next;
         self.next += 1;
-        if let Some(line) = self.line {
-            effects.push(Effect::Say(
-                line,
+        if let Some(connection) = self.connection {
+            effects.push(Effect::Send(
+                connection,
                 FromRemote::Reports(number, reports.clone()),
             ));
         }
-        self.untold.push_back((number, reports));
-        if self.untold.len() > MAX_BUFFERED_BATCHES {
-            self.untold.pop_front();
+        self.unacknowledged.push_back((number, reports));
+        if self.unacknowledged.len() > MAX_BUFFERED_BATCHES {
+            self.unacknowledged.pop_front();
         }
     }
 }
@@ -225,14 +249,14 @@ mod tests {
     use super::*;
     use crate::terms::{NodeName, Term};
 
-    fn hello(line: u64, transition: i64) -> Event {
+    fn hello(connection: u64, transition: i64) -> Event {
         let hello = ToRemote::Hello {
             host: NodeName::from("h"),
             stamp: stamp(transition),
             term: Term(1),
             trusted: Vec::new(),
         };
-        Event::Said(ConnectionId(line), hello)
+        Event::Message(ConnectionId(connection), hello)
     }
 
     fn stamp(transition: i64) -> CommandStamp {
@@ -243,76 +267,87 @@ mod tests {
         }
     }
 
-    fn step(door: &mut RemoteSession, event: Event) -> Vec<Effect> {
+    fn step(session: &mut RemoteSession, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
-        door.step(event, &mut effects);
+        session.step(event, &mut effects);
         effects
     }
 
     #[test]
     fn rejects_older_stamp_even_after_a_restart() {
-        let mut door = RemoteSession::new(7, Some(stamp(5)));
-        let (line, by) = (ConnectionId(1), stamp(5));
-        let refused = [
-            Effect::Say(line, FromRemote::Replaced { by }),
-            Effect::Close(line),
+        let mut session = RemoteSession::new(7, Some(stamp(5)));
+        let (connection, by) = (ConnectionId(1), stamp(5));
+        let expected = [
+            Effect::Send(connection, FromRemote::Replaced { by }),
+            Effect::Close(connection),
         ];
-        assert_eq!(step(&mut door, hello(1, 4)), refused);
+        assert_eq!(step(&mut session, hello(1, 4)), expected);
         // Further messages on that connection are ignored.
-        let order = Event::Said(line, ToRemote::Tell);
-        assert_eq!(step(&mut door, order), []);
+        let message = Event::Message(connection, ToRemote::Tell);
+        assert_eq!(step(&mut session, message), []);
     }
 
     #[test]
     fn newer_connection_replaces_the_old_one_and_cancels_unconfirmed_operations() {
-        let mut door = RemoteSession::new(7, None);
-        let effects = step(&mut door, hello(1, 1));
-        assert_eq!(effects[0], Effect::Keep(stamp(1)), "before it is obeyed");
-        let begun = samples::pending(42);
-        step(&mut door, Event::Reported(vec![begun]));
-        let effects = step(&mut door, hello(2, 2));
+        let mut session = RemoteSession::new(7, None);
+        let effects = step(&mut session, hello(1, 1));
+        assert_eq!(
+            effects[0],
+            Effect::PersistStamp(stamp(1)),
+            "before it is obeyed"
+        );
+        let pending = samples::pending(42);
+        step(&mut session, Event::Reported(vec![pending]));
+        let effects = step(&mut session, hello(2, 2));
         let replaced = FromRemote::Replaced { by: stamp(2) };
-        assert_eq!(effects[0], Effect::Keep(stamp(2)));
-        assert_eq!(effects[1], Effect::Say(ConnectionId(1), replaced));
+        assert_eq!(effects[0], Effect::PersistStamp(stamp(2)));
+        assert_eq!(effects[1], Effect::Send(ConnectionId(1), replaced));
         let lost = Effect::Executor(executor::Event::PendingLost(42));
         assert!(effects.contains(&lost), "{effects:?}");
         // The report is resent on the new connection.
-        let again = |e: &Effect| matches!(e, Effect::Say(ConnectionId(2), FromRemote::Reports(1, reports)) if reports.len() == 1);
+        let again = |e: &Effect| matches!(e, Effect::Send(ConnectionId(2), FromRemote::Reports(1, reports)) if reports.len() == 1);
         assert!(effects.iter().any(again), "{effects:?}");
-        let late = Event::Said(ConnectionId(1), ToRemote::Pending(42, true));
-        assert_eq!(step(&mut door, late), []);
+        let late = Event::Message(ConnectionId(1), ToRemote::Pending(42, true));
+        assert_eq!(step(&mut session, late), []);
     }
 
     #[test]
     fn acknowledged_reports_are_not_resent() {
-        let mut door = RemoteSession::new(7, None);
+        let mut session = RemoteSession::new(7, None);
         for (id, rc) in [("a_start_0", 0), ("b_start_0", 0), ("c_start_0", 0)] {
             let report = samples::result(id, rc);
-            step(&mut door, Event::Reported(vec![report]));
+            step(&mut session, Event::Reported(vec![report]));
         }
-        let told = |effects: Vec<Effect>| -> Vec<(u64, usize)> {
+        let sent_batches = |effects: Vec<Effect>| -> Vec<(u64, usize)> {
             let reports = effects.into_iter().filter_map(|effect| match effect {
-                Effect::Say(_, FromRemote::Reports(number, all)) => Some((number, all.len())),
+                Effect::Send(_, FromRemote::Reports(number, all)) => Some((number, all.len())),
                 _ => None,
             });
             reports.collect()
         };
-        let first = step(&mut door, hello(1, 1));
-        assert_eq!(told(first), [(3, 3)], "all in one word");
-        step(&mut door, Event::Said(ConnectionId(1), ToRemote::Taken(1)));
-        step(&mut door, Event::Closed(ConnectionId(1)));
-        let second = step(&mut door, hello(2, 1));
-        assert_eq!(told(second), [(3, 2)]);
+        let first = step(&mut session, hello(1, 1));
+        assert_eq!(sent_batches(first), [(3, 3)], "all in one word");
+        step(
+            &mut session,
+            Event::Message(ConnectionId(1), ToRemote::Taken(1)),
+        );
+        step(&mut session, Event::Closed(ConnectionId(1)));
+        let second = step(&mut session, hello(2, 1));
+        assert_eq!(sent_batches(second), [(3, 2)]);
     }
 
     #[test]
     fn shutdown_waits_for_the_cluster_to_allow_it() {
-        let mut door = RemoteSession::new(7, None);
-        assert_eq!(step(&mut door, Event::Stop), [Effect::End], "nobody to ask");
-        step(&mut door, hello(1, 1));
-        let asked = [Effect::Say(ConnectionId(1), FromRemote::Leaving)];
-        assert_eq!(step(&mut door, Event::Stop), asked);
-        let bye = Event::Said(ConnectionId(1), ToRemote::Bye { leave: true });
-        assert_eq!(step(&mut door, bye).last(), Some(&Effect::End));
+        let mut session = RemoteSession::new(7, None);
+        assert_eq!(
+            step(&mut session, Event::Stop),
+            [Effect::Exit],
+            "nobody to ask"
+        );
+        step(&mut session, hello(1, 1));
+        let expected = [Effect::Send(ConnectionId(1), FromRemote::Leaving)];
+        assert_eq!(step(&mut session, Event::Stop), expected);
+        let bye = Event::Message(ConnectionId(1), ToRemote::Bye { leave: true });
+        assert_eq!(step(&mut session, bye).last(), Some(&Effect::Exit));
     }
 }

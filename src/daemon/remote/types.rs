@@ -20,21 +20,21 @@ pub(super) struct RemoteEndpoint {
 impl RemoteEndpoint {
     /// Reads the target from the connection's parameters, which have different names for a guest
     /// node. // rules/input §14.2
-    pub(super) fn from_command(order: &OperationCommand) -> Result<Self, String> {
-        let server = order.param("server").or(order.param("addr"));
-        let port = match order.param("port") {
+    pub(super) fn from_command(operation: &OperationCommand) -> Result<Self, String> {
+        let server = operation.param("server").or(operation.param("addr"));
+        let port = match operation.param("port") {
             None => crate::rpc::REMOTE_PORT,
             Some(text) => text.parse().map_err(|_| {
                 format!(
                     "`{text}` is not a valid port; parameter `port` of {}",
-                    order.op.rsc
+                    operation.op.rsc
                 )
             })?,
         };
         Ok(Self {
-            server: server.unwrap_or(order.op.rsc.as_str()).to_owned(),
+            server: server.unwrap_or(operation.op.rsc.as_str()).to_owned(),
             port,
-            launched: order.meta("container").is_some(),
+            launched: operation.meta("container").is_some(),
         })
     }
 }
@@ -55,18 +55,18 @@ pub(super) struct ConnectionTask {
 }
 
 impl ConnectionTask {
-    pub(super) fn from_command(run: RunId, order: &OperationCommand) -> Self {
+    pub(super) fn from_command(run: RunId, operation: &OperationCommand) -> Self {
         Self {
             run,
-            task: order.op.task.clone(),
-            recurring: order.recurring(),
+            task: operation.op.task.clone(),
+            recurring: operation.recurring(),
             stamp: CommandStamp {
-                term: order.term,
-                transition: order.key.transition,
-                action: order.key.action,
+                term: operation.term,
+                transition: operation.key.transition,
+                action: operation.key.action,
             },
-            target: RemoteEndpoint::from_command(order),
-            timeout_ms: order.timeout_ms(),
+            target: RemoteEndpoint::from_command(operation),
+            timeout_ms: operation.timeout_ms(),
         }
     }
 }
@@ -81,15 +81,15 @@ pub(super) enum Event {
     /// The connection attempt failed.
     Failed(AttemptId, String),
     /// The remote node accepted this connection and reported its incarnation.
-    Welcomed(AttemptId, u64),
+    Accepted(AttemptId, u64),
     /// The remote node has accepted a newer connection.
     Replaced(AttemptId, CommandStamp),
     /// The result of recording this connection in the CIB.
-    Entered(AttemptId, Result<(), String>),
+    Recorded(AttemptId, Result<(), String>),
     /// The connection was lost.
     Lost(AttemptId, String),
     /// The remote node responded to a ping.
-    Poked(AttemptId, u64),
+    Pong(AttemptId, u64),
     /// A timer expired.
     Tick,
 }
@@ -98,21 +98,21 @@ pub(super) enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
     /// Connect.
-    Call(AttemptId, RemoteEndpoint),
+    Connect(AttemptId, RemoteEndpoint),
     /// Send the hello with this member's name and the connection's stamp.
-    Greet(AttemptId, CommandStamp),
+    SendHello(AttemptId, CommandStamp),
     /// Record in the CIB that this member holds the connection.
-    Enter(AttemptId, CommandStamp, u64),
+    RecordConnect(AttemptId, CommandStamp, u64),
     /// Close the connection. A remote node that requested a shutdown may exit.
-    HangUp(AttemptId),
+    Disconnect(AttemptId),
     /// Record in the CIB that the connection has ended.
-    Leave(CommandStamp),
+    RecordDisconnect(CommandStamp),
     /// Ping the remote node.
-    Poke(AttemptId, u64),
+    Ping(AttemptId, u64),
     /// An operation completed.
-    End(RunId, Outcome),
+    Complete(RunId, Outcome),
     /// Run the connection's recurring monitor immediately.
-    Look,
+    MonitorNow,
 }
 
 /// The current monotonic time.
@@ -144,5 +144,5 @@ pub(crate) struct ForwardedRequest {
     /// The request.
     pub(super) request: AdminRequest,
     /// Channel for the response.
-    pub(super) line: mpsc::Sender<ToRemote>,
+    pub(super) sender: mpsc::Sender<ToRemote>,
 }

@@ -31,17 +31,17 @@ const INCARNATION_ATTRIBUTE: &str = "incarnation";
 /// Performs the CIB writes of one connection.
 pub(super) struct ConnectionWriter {
     pub(super) raft: Raft,
-    pub(super) teller: CoordinatorNotifier,
-    pub(super) newest: Arc<AtomicU64>,
+    pub(super) notifier: CoordinatorNotifier,
+    pub(super) highest_term: Arc<AtomicU64>,
     /// This member.
     pub(super) host: NodeName,
     /// The remote node.
     pub(super) node: NodeName,
     pub(super) attempt: AttemptId,
     pub(super) stamp: CommandStamp,
-    pub(super) line: mpsc::Sender<ToRemote>,
+    pub(super) sender: mpsc::Sender<ToRemote>,
     /// Changes when this member becomes isolated, which makes pending writes obsolete.
-    pub(super) alone: watch::Receiver<u64>,
+    pub(super) isolations: watch::Receiver<u64>,
 }
 
 /// Report batches, each with the highest batch number that it covers.
@@ -50,19 +50,19 @@ pub(super) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 impl ConnectionWriter {
     /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
     /// lists as pending.
-    pub(super) async fn record_connect(&mut self, life: u64) -> Result<(), String> {
+    pub(super) async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
         let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
-        let commands = connect_commands(&state.cib, &self.node, &self.host, self.stamp, life)?;
+        let commands =
+            connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
         match self.write(Command::transaction(commands)).await {
-            WriteResult::Yes => {}
-            WriteResult::Refused => return Err("the CIB rejected the connection record".into()),
-            WriteResult::No => return Err("this node lost contact with the cluster".into()),
+            WriteResult::Committed => {}
+            WriteResult::Rejected => return Err("the CIB rejected the connection record".into()),
+            WriteResult::Abandoned => return Err("this node lost contact with the cluster".into()),
         }
-        let term = Term(self.newest.load(Ordering::Acquire));
+        let term = Term(self.highest_term.load(Ordering::Acquire));
         for (op, key) in pending_operations(&self.raft.local().cib, &self.node) {
-            let account = executor::Command::Account { term, op, key };
-            self.send_message(ToRemote::Execute(Box::new(account)))
-                .await;
+            let query = executor::Command::Account { term, op, key };
+            self.send_message(ToRemote::Execute(Box::new(query))).await;
         }
         // The previous host may have stopped a resource without being able to record it.
         self.send_message(ToRemote::Tell).await;
@@ -71,12 +71,12 @@ impl ConnectionWriter {
 
     /// Writes results until the connection ends or must be closed, and returns the reason.
     pub(super) async fn serve(mut self, mut inbox: Batches) -> String {
-        let place = status_location(&self.node);
+        let identity = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
             let cib = self.raft.local().cib.clone();
             let mut waiting: VecDeque<Report> = reports.into();
             waiting.retain(|report| !is_already_recorded(&cib, &self.node, report));
-            while let Some(batch) = ReportBatch::take_next_for(&mut waiting, &place) {
+            while let Some(batch) = ReportBatch::take_next_for(&mut waiting, &identity) {
                 let cib = self.raft.local().cib.clone();
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
@@ -85,22 +85,22 @@ impl ConnectionWriter {
                 let command =
                     Command::transaction(result_writer::flatten_transactions(parts.into()));
                 let written = self.write(command).await;
-                if let WriteResult::Refused = written {
+                if let WriteResult::Rejected = written {
                     match recorded_stamp(&self.raft.local().cib, &self.node) {
                         Some(stamp) if stamp == self.stamp => {}
                         Some(by) => return format!("the CIB records a newer connection ({by})"),
                         None => return "the remote node was fenced".into(),
                     }
                     for (key, why) in batch.unrecorded_actions() {
-                        self.teller.notify_not_executed(key.clone(), why);
+                        self.notifier.notify_not_executed(key.clone(), why);
                     }
                 }
                 for (ticket, written) in
-                    pending_confirmations(&batch, matches!(written, WriteResult::Yes))
+                    pending_confirmations(&batch, matches!(written, WriteResult::Committed))
                 {
                     self.send_message(ToRemote::Pending(ticket, written)).await;
                 }
-                if let WriteResult::No = written {
+                if let WriteResult::Abandoned = written {
                     return "this node lost contact with the cluster".into();
                 }
             }
@@ -109,9 +109,9 @@ impl ConnectionWriter {
         "the connection was closed".into()
     }
 
-    async fn send_message(&self, word: ToRemote) {
+    async fn send_message(&self, message: ToRemote) {
         // The reader task detects a lost connection.
-        let _ = self.line.send(word).await;
+        let _ = self.sender.send(message).await;
     }
 
     async fn write(&mut self, command: Command) -> WriteResult {
@@ -124,7 +124,7 @@ impl ConnectionWriter {
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
         tokio::select! {
             written = result_writer::write_until_done(&self.raft, write) => written,
-            _ = self.alone.changed() => WriteResult::No,
+            _ = self.isolations.changed() => WriteResult::Abandoned,
         }
     }
 }
@@ -170,10 +170,10 @@ fn recorded_stamp(cib: &Cib, node: &NodeName) -> Option<CommandStamp> {
 /// Returns the member that holds the connection to a remote node, according to the CIB.
 fn host_of(cib: &Cib, node: &NodeName) -> Option<NodeName> {
     let state = find_node_state(cib, node)?;
-    let there = state.get("in_ccm").is_some_and(|since| since != "0");
+    let is_member = state.get("in_ccm").is_some_and(|since| since != "0");
     state
         .get(CONNECTION_HOST)
-        .filter(|_| there)
+        .filter(|_| is_member)
         .map(NodeName::from)
 }
 
@@ -197,21 +197,22 @@ fn connect_commands(
     node: &NodeName,
     host: &NodeName,
     stamp: CommandStamp,
-    life: u64,
+    incarnation: u64,
 ) -> Result<Vec<Command>, String> {
     if let Some(by) = recorded_stamp(cib, node).filter(|by| *by > stamp) {
         return Err(format!("the CIB records a newer connection ({by})"));
     }
-    let known = find_node_state(cib, node);
-    let life = life.to_string();
+    let existing = find_node_state(cib, node);
+    let incarnation = incarnation.to_string();
     let mut commands = Vec::new();
-    if known.is_some_and(|state| state.get(INCARNATION_ATTRIBUTE) != Some(life.as_str())) {
+    if existing.is_some_and(|state| state.get(INCARNATION_ATTRIBUTE) != Some(incarnation.as_str()))
+    {
         for part in ["lrm", "transient_attributes"] {
             let part = Element::new(part).with("id", node.as_str());
             commands.push(Command::delete("status", part));
         }
     }
-    let since = known.and_then(|state| state.get("in_ccm"));
+    let since = existing.and_then(|state| state.get("in_ccm"));
     let since = since.filter(|since| *since != "0").map(str::to_owned);
     let mut state = status_location(node)
         .element()
@@ -219,11 +220,11 @@ fn connect_commands(
         .with("join", "member")
         .with("expected", "member")
         .with("node_fenced", "0")
-        .with(INCARNATION_ATTRIBUTE, &life)
+        .with(INCARNATION_ATTRIBUTE, &incarnation)
         .with(CONNECTION_HOST, host.as_str())
         .with(CONNECTION, stamp.to_string());
-    let before = known.and_then(|state| state.get(INCARNATION_ATTRIBUTE));
-    if before.is_some_and(|before| before != life) {
+    let before = existing.and_then(|state| state.get(INCARNATION_ATTRIBUTE));
+    if before.is_some_and(|before| before != incarnation) {
         // Probe even where startup probes are disabled: resources may be running there.
         state.set(PROBE_ALL, "true");
     }
@@ -270,20 +271,20 @@ fn pending_operations(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)>
 /// Whether a previous host already wrote this failure but could not acknowledge it. Writing it
 /// again would count it twice.
 fn is_already_recorded(cib: &Cib, node: &NodeName, report: &Report) -> bool {
-    let Report::Result(told) = report else {
+    let Report::Result(result) = report else {
         return false;
     };
     let entry = || {
-        let (call, key) = (told.call_id.to_string(), told.key.to_string());
-        let id = format!("{}_last_failure_0", told.op.rsc);
+        let (call, key) = (result.call_id.to_string(), result.key.to_string());
+        let id = format!("{}_last_failure_0", result.op.rsc);
         find_node_state(cib, node)?
             .descend(&["lrm", "lrm_resources"])?
-            .child_by_id("lrm_resource", told.op.rsc.as_str())?
+            .child_by_id("lrm_resource", result.op.rsc.as_str())?
             .child_by_id("lrm_rsc_op", &id)
             .filter(|op| op.get("call-id") == Some(call.as_str()))
             .filter(|op| op.get("transition-key") == Some(key.as_str()))
     };
-    told.failed() && entry().is_some()
+    result.failed() && entry().is_some()
 }
 
 #[cfg(test)]
@@ -304,10 +305,10 @@ mod tests {
         NodeName::from("r.1")
     }
 
-    fn enter(cib: &Cib, transition: i64, life: u64) -> Cib {
+    fn connect(cib: &Cib, transition: i64, incarnation: u64) -> Cib {
         let host = NodeName::from("h");
         let commands =
-            connect_commands(cib, &node(), &host, stamp(transition), life).expect("newer");
+            connect_commands(cib, &node(), &host, stamp(transition), incarnation).expect("newer");
         let applied = apply(cib, &Command::transaction(commands));
         applied.answer.expect("taken");
         applied.cib
@@ -331,17 +332,17 @@ mod tests {
 
     #[test]
     fn results_from_a_replaced_connection_are_rejected() {
-        let first = enter(&Cib::empty(), 1, 7);
+        let first = connect(&Cib::empty(), 1, 7);
         assert_eq!(recorded_stamp(&first, &node()), Some(stamp(1)));
         assert_eq!(host_of(&first, &node()), Some(NodeName::from("h")));
-        let (first, taken) = result(&first, 1, samples::result("a_start_0", 0));
-        assert!(taken);
-        let second = enter(&first, 2, 7);
+        let (first, accepted) = result(&first, 1, samples::result("a_start_0", 0));
+        assert!(accepted);
+        let second = connect(&first, 2, 7);
         let history =
             |cib: &Cib| find_node_state(cib, &node()).and_then(|s| s.child("lrm").cloned());
         assert!(history(&second).is_some(), "the same life: it still counts");
-        let (same, taken) = result(&second, 1, samples::result("a_stop_0", 0));
-        assert!(!taken);
+        let (same, accepted) = result(&second, 1, samples::result("a_stop_0", 0));
+        assert!(!accepted);
         assert_eq!(same.root(), second.root());
         let older = connect_commands(&second, &node(), &NodeName::from("h"), stamp(1), 7);
         assert!(older.is_err(), "{older:?}");
@@ -349,21 +350,21 @@ mod tests {
 
     #[test]
     fn late_write_for_a_fenced_node_is_rejected() {
-        let up = enter(&Cib::empty(), 1, 7);
+        let up = connect(&Cib::empty(), 1, 7);
         let fenced = status_location(&node()).element().with(CONNECTION, "");
         let fenced = apply(&up, &Command::modify("status", fenced)).cib;
-        let (same, taken) = result(&fenced, 1, samples::result("a_start_0", 0));
-        assert!(!taken);
+        let (same, accepted) = result(&fenced, 1, samples::result("a_start_0", 0));
+        assert!(!accepted);
         assert_eq!(same.root(), fenced.root());
-        let back = enter(&fenced, 2, 8);
+        let back = connect(&fenced, 2, 8);
         assert_eq!(recorded_stamp(&back, &node()), Some(stamp(2)));
     }
 
     #[test]
     fn new_incarnation_clears_the_history() {
-        let first = enter(&Cib::empty(), 1, 7);
+        let first = connect(&Cib::empty(), 1, 7);
         let (first, _) = result(&first, 1, samples::result("a_start_0", 0));
-        let second = enter(&first, 2, 8);
+        let second = connect(&first, 2, 8);
         let state = find_node_state(&second, &node()).expect("there");
         assert!(state.child("lrm").is_none());
         assert_eq!(state.get("remote_node"), Some("true"));
@@ -374,7 +375,7 @@ mod tests {
 
     #[test]
     fn resent_failure_is_recognized() {
-        let first = enter(&Cib::empty(), 1, 7);
+        let first = connect(&Cib::empty(), 1, 7);
         let failed = || samples::result("a_monitor_10000", 7);
         assert!(!is_already_recorded(&first, &node(), &failed()));
         let (first, _) = result(&first, 1, failed());
@@ -383,7 +384,7 @@ mod tests {
 
     #[test]
     fn closed_connection_has_no_host() {
-        let cib = enter(&Cib::empty(), 1, 7);
+        let cib = connect(&Cib::empty(), 1, 7);
         let left = apply(&cib, &disconnect_command(&node(), stamp(1)));
         left.answer.expect("taken");
         assert_eq!(host_of(&left.cib, &node()), None);

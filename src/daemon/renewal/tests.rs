@@ -16,8 +16,8 @@ struct Node {
     applied: usize,
     /// The certificates presented on open connections. Older ones are retired only by
     /// [`World::settle`].
-    shown: Vec<CertificateFields>,
-    asked: bool,
+    presented: Vec<CertificateFields>,
+    is_requested: bool,
 }
 
 struct World {
@@ -27,7 +27,7 @@ struct World {
     states: Vec<State>,
     /// The CA that signed each certificate.
     issuers: BTreeMap<String, String>,
-    dice: u64,
+    rng: u64,
     now_s: i64,
 }
 
@@ -50,7 +50,7 @@ impl World {
             log: Vec::new(),
             states: vec![state],
             issuers: BTreeMap::new(),
-            dice: seed * 2 + 1,
+            rng: seed * 2 + 1,
             now_s: 0,
         };
         for id in (1..=3).map(NodeId) {
@@ -62,35 +62,35 @@ impl World {
                 disk.keys.insert("a".into());
             }
             world.sign(id, &mut disk, "a");
-            let shown = vec![disk.facts.clone()];
+            let presented = vec![disk.certificate.clone()];
             let node = Node {
                 disk,
                 applied: 0,
-                shown,
-                asked: false,
+                presented,
+                is_requested: false,
             };
             world.nodes.insert(id, node);
         }
         world
     }
 
-    fn below(&mut self, bound: u64) -> u64 {
-        self.dice ^= self.dice << 13;
-        self.dice ^= self.dice >> 7;
-        self.dice ^= self.dice << 17;
-        self.dice % bound
+    fn random_below(&mut self, bound: u64) -> u64 {
+        self.rng ^= self.rng << 13;
+        self.rng ^= self.rng >> 7;
+        self.rng ^= self.rng << 17;
+        self.rng % bound
     }
 
     fn sign(&mut self, id: NodeId, disk: &mut LocalCredentials, authority: &str) {
-        disk.facts = CertificateFields {
+        disk.certificate = CertificateFields {
             node: Some(id),
-            generation: disk.facts.generation + 1,
-            key: format!("key {} of {id}", disk.facts.generation + 1),
+            generation: disk.certificate.generation + 1,
+            key: format!("key {} of {id}", disk.certificate.generation + 1),
             until_s: self.now_s + 90 * DAY_S,
         };
         disk.issuer = Some(authority.to_owned());
         self.issuers
-            .insert(disk.facts.key.clone(), authority.to_owned());
+            .insert(disk.certificate.key.clone(), authority.to_owned());
     }
 
     fn write(&mut self, change: KeyChange) {
@@ -104,25 +104,33 @@ impl World {
     /// Performs one step on one node, which may crash immediately afterwards.
     fn step(&mut self, id: NodeId) {
         let behind = self.states.len() - 1 - self.nodes[&id].applied;
-        let steps = self.below(behind as u64 + 1) as usize;
+        let steps = self.random_below(behind as u64 + 1) as usize;
         self.nodes.get_mut(&id).expect("there").applied += steps;
         let node = &self.nodes[&id];
         let state = self.states[node.applied].clone();
-        let leads = id == NodeId(1);
-        let due = due_steps(id, &node.disk, &state, leads, node.asked, self.now_s, 90);
+        let is_leader = id == NodeId(1);
+        let due = due_steps(
+            id,
+            &node.disk,
+            &state,
+            is_leader,
+            node.is_requested,
+            self.now_s,
+            90,
+        );
         let count = due.len() as u64;
         if count == 0 {
             return;
         }
         // The driver runs the steps in order; a crash or failure truncates the list or skips some.
-        let chosen = self.below(count) as usize;
+        let chosen = self.random_below(count) as usize;
         match due[chosen].clone() {
             RenewalStep::Trust(all) => {
                 let disk = &mut self.nodes.get_mut(&id).expect("there").disk;
                 disk.trusted = all.iter().map(|it| it.fingerprint.clone()).collect();
                 disk.keys.retain(|key| disk.trusted.contains(key));
                 let trusted = disk.trusted.clone();
-                let issuer = self.issuers.get(&disk.facts.key).cloned();
+                let issuer = self.issuers.get(&disk.certificate.key).cloned();
                 disk.issuer = issuer.filter(|it| trusted.contains(it));
             }
             RenewalStep::Renew(authority) => {
@@ -134,18 +142,18 @@ impl World {
                     let mut disk = self.nodes[&id].disk.clone();
                     self.sign(id, &mut disk, &authority);
                     let node = self.nodes.get_mut(&id).expect("there");
-                    node.shown.push(disk.facts.clone());
+                    node.presented.push(disk.certificate.clone());
                     node.disk = disk;
-                    node.asked = false;
+                    node.is_requested = false;
                 }
             }
-            RenewalStep::Say(change @ KeyChange::Uses { .. }) => {
+            RenewalStep::Propose(change @ KeyChange::Uses { .. }) => {
                 // The driver announces this once no open connection uses an older certificate; a
                 // restart has the same effect.
                 self.settle(id);
                 self.write(change);
             }
-            RenewalStep::Say(change) => self.write(change),
+            RenewalStep::Propose(change) => self.write(change),
             RenewalStep::Fetch(authority) => {
                 let holder = self
                     .nodes
@@ -161,26 +169,26 @@ impl World {
 
     fn settle(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).expect("there");
-        node.shown = vec![node.disk.facts.clone()];
+        node.presented = vec![node.disk.certificate.clone()];
     }
 
     /// Asserts that every node accepts every certificate in use.
-    fn all_can_talk(&self, seed: u64) {
+    fn assert_all_can_connect(&self, seed: u64) {
         for (to, other) in &self.nodes {
-            let floors: BTreeMap<NodeId, Credential> =
+            let credentials: BTreeMap<NodeId, Credential> =
                 (*self.states[other.applied].credentials).clone();
             for (from, node) in &self.nodes {
-                for facts in node.shown.iter().chain([&node.disk.facts]) {
-                    let issuer = &self.issuers[&facts.key];
+                for certificate in node.presented.iter().chain([&node.disk.certificate]) {
+                    let issuer = &self.issuers[&certificate.key];
                     assert!(
                         other.disk.trusted.contains(issuer),
                         "seed {seed}: {to} does not believe {issuer}, which signed what {from} shows"
                     );
-                    let floor = floors.get(from).map_or(0, |it| it.generation);
+                    let floor = credentials.get(from).map_or(0, |it| it.generation);
                     assert!(
-                        facts.generation >= floor,
+                        certificate.generation >= floor,
                         "seed {seed}: {to} refuses generation {} of {from}",
-                        facts.generation
+                        certificate.generation
                     );
                 }
             }
@@ -189,26 +197,34 @@ impl World {
 
     fn run(&mut self, seed: u64, steps: usize) {
         for _ in 0..steps {
-            let id = NodeId(1 + self.below(3) as u32);
-            if self.below(10) == 0 {
+            let id = NodeId(1 + self.random_below(3) as u32);
+            if self.random_below(10) == 0 {
                 self.settle(id); // Simulates a crash and restart.
             }
             self.step(id);
-            self.all_can_talk(seed);
+            self.assert_all_can_connect(seed);
         }
     }
 
-    fn is_quiet(&self) -> bool {
+    fn is_settled(&self) -> bool {
         self.nodes.iter().all(|(id, node)| {
             let newest = self.states.last().expect("the beginning");
-            let due = due_steps(*id, &node.disk, newest, true, node.asked, self.now_s, 90);
+            let due = due_steps(
+                *id,
+                &node.disk,
+                newest,
+                true,
+                node.is_requested,
+                self.now_s,
+                90,
+            );
             node.applied + 1 == self.states.len() && due.is_empty()
         })
     }
 
-    fn until_quiet(&mut self, seed: u64) {
+    fn run_until_settled(&mut self, seed: u64) {
         for _ in 0..200 {
-            if self.is_quiet() {
+            if self.is_settled() {
                 return;
             }
             self.run(seed, 10);
@@ -238,8 +254,8 @@ fn ca_rotation_keeps_nodes_connected_and_completes_despite_crashes() {
                 present: record(before),
                 new: record(authority),
             });
-            world.nodes.get_mut(&NodeId(2)).expect("there").asked = true;
-            world.until_quiet(seed);
+            world.nodes.get_mut(&NodeId(2)).expect("there").is_requested = true;
+            world.run_until_settled(seed);
             for (id, node) in &world.nodes {
                 assert_eq!(node.disk.issuer.as_deref(), Some(authority), "{id}");
                 assert_eq!(node.disk.trusted, [authority.to_owned()].into(), "{id}");
@@ -253,16 +269,16 @@ fn ca_rotation_keeps_nodes_connected_and_completes_despite_crashes() {
 #[test]
 fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
     let mut world = World::new(1);
-    world.until_quiet(1);
+    world.run_until_settled(1);
     let generations = |world: &World| -> Vec<u64> {
         let nodes = world.nodes.values();
-        nodes.map(|node| node.disk.facts.generation).collect()
+        nodes.map(|node| node.disk.certificate.generation).collect()
     };
     let before = generations(&world);
     world.now_s = 59 * DAY_S;
-    assert!(world.is_quiet(), "more than a third is left");
+    assert!(world.is_settled(), "more than a third is left");
     world.now_s = 61 * DAY_S;
-    world.until_quiet(1);
+    world.run_until_settled(1);
     let after = generations(&world);
     assert!(
         after
@@ -270,9 +286,9 @@ fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
             .zip(&before)
             .all(|(after, before)| *after == before + 1)
     );
-    let floors = &world.states.last().expect("the beginning").credentials;
-    let floors: Vec<u64> = floors.values().map(|it| it.generation).collect();
-    assert_eq!(floors, after, "the ones before are refused");
+    let credentials = &world.states.last().expect("the beginning").credentials;
+    let credentials: Vec<u64> = credentials.values().map(|it| it.generation).collect();
+    assert_eq!(credentials, after, "the ones before are refused");
     // Certificates are not renewed if the lifetime is unlimited.
     let own = world.nodes[&NodeId(1)].disk.clone();
     let state = world.states.last().expect("the beginning");
@@ -284,17 +300,19 @@ fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
 
 #[test]
 fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
-    let shown = |issuer: &str, until_s| RemoteCertificateInfo {
+    let certificate = |issuer: &str, until_s| RemoteCertificateInfo {
         issuer: Some(issuer.to_owned()),
         until_s,
     };
     let mut world = World::new(1);
     let state = world.states.last().expect("the beginning").clone();
-    let due = |shown: &RemoteCertificateInfo, state: &State| remote_is_due(shown, state, 0, 90);
-    assert!(!due(&shown("a", 31 * DAY_S), &state), "one authority");
-    assert!(due(&shown("a", 29 * DAY_S), &state), "it ends");
+    let due = |certificate: &RemoteCertificateInfo, state: &State| {
+        remote_is_due(certificate, state, 0, 90)
+    };
+    assert!(!due(&certificate("a", 31 * DAY_S), &state), "one authority");
+    assert!(due(&certificate("a", 29 * DAY_S), &state), "it ends");
     assert!(
-        !remote_is_due(&shown("a", DAY_S), &state, 0, 0),
+        !remote_is_due(&certificate("a", DAY_S), &state, 0, 0),
         "certificates that do not end are wanted"
     );
     let record = |name: &str| AuthorityRecord {
@@ -306,13 +324,19 @@ fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
         new: record("b"),
     });
     let adding = world.states.last().expect("written").clone();
-    assert!(!due(&shown("a", 90 * DAY_S), &adding), "not all trust it");
-    assert!(!due(&shown("b", 90 * DAY_S), &adding), "it is the newest");
+    assert!(
+        !due(&certificate("a", 90 * DAY_S), &adding),
+        "not all trust it"
+    );
+    assert!(
+        !due(&certificate("b", 90 * DAY_S), &adding),
+        "it is the newest"
+    );
     for id in (1..=3).map(NodeId) {
         let authorities = ["a".to_owned(), "b".to_owned()].into();
         world.write(KeyChange::Trusts { id, authorities });
     }
     let all_trust = world.states.last().expect("written").clone();
-    assert!(due(&shown("a", 90 * DAY_S), &all_trust));
-    assert!(!due(&shown("b", 90 * DAY_S), &all_trust));
+    assert!(due(&certificate("a", 90 * DAY_S), &all_trust));
+    assert!(!due(&certificate("b", 90 * DAY_S), &all_trust));
 }

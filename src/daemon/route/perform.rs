@@ -37,7 +37,7 @@ impl Router {
                         .local_resources()
                         .set_short_leases(addresses, file);
                 }
-                self.feeder
+                self.guard_client
                     .lock()
                     .expect("lock is not poisoned")
                     .send_stop_plan(plan);
@@ -54,31 +54,40 @@ impl Router {
                     }
                 });
             }
-            Effect::TermForRemotes(term) => self.links.forward_term(term),
+            Effect::TermForRemotes(term) => self.remote_connections.forward_term(term),
             Effect::TakeOrders(held) => {
-                let taken = &self.shared.held;
-                taken.store(held, std::sync::atomic::Ordering::Release);
+                let accepts_commands = &self.shared.held;
+                accepts_commands.store(held, std::sync::atomic::Ordering::Release);
             }
-            Effect::Life(node, life) => self.shared.lives.send_modify(|lives| {
-                match life {
-                    Some(life) => lives.insert(node, life),
-                    None => lives.remove(&node),
-                };
-            }),
+            Effect::Life(node, incarnation) => {
+                self.shared.incarnations.send_modify(|incarnations| {
+                    match incarnation {
+                        Some(incarnation) => incarnations.insert(node, incarnation),
+                        None => incarnations.remove(&node),
+                    };
+                })
+            }
             Effect::Order {
                 to,
                 remote,
                 term,
                 command,
             } => {
-                let (newest, lives) = (&self.newest, &self.shared.lives);
-                deliver::deliver_command(&self.teller, newest, lives, (to, remote), term, command);
+                let (highest_term, incarnations) = (&self.highest_term, &self.shared.incarnations);
+                deliver::deliver_command(
+                    &self.notifier,
+                    highest_term,
+                    incarnations,
+                    (to, remote),
+                    term,
+                    command,
+                );
             }
             Effect::OrderRemote(node, command) => {
                 let key = command.key().clone();
-                if !self.links.send_command(&node, command).await {
+                if !self.remote_connections.send_command(&node, command).await {
                     let why = format!("{} has no connection to {node}", self.name);
-                    self.teller.notify_not_executed(key, why);
+                    self.notifier.notify_not_executed(key, why);
                 }
             }
             Effect::Dismiss(node, term) => {
@@ -88,28 +97,28 @@ impl Router {
                 self.shared.leave.send_replace(true);
             }
             Effect::NotDone { key, why, alone } => match alone {
-                true => self.teller.notify_not_executed_locally(key, why),
-                false => self.teller.notify_not_executed(key, why),
+                true => self.notifier.notify_not_executed_locally(key, why),
+                false => self.notifier.notify_not_executed(key, why),
             },
             Effect::Write(id, term, command) => {
-                let (raft, asks) = (self.raft.clone(), self.asks.clone());
+                let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
                 tokio::spawn(async move {
                     let written = match term {
                         Some(term) => raft.propose_in(term, command).await,
                         None => raft.propose(command).await,
                     };
                     let result = match written {
-                        Ok(answer) => answer.outcome.message().map_or(Ok(()), Err),
+                        Ok(response) => response.outcome.message().map_or(Ok(()), Err),
                         Err(e) => Err(e.to_string()),
                     };
-                    let _ = asks.send(RouterRequest::Written(id, result));
+                    let _ = router_requests.send(RouterRequest::Written(id, result));
                 });
             }
             Effect::WriteAttributes(id, command) => self.write_attributes(id, command),
-            Effect::Record(life, reports) => self.reports.write(life, reports),
+            Effect::Record(incarnation, reports) => self.reports.write(incarnation, reports),
             Effect::Abandon => {
                 self.reports.discard_queued();
-                self.links.disconnect_all();
+                self.remote_connections.disconnect_all();
             }
             Effect::CatchUp(term) => self.catch_up(term),
             Effect::PeerFenced(number, result, human) => {
@@ -129,12 +138,12 @@ impl Router {
 
     fn send_lease_to_guard(&mut self, lease: Lease) {
         let now = Mono::now();
-        let fed = self
-            .feeder
+        let sent = self
+            .guard_client
             .lock()
             .expect("lock is not poisoned")
             .lease(lease);
-        if let Err(e) = fed
+        if let Err(e) = sent
             && now.since(self.new_guard_at) > GUARD_RESPAWN_INTERVAL_MS
         {
             tracing::warn!("lost the connection to this node's guard; starting a new guard: {e}");
@@ -147,16 +156,16 @@ impl Router {
     /// only briefly, and giving up would leave the cluster without a coordinator until the next
     /// election.
     fn catch_up(&self, term: Term) {
-        let (raft, asks) = (self.raft.clone(), self.asks.clone());
+        let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
         let leadership = raft.leadership();
         tokio::spawn(async move {
-            let leads = || {
+            let is_leader = || {
                 let now = *leadership.borrow();
                 now.mine && now.term == term
             };
-            while leads() && !asks.is_closed() {
+            while is_leader() && !router_requests.is_closed() {
                 match raft.barrier().await {
-                    Ok(_) => return drop(asks.send(RouterRequest::CaughtUp(term))),
+                    Ok(_) => return drop(router_requests.send(RouterRequest::CaughtUp(term))),
                     Err(e) => tracing::warn!(
                         "this node is the leader, but failed to catch up with its log; retrying: \
                          {e}"

@@ -59,7 +59,7 @@ impl Service {
 fn check_dependency_chains(
     cib: &Cib,
     command: &Command,
-    measure: SchemaStrictness,
+    strictness: SchemaStrictness,
 ) -> Result<(), Failure> {
     fn added(command: &Command) -> usize {
         match &command.op {
@@ -72,7 +72,7 @@ fn check_dependency_chains(
     if command.is_status_only() || existing() + added(command) <= chains::LIMIT {
         return Ok(());
     }
-    let after = dry_run_cib(cib, command, measure);
+    let after = dry_run_cib(cib, command, strictness);
     let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
         return Ok(());
     };
@@ -92,11 +92,11 @@ fn upgrade_schema(command: &mut Command) {
     let Some(input) = command.input.as_mut().filter(|input| input.is("cib")) else {
         return;
     };
-    let brings = matches!(command.op, Op::Replace | Op::Modify | Op::Create)
+    let has_configuration = matches!(command.op, Op::Replace | Op::Modify | Op::Create)
         && input.has("validate-with")
         && input.child("configuration").is_some();
     let digest = &mut command.flags.digest;
-    if !brings
+    if !has_configuration
         || digest
             .as_ref()
             .is_some_and(|it| *it != xml::digest::v2(input))
@@ -114,11 +114,11 @@ fn upgrade_schema(command: &mut Command) {
 
 /// Validates a whole CIB before it enters the log; it is self-contained. Partial changes are
 /// validated when they are applied, because this node's CIB may be stale.
-fn validate_whole_cib(command: &Command, measure: SchemaStrictness) -> Result<(), Failure> {
+fn validate_whole_cib(command: &Command, strictness: SchemaStrictness) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
         // Check only the last part: it may fix an earlier one.
         let last = parts.last();
-        return last.map_or(Ok(()), |part| validate_whole_cib(part, measure));
+        return last.map_or(Ok(()), |part| validate_whole_cib(part, strictness));
     }
     let (Op::Replace, Target::Whole, Some(input)) = (&command.op, &command.target, &command.input)
     else {
@@ -127,11 +127,11 @@ fn validate_whole_cib(command: &Command, measure: SchemaStrictness) -> Result<()
     if !input.is("cib") {
         return Ok(()); // The input is a single object, located by its ID.
     }
-    let found = schema::check_replicated(&Cib::new(input.clone()), measure);
-    if found.is_empty() {
+    let violations = schema::check_replicated(&Cib::new(input.clone()), strictness);
+    if violations.is_empty() {
         return Ok(());
     }
-    let error = cib::Error::Schema(found);
+    let error = cib::Error::Schema(violations);
     Err((error.exit(), error.to_string()))
 }
 
@@ -162,9 +162,9 @@ fn rewrite_for_admission(
     cib: &Cib,
     running: &BTreeMap<NodeId, NodeName>,
     command: &Command,
-    measure: SchemaStrictness,
+    strictness: SchemaStrictness,
 ) -> Result<Option<Command>, Failure> {
-    let outcome = |command: &Command| dry_run_cib(cib, command, measure);
+    let outcome = |command: &Command| dry_run_cib(cib, command, strictness);
     let Some(after) = outcome(command) else {
         return Ok(None); // The write will be rejected anyway, with its own error.
     };
@@ -174,10 +174,10 @@ fn rewrite_for_admission(
     if replaces_node_list(command)
         && let Some(now) = cib.section("nodes")
     {
-        let kept = members::kept(now, after.section("nodes"));
+        let nodes = members::kept(now, after.section("nodes"));
         let other = combine_commands(
             command,
-            Command::new(Op::Replace, Target::Section("nodes".into()), Some(kept)),
+            Command::new(Op::Replace, Target::Section("nodes".into()), Some(nodes)),
         );
         if outcome(&other)
             .is_some_and(|after| newly_excluded_member(cib, &after, running).is_none())
@@ -197,10 +197,10 @@ fn rewrite_for_admission(
 }
 
 /// Returns the CIB that a dry run of the command produces.
-fn dry_run_cib(cib: &Cib, command: &Command, measure: SchemaStrictness) -> Option<Cib> {
+fn dry_run_cib(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Option<Cib> {
     let mut command = command.clone();
     command.flags.dry_run = true;
-    let applied = cib::apply_by(cib, &command, measure);
+    let applied = cib::apply_by(cib, &command, strictness);
     applied.answer.ok()?;
     applied.preview.map(|preview| preview.cib)
 }
@@ -224,9 +224,9 @@ fn newly_excluded_member(
     running.iter().find_map(|(id, name)| {
         let id = id.to_string();
         let why = members::left_out(new, &id, name.as_str())?;
-        let was_out = members::left_out(old, &id, name.as_str()).is_some();
-        let may_go = why == ExclusionReason::Missing && has_left(&id);
-        (!was_out && !may_go).then(|| (name.clone(), why))
+        let was_excluded = members::left_out(old, &id, name.as_str()).is_some();
+        let may_be_removed = why == ExclusionReason::Missing && has_left(&id);
+        (!was_excluded && !may_be_removed).then(|| (name.clone(), why))
     })
 }
 

@@ -15,18 +15,18 @@ impl Service {
     pub(super) async fn collect_agent_output(&self, rscs: Vec<String>) -> Vec<FailureOutput> {
         let members = self.raft.local().members.clone();
         let others = members.keys().copied().filter(|id| *id != self.me);
-        let asked = others.map(|id| {
+        let tasks = others.map(|id| {
             let (peers, rscs) = (self.peers.clone(), rscs.clone());
             tokio::spawn(async move { peers.ask(id, rscs, NODE_TIMEOUT).await })
         });
-        let asked: Vec<_> = asked.collect();
-        let mut words = self.executor.said().of(&rscs);
-        for answer in asked {
-            if let Ok(Ok(theirs)) = answer.await {
-                words.extend(theirs);
+        let tasks: Vec<_> = tasks.collect();
+        let mut outputs = self.executor.said().of(&rscs);
+        for task in tasks {
+            if let Ok(Ok(theirs)) = task.await {
+                outputs.extend(theirs);
             }
         }
-        words.sort_by_key(|words| words.at_s);
-        words
+        outputs.sort_by_key(|outputs| outputs.at_s);
+        outputs
     }
 }

@@ -19,8 +19,8 @@ impl Service {
     pub(super) async fn handle_peer_call(&self, from: NodeId, call: PeerCall) -> PeerResponse {
         match call {
             PeerCall::Attributes(message) => {
-                let told = attributes::Event::Told(from, message);
-                self.attributes.send(told).await;
+                let event = attributes::Event::Told(from, message);
+                self.attributes.send(event).await;
                 PeerResponse::to::<attributes::Message>(&())
             }
             PeerCall::Checkup(request) => PeerResponse::to::<HealthReportRequest>(
@@ -29,22 +29,24 @@ impl Service {
             PeerCall::Said(rscs) => {
                 PeerResponse::to::<Vec<String>>(&self.executor.said().of(&rscs))
             }
-            PeerCall::Part(ask) => {
-                PeerResponse::to::<NodeReportPartRequest>(&self.parts.handle_request(ask))
+            PeerCall::Part(query) => {
+                PeerResponse::to::<NodeReportPartRequest>(&self.report_parts.handle_request(query))
             }
-            PeerCall::Secrets(ask) => {
-                secrets::handle_request(self.executor.place().secrets.clone(), ask).await
+            PeerCall::Secrets(query) => {
+                secrets::handle_request(self.executor.place().secrets.clone(), query).await
             }
-            PeerCall::Note(ask) => PeerResponse::to::<RedeemLoginCode>(
-                &self.guests.notes.take(&ask.digest, Mono::now()),
+            PeerCall::Note(query) => PeerResponse::to::<RedeemLoginCode>(
+                &self.web_auth.login_codes.take(&query.digest, Mono::now()),
             ),
-            PeerCall::Inputs(ask) => PeerResponse::to::<NodeInputsRequest>(
-                &scheduler_inputs::handle_request(self.parts.node_dir(), ask).await,
+            PeerCall::Inputs(query) => PeerResponse::to::<NodeInputsRequest>(
+                &scheduler_inputs::handle_request(self.report_parts.node_dir(), query).await,
             ),
-            PeerCall::Certificates(question) => {
-                self.certificates.handle_peer_request(from, question).await
+            PeerCall::Certificates(tool_request) => {
+                self.certificates
+                    .handle_peer_request(from, tool_request)
+                    .await
             }
-            PeerCall::Addresses(wanted) => match self.addresses.prepare(&wanted) {
+            PeerCall::Addresses(addresses) => match self.addresses.prepare(&addresses) {
                 Ok(()) => PeerResponse::to::<Vec<SocketAddr>>(&()),
                 Err(why) => PeerResponse::Refused(why),
             },
@@ -60,8 +62,8 @@ impl Service {
     ) -> Result<AdminResponse, Failure> {
         match call {
             AdminCall::Attributes(request) => {
-                let answer = self.attributes.ask(request).await;
-                json_response::<attributes::Request>(&answer.ok_or_else(shutting_down_error)?)
+                let response = self.attributes.ask(request).await;
+                json_response::<attributes::Request>(&response.ok_or_else(shutting_down_error)?)
             }
             AdminCall::Checkup(request) => json_response::<HealthReportRequest>(
                 &diagnostics::collect_reports(self, request).await,
@@ -72,21 +74,21 @@ impl Service {
             AdminCall::Part(request) => {
                 json_response::<ReportPartRequest>(&self.report_part(request).await?)
             }
-            AdminCall::Fencer(question) => {
-                json_response::<fencer::FencerToolRequest>(&self.query_fencer(question).await?)
+            AdminCall::Fencer(tool_request) => {
+                json_response::<fencer::FencerToolRequest>(&self.query_fencer(tool_request).await?)
             }
-            AdminCall::Secrets(ask) if web_auth::is_reserved(&ask) => Err((
+            AdminCall::Secrets(query) if web_auth::is_reserved(&query) => Err((
                 CrmExit::INSUFFICIENT_PRIV,
                 "these secrets are reserved for web authentication: change them with `systole \
                  token --web`"
                     .to_owned(),
             )),
-            AdminCall::Guests(ask) => {
-                json_response::<WebAuthRequest>(&self.handle_web_auth(caller, grant, ask).await?)
+            AdminCall::Guests(query) => {
+                json_response::<WebAuthRequest>(&self.handle_web_auth(caller, grant, query).await?)
             }
-            AdminCall::Secrets(ask) => {
-                let ask = secrets::stamp_as_newest(ask, &self.executor.place().secrets);
-                json_response::<SecretRequest>(&self.broadcast_secret_request(ask).await)
+            AdminCall::Secrets(query) => {
+                let query = secrets::stamp_as_newest(query, &self.executor.place().secrets);
+                json_response::<SecretRequest>(&self.broadcast_secret_request(query).await)
             }
             AdminCall::Inputs(request) => {
                 json_response::<InputsRequest>(&self.scheduler_inputs(request).await?)
@@ -97,7 +99,7 @@ impl Service {
 
     async fn query_fencer(
         &self,
-        question: fencer::FencerToolRequest,
+        tool_request: fencer::FencerToolRequest,
     ) -> Result<fencer::Reply, Failure> {
         use fencer::{FencerToolRequest, Reply};
         let FencerToolRequest::Fence {
@@ -107,11 +109,11 @@ impl Service {
             delay,
             tolerance_ms,
             client,
-        } = question
+        } = tool_request
         else {
             return self
                 .fencer
-                .ask(question)
+                .ask(tool_request)
                 .await
                 .ok_or_else(shutting_down_error);
         };
@@ -140,8 +142,10 @@ fn shutting_down_error() -> Failure {
     )
 }
 
-fn json_response<Q: Question<AdminRequest>>(answer: &Q::Answer) -> Result<AdminResponse, Failure> {
-    serde_json::to_value(answer)
+fn json_response<Q: Question<AdminRequest>>(
+    response: &Q::Answer,
+) -> Result<AdminResponse, Failure> {
+    serde_json::to_value(response)
         .map(AdminResponse::Json)
         .map_err(|e| (CrmExit::USAGE, e.to_string()))
 }

@@ -37,19 +37,19 @@ impl Service {
                 format!("there is no resource `{rsc}`; `crm resource status` lists them"),
             ));
         }
-        let term = Term(self.newest.load(Ordering::Acquire));
-        let (mut commands, mut forgotten) = (Vec::new(), 0);
+        let term = Term(self.highest_term.load(Ordering::Acquire));
+        let (mut commands, mut cleared) = (Vec::new(), 0);
         for (id, name) in self.nodes() {
             if only.is_some_and(|o| o != id) || only_remote.is_some() {
                 continue;
             }
-            let place = NodeIdentity::new(id, name.clone());
-            for known in to_forget(&cib, &place.id, rsc, refresh) {
-                forgotten += 1;
+            let identity = NodeIdentity::new(id, name.clone());
+            for resource in to_forget(&cib, &identity.id, rsc, refresh) {
+                cleared += 1;
                 // Clear the node first, so that its state is gone before the resource is probed
                 // again.
-                self.clear_member_history(id, term, &known).await;
-                let cleaned = record::cleaned(&place, &known);
+                self.clear_member_history(id, term, &resource).await;
+                let cleaned = record::cleaned(&identity, &resource);
                 commands.extend(result_writer::flatten_transactions(vec![cleaned]));
             }
         }
@@ -57,13 +57,13 @@ impl Service {
             if only.is_some() || only_remote.is_some_and(|(only, _)| only != name) {
                 continue;
             }
-            let place = remote::status_location(name);
-            for known in to_forget(&cib, &place.id, rsc, refresh) {
-                forgotten += 1;
+            let identity = remote::status_location(name);
+            for resource in to_forget(&cib, &identity.id, rsc, refresh) {
+                cleared += 1;
                 if let Some(host) = host {
-                    self.clear_remote_history(host, name, term, &known).await;
+                    self.clear_remote_history(host, name, term, &resource).await;
                 }
-                let cleaned = record::cleaned(&place, &known);
+                let cleaned = record::cleaned(&identity, &resource);
                 commands.extend(result_writer::flatten_transactions(vec![cleaned]));
             }
         }
@@ -72,7 +72,7 @@ impl Service {
             let command = with_origin(&self.name, Command::transaction(commands));
             check_accepted(&self.raft.propose(command).await.map_err(write_failure)?)?;
         }
-        Ok(AdminResponse::Text(match forgotten {
+        Ok(AdminResponse::Text(match cleared {
             0 => "nothing to clean up".into(),
             1 => "cleaned up 1 history".into(),
             n => format!("cleaned up {n} histories"),
@@ -90,15 +90,22 @@ impl Service {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
         if *host == self.name {
-            self.links.send_command(remote, command).await;
+            self.remote_connections.send_command(remote, command).await;
             return;
         }
         let Ok(host) = self.resolve_member(host.as_str()) else {
             return;
         };
-        let (newest, lives) = (&self.newest, &self.shared.lives);
+        let (highest_term, incarnations) = (&self.highest_term, &self.shared.incarnations);
         let to = (host, Some(remote.clone()));
-        deliver::deliver_command(&self.teller, newest, lives, to, term, command);
+        deliver::deliver_command(
+            &self.notifier,
+            highest_term,
+            incarnations,
+            to,
+            term,
+            command,
+        );
     }
 
     /// Clears a resource's history on a member. An offline node has no state to clear.
@@ -111,8 +118,15 @@ impl Service {
                 .await;
             return;
         }
-        let (newest, lives) = (&self.newest, &self.shared.lives);
-        deliver::deliver_command(&self.teller, newest, lives, (node, None), term, command);
+        let (highest_term, incarnations) = (&self.highest_term, &self.shared.incarnations);
+        deliver::deliver_command(
+            &self.notifier,
+            highest_term,
+            incarnations,
+            (node, None),
+            term,
+            command,
+        );
     }
 
     fn nodes(&self) -> Vec<(NodeId, NodeName)> {
@@ -141,7 +155,7 @@ fn is_known(cib: &Cib, rsc: &str) -> bool {
     let states = cib.status().into_iter().flat_map(|s| s.children());
     let mut left = states
         .filter_map(|state| state.descend(&["lrm", "lrm_resources"]))
-        .filter(|known| known.child_by_id("lrm_resource", rsc).is_some());
+        .filter(|resources| resources.child_by_id("lrm_resource", rsc).is_some());
     configured.is_some() || left.next().is_some()
 }
 

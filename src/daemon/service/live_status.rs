@@ -47,9 +47,9 @@ pub(super) fn preserve_live_status(cib: &Cib, command: &mut Command) -> Result<(
 /// Returns the configuration-only equivalent of a command that acts on a whole CIB.
 fn to_configuration_only(cib: &Cib, command: &Command) -> Option<Vec<Command>> {
     if command.op == Op::Erase {
-        let mut raise = modify_root(Element::new("cib").with("admin_epoch", "admin_epoch++"));
-        (raise.flags.score, raise.flags.from_zero) = (true, true);
-        return Some(vec![replace_configuration(&Cib::empty()), raise]);
+        let mut increment = modify_root(Element::new("cib").with("admin_epoch", "admin_epoch++"));
+        (increment.flags.score, increment.flags.from_zero) = (true, true);
+        return Some(vec![replace_configuration(&Cib::empty()), increment]);
     }
     let input = effective_input(command).filter(|input| input.is("cib"))?;
     match command.op {

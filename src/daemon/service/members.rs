@@ -18,26 +18,26 @@ impl Service {
     pub(super) async fn set_addresses(
         &self,
         node: &str,
-        words: &[String],
+        args: &[String],
         force: bool,
     ) -> Result<String, Failure> {
         let id = self.resolve_member(node)?;
         let state = self.raft.local();
         let before = member_addresses(&state, id);
         let port = before.first().map_or(PORT, SocketAddr::port);
-        let parsed = words.iter().map(|word| parse_address(word, port));
-        let wanted = parsed
+        let parsed = args.iter().map(|arg| parse_address(arg, port));
+        let addresses = parsed
             .collect::<Result<Vec<_>, _>>()
             .map_err(|e| (e.exit(), e.to_string()))?;
-        usable(&wanted).map_err(|why| (CrmExit::USAGE, why))?;
+        usable(&addresses).map_err(|why| (CrmExit::USAGE, why))?;
         let name = state.members.get(&id).map(|m: &Member| m.name.to_string());
         let name = name.unwrap_or_else(|| node.to_owned());
-        let asked = match id == self.me {
-            true => self.addresses.prepare(&wanted),
-            false => self.request_listen_addresses(id, &wanted).await,
+        let checked = match id == self.me {
+            true => self.addresses.prepare(&addresses),
+            false => self.request_listen_addresses(id, &addresses).await,
         };
-        let unsure = asked.is_err();
-        match asked {
+        let is_unchecked = checked.is_err();
+        match checked {
             Ok(()) => {}
             Err(why) if force => tracing::warn!(
                 "setting the addresses of {name} despite a failed check (--force): {why}"
@@ -53,11 +53,11 @@ impl Service {
         }
         let change = ClusterChange::SetAddresses {
             id,
-            addresses: wanted.clone(),
+            addresses: addresses.clone(),
         };
         check_accepted(&self.raft.change(change).await.map_err(write_failure)?)?;
-        let at = format_addresses(&wanted);
-        Ok(match unsure {
+        let at = format_addresses(&addresses);
+        Ok(match is_unchecked {
             true => format!(
                 "{name} is now expected at {at}: add these addresses to its node.toml before \
                  starting its daemon"
@@ -69,10 +69,10 @@ impl Service {
     async fn request_listen_addresses(
         &self,
         id: NodeId,
-        wanted: &[SocketAddr],
+        addresses: &[SocketAddr],
     ) -> Result<(), String> {
-        let patience = Duration::from_secs(5);
-        self.peers.ask(id, wanted.to_vec(), patience).await
+        let timeout = Duration::from_secs(5);
+        self.peers.ask(id, addresses.to_vec(), timeout).await
     }
 
     /// Implements `crm cluster rotate-certificate`.
@@ -86,14 +86,14 @@ impl Service {
             return self.certificates.replace_authority().await;
         }
         let state = self.raft.local();
-        let wanted: Vec<NodeId> = match (node, all) {
+        let targets: Vec<NodeId> = match (node, all) {
             (_, true) => state.members.keys().copied().collect(),
             (Some(node), false) => vec![self.resolve_member(node)?],
             (None, false) => vec![self.me],
         };
         let (mut lines, mut failed) = (Vec::new(), false);
         // Renew sequentially, so that a failure affects only one node at a time.
-        for id in wanted {
+        for id in targets {
             let done = self.certificates.renew_member(id).await;
             let name = state.members.get(&id).map(|it| it.name.to_string());
             lines.push(done.unwrap_or_else(|why| {
@@ -117,9 +117,9 @@ impl Service {
     ) -> Result<ReportPartResponse, Failure> {
         let id = self.resolve_member(&request.node)?;
         if id == self.me {
-            return Ok(self.parts.handle_request(request.ask));
+            return Ok(self.report_parts.handle_request(request.ask));
         }
-        let answer = self.peers.ask(id, request.ask, REPORT_PART_TIMEOUT).await;
-        answer.map_err(|why| (CrmExit::DISCONNECTED, why))
+        let response = self.peers.ask(id, request.ask, REPORT_PART_TIMEOUT).await;
+        response.map_err(|why| (CrmExit::DISCONNECTED, why))
     }
 }

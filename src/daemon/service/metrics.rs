@@ -18,7 +18,7 @@ impl Service {
     pub(super) fn collect_metrics(&self) -> MetricsResponse {
         let (state, now) = (self.raft.local(), Mono::now());
         let cib = self.local_cib();
-        let alone = if self.is_isolated() { " alone" } else { "" };
+        let suffix = if self.is_isolated() { " alone" } else { "" };
         let heard = self.shared.heard.lock().expect("lock is not poisoned");
         let heard = heard.iter().filter_map(|(id, at)| {
             let member = state.members.get(id)?;
@@ -48,7 +48,7 @@ impl Service {
         families.push(queues);
         families.extend(self.disks.families());
         let guard = self
-            .feeder
+            .guard_client
             .lock()
             .expect("lock is not poisoned")
             .guard_pid();
@@ -57,7 +57,7 @@ impl Service {
             ("guard", guard.and_then(|pid| Usage::of(&pid.to_string()))),
         ]));
         MetricsResponse {
-            cib: format!("{}{alone}", cib.version()),
+            cib: format!("{}{suffix}", cib.version()),
             admin_group: self.common.config.admin_group.clone(),
             changed_s: state.history.entries().next_back().map(|it| it.time_s),
             heard_ms_ago: heard.collect(),

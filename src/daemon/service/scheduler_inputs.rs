@@ -29,31 +29,36 @@ impl Service {
         request: InputsRequest,
     ) -> Result<Vec<NodeInputs>, Failure> {
         let members = self.raft.local().members.clone();
-        let wanted: Vec<NodeId> = match &request.node {
+        let targets: Vec<NodeId> = match &request.node {
             Some(node) => vec![self.resolve_member(node)?],
             None => members.keys().copied().collect(),
         };
-        let asked = wanted.into_iter().map(|id| {
-            let (peers, ask, own) = (self.peers.clone(), request.ask.clone(), id == self.me);
-            let data = self.parts.node_dir().to_owned();
-            let told = tokio::spawn(async move {
+        let tasks = targets.into_iter().map(|id| {
+            let (peers, node_request, own) =
+                (self.peers.clone(), request.ask.clone(), id == self.me);
+            let data = self.report_parts.node_dir().to_owned();
+            let response = tokio::spawn(async move {
                 match own {
-                    true => handle_request(&data, ask).await,
-                    false => match peers.ask(id, ask, NODE_TIMEOUT).await {
-                        Ok(told) => told,
+                    true => handle_request(&data, node_request).await,
+                    false => match peers.ask(id, node_request, NODE_TIMEOUT).await {
+                        Ok(response) => response,
                         Err(why) => NodeInputsResponse::Failed(reword_old_release_error(why)),
                     },
                 }
             });
             let node = members.get(&id).map(|it| it.name.to_string());
-            (node.unwrap_or_default(), own, told)
+            (node.unwrap_or_default(), own, response)
         });
-        let asked: Vec<_> = asked.collect();
+        let tasks: Vec<_> = tasks.collect();
         let mut all = Vec::new();
-        for (node, own, told) in asked {
-            let told = told.await;
-            let told = told.unwrap_or_else(|e| NodeInputsResponse::Failed(e.to_string()));
-            all.push(NodeInputs { node, own, told });
+        for (node, own, response) in tasks {
+            let response = response.await;
+            let response = response.unwrap_or_else(|e| NodeInputsResponse::Failed(e.to_string()));
+            all.push(NodeInputs {
+                node,
+                own,
+                told: response,
+            });
         }
         Ok(all)
     }
@@ -71,14 +76,17 @@ fn reword_old_release_error(why: String) -> String {
 }
 
 /// Lists or reads this node's saved inputs.
-pub(super) async fn handle_request(data: &Path, ask: NodeInputsRequest) -> NodeInputsResponse {
+pub(super) async fn handle_request(
+    data: &Path,
+    node_request: NodeInputsRequest,
+) -> NodeInputsResponse {
     let data = data.to_owned();
-    let looked = tokio::task::spawn_blocking(move || match ask {
+    let result = tokio::task::spawn_blocking(move || match node_request {
         NodeInputsRequest::List { last } => list_inputs(&data, last),
         NodeInputsRequest::Read { name, offset } => read_chunk(&data, &name, offset),
     });
-    let looked = looked.await.unwrap_or_else(|e| Err(e.to_string()));
-    looked.unwrap_or_else(NodeInputsResponse::Failed)
+    let result = result.await.unwrap_or_else(|e| Err(e.to_string()));
+    result.unwrap_or_else(NodeInputsResponse::Failed)
 }
 
 fn list_inputs(data: &Path, last: u64) -> Result<NodeInputsResponse, String> {
@@ -106,11 +114,11 @@ fn read_chunk(data: &Path, name: &str, offset: u64) -> Result<NodeInputsResponse
         .ok_or_else(|| format!("{name:?} is not the name of a scheduler input"))?;
     let failed = |e: std::io::Error| format!("{name}: {e}");
     let file = File::open(scheduler_inputs::file(data, name)).map_err(failed)?;
-    let of = file.metadata().map_err(failed)?.len();
+    let total = file.metadata().map_err(failed)?.len();
     let mut bytes = vec![0; CHUNK_BYTES];
     let read = file.read_at(&mut bytes, offset).map_err(failed)?;
     let bytes = STANDARD.encode(&bytes[..read]);
-    Ok(NodeInputsResponse::Piece { bytes, of })
+    Ok(NodeInputsResponse::Piece { bytes, of: total })
 }
 
 #[cfg(test)]
@@ -144,27 +152,27 @@ mod tests {
             panic!("a list")
         };
         assert_eq!(found.len(), 1);
-        let of = packed.len() as u64;
+        let total = packed.len() as u64;
         let whole = NodeInputsResponse::Piece {
             bytes: STANDARD.encode(&packed),
-            of,
+            of: total,
         };
         assert_eq!(
             handle_request(data.path(), read("pe-input-1", 0)).await,
             whole
         );
-        let end = handle_request(data.path(), read("pe-input-1", of)).await;
+        let end = handle_request(data.path(), read("pe-input-1", total)).await;
         assert!(matches!(end, NodeInputsResponse::Piece { bytes, .. } if bytes.is_empty()));
         for other in ["../node.toml", "pe-input-3", "/etc/passwd"] {
-            let refused = handle_request(data.path(), read(other, 0)).await;
-            assert!(matches!(refused, NodeInputsResponse::Failed(_)), "{other}");
+            let rejected = handle_request(data.path(), read(other, 0)).await;
+            assert!(matches!(rejected, NodeInputsResponse::Failed(_)), "{other}");
         }
     }
 
     #[test]
     fn reports_node_with_earlier_release_as_not_queried() {
-        let refused = "it refused: nothing is called `inputs`".to_owned();
-        assert!(reword_old_release_error(refused).starts_with("not queried"));
+        let rejected = "it refused: nothing is called `inputs`".to_owned();
+        assert!(reword_old_release_error(rejected).starts_with("not queried"));
         assert_eq!(reword_old_release_error("no answer".into()), "no answer");
     }
 }

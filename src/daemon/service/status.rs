@@ -28,8 +28,8 @@ impl Service {
 
     /// Returns the cluster level, and why it is below the level that this node supports.
     fn level_status(&self) -> serde_json::Value {
-        let picture = self.raft.level();
-        let behind = picture.behind.iter().map(|(id, level)| {
+        let current = self.raft.level();
+        let behind = current.behind.iter().map(|(id, level)| {
             let name = self.member_name(*id);
             match level {
                 Some(level) => format!("{name} supports level {level}"),
@@ -37,7 +37,7 @@ impl Service {
             }
         });
         let behind: Vec<String> = behind.collect();
-        let waits = match (picture.now < picture.ours, picture.limit, &behind[..]) {
+        let blocker = match (current.now < current.ours, current.limit, &behind[..]) {
             (false, ..) => None,
             (true, Some(limit), _) => {
                 Some(format!("limited by the cluster option level-limit={limit}"))
@@ -46,12 +46,12 @@ impl Service {
             (true, None, []) => None,
             (true, None, behind) => Some(format!("upgrade all members: {}", behind.join(", "))),
         };
-        serde_json::json!({ "now": picture.now, "ours": picture.ours, "waits": waits })
+        serde_json::json!({ "now": current.now, "ours": current.ours, "waits": blocker })
     }
 
     /// Adds the state of the lease, the coordinator and the executor.
     pub(super) fn add_to_status(&self, status: &mut ClusterStatus) {
-        let (view, picture) = (self.presence.view(), self.coordinator.picture());
+        let (view, coordinator) = (self.presence.view(), self.coordinator.picture());
         let peers: Vec<_> = view
             .peers
             .iter()
@@ -77,15 +77,15 @@ impl Service {
             },
             "peers": peers,
             "coordinator": {
-                "busy": picture.busy,
-                "transition": picture.transition,
-                "in_flight": picture.in_flight,
-                "in_vain": picture.in_vain,
-                "plan_failure": picture.plan_failure,
+                "busy": coordinator.busy,
+                "transition": coordinator.transition,
+                "in_flight": coordinator.in_flight,
+                "in_vain": coordinator.in_vain,
+                "plan_failure": coordinator.plan_failure,
             },
             "timing": self.timing,
             "executor": { "running": running },
-            "leaving": self.stopper.wait_reason(),
+            "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.place()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),

@@ -39,21 +39,21 @@ const SERVER_CERTIFICATE_FILE: &str = "web.pem";
 pub(crate) struct WebAuthState {
     paths: Paths,
     secrets: PathBuf,
-    pub(super) book: TokenRegistry,
-    pub(super) notes: LoginCodeStore,
+    pub(super) registry: TokenRegistry,
+    pub(super) login_codes: LoginCodeStore,
     /// Serializes changes to the stored state.
-    turn: Mutex<()>,
+    update_lock: Mutex<()>,
 }
 
 impl WebAuthState {
     /// Creates the state for the node with these directories.
     pub(crate) fn new(paths: Paths, secrets: PathBuf) -> Self {
         Self {
-            book: TokenRegistry::new(&secrets),
+            registry: TokenRegistry::new(&secrets),
             paths,
             secrets,
-            notes: LoginCodeStore::default(),
-            turn: Mutex::new(()),
+            login_codes: LoginCodeStore::default(),
+            update_lock: Mutex::new(()),
         }
     }
 }
@@ -64,9 +64,9 @@ impl Service {
         &self,
         caller: Caller,
         grant: AccessGrant,
-        ask: WebAuthRequest,
+        request: WebAuthRequest,
     ) -> Result<WebAuthResponse, Failure> {
-        match ask {
+        match request {
             WebAuthRequest::Note => self.issue_login_code(&caller).await,
             WebAuthRequest::Token {
                 name,
@@ -83,10 +83,11 @@ impl Service {
                 Ok(WebAuthResponse::Text(authority.certificate_pem()))
             }
             WebAuthRequest::Enter(BearerSecret(code)) => self.redeem_login_code(&code).await,
-            WebAuthRequest::Whose { ticket, active } => {
-                self.authenticate_token(ticket, active).await
-            }
-            WebAuthRequest::Leave(ticket) => self.log_out(ticket).await,
+            WebAuthRequest::Whose {
+                ticket: token,
+                active,
+            } => self.authenticate_token(token, active).await,
+            WebAuthRequest::Leave(token) => self.log_out(token).await,
             WebAuthRequest::Site if caller.is_trusted() => {
                 Ok(WebAuthResponse::Site(self.server_certificate().await?))
             }
@@ -104,8 +105,8 @@ impl Service {
     async fn issue_login_code(&self, caller: &Caller) -> Result<WebAuthResponse, Failure> {
         let settings = self.web_settings()?;
         if !settings.is_open() {
-            let file = self.guests.paths.settings();
-            let file = file.unwrap_or_else(|| self.guests.paths.config());
+            let file = self.web_auth.paths.settings();
+            let file = file.unwrap_or_else(|| self.web_auth.paths.config());
             return Err((
                 CrmExit::CONFIG,
                 format!(
@@ -125,8 +126,8 @@ impl Service {
         let own = own.and_then(|it| it.addresses.first().map(|at| at.ip()));
         let url = settings.url(own).map_err(rpc_failure)?;
         let code = self
-            .guests
-            .notes
+            .web_auth
+            .login_codes
             .make(&self.with_relevant_groups(caller), Mono::now());
         Ok(WebAuthResponse::Note {
             link: format!("{url}/login?code={code}"),
@@ -154,8 +155,10 @@ impl Service {
                  --valid 90d";
             return Err((CrmExit::USAGE, why.to_owned()));
         }
-        let sealer = TokenSigner::new(&self.web_ca_key().await?);
-        let tokens = self.with_token_store(|book| book.tokens(wall_s())).await?;
+        let signer = TokenSigner::new(&self.web_ca_key().await?);
+        let tokens = self
+            .with_token_store(|registry| registry.tokens(wall_s()))
+            .await?;
         if tokens.iter().any(|it| it.name == name) {
             let why = format!(
                 "token `{name}` already exists: choose another name, or revoke it with `systole \
@@ -171,31 +174,33 @@ impl Service {
             return Err((CrmExit::ERROR, why));
         }
         let now_ms = wall_ms();
-        let ticket = AccessTokenClaims::program(
+        let claims = AccessTokenClaims::program(
             &self.with_relevant_groups(caller),
             &name,
             scope,
             now_ms,
             valid_s,
         );
-        let text = sealer.seal(&ticket);
+        let text = signer.seal(&claims);
         let text = text.map_err(|why| (CrmExit::ERROR, why))?;
         let entry = ApiTokenInfo {
             name,
             scope,
             user: caller.user.clone(),
-            made_ms: ticket.made_ms,
-            until_s: ticket.until_s,
+            made_ms: claims.made_ms,
+            until_s: claims.until_s,
         };
         // Offline members learn of the token later, and accept it in the meantime.
-        self.update_token_register(|register| register.add(entry))
+        self.update_token_register(|ledger| ledger.add(entry))
             .await?;
         Ok(WebAuthResponse::Text(text.0))
     }
 
     /// Lists the caller's tokens. Administrators see all tokens.
     async fn list_tokens(&self, caller: &Caller, grant: AccessGrant) -> Vec<ApiTokenInfo> {
-        let tokens = self.with_token_store(|book| book.tokens(wall_s())).await;
+        let tokens = self
+            .with_token_store(|registry| registry.tokens(wall_s()))
+            .await;
         let mut tokens = tokens.unwrap_or_default();
         tokens.retain(|it| grant == AccessGrant::All || it.user == caller.user);
         tokens
@@ -219,26 +224,26 @@ impl Service {
             );
             (CrmExit::NO_SUCH, why)
         })?;
-        let told = self
-            .update_token_register(|register| register.end(name.to_owned(), made_ms, until_s))
+        let sent = self
+            .update_token_register(|ledger| ledger.end(name.to_owned(), made_ms, until_s))
             .await?;
-        let mut late = Vec::new();
-        for (id, answer) in told {
-            let heard = answer
-                .await
-                .is_ok_and(|told| told.is_ok_and(|answer| answer.read::<SecretRequest>().is_ok()));
-            if !heard {
-                late.push(self.member_name(id).to_string());
+        let mut unreached = Vec::new();
+        for (id, response) in sent {
+            let acknowledged = response.await.is_ok_and(|sent| {
+                sent.is_ok_and(|response| response.read::<SecretRequest>().is_ok())
+            });
+            if !acknowledged {
+                unreached.push(self.member_name(id).to_string());
             }
         }
-        let mut said = format!("revoked token `{name}`");
-        if !late.is_empty() {
-            said.push_str(&format!(
+        let mut message = format!("revoked token `{name}`");
+        if !unreached.is_empty() {
+            message.push_str(&format!(
                 "; not reached: {}, where it stays valid until the revocation arrives",
-                late.join(", ")
+                unreached.join(", ")
             ));
         }
-        Ok(WebAuthResponse::Text(said))
+        Ok(WebAuthResponse::Text(message))
     }
 
     /// Redeems a login code on the member that issued it. Members of an earlier release issue none.
@@ -250,28 +255,28 @@ impl Service {
                 "a login code has four groups of four letters or digits, like K7QP-2M9X-4DTW-8HRC",
             )
         })?;
-        let mut taken = self.guests.notes.take(&digest, Mono::now());
-        if taken == RedeemResult::Unknown {
-            let mut asked: FuturesUnordered<_> = self
+        let mut redeemed = self.web_auth.login_codes.take(&digest, Mono::now());
+        if redeemed == RedeemResult::Unknown {
+            let mut queries: FuturesUnordered<_> = self
                 .other_secret_holders()
                 .into_iter()
                 .map(|id| {
                     let (peers, digest) = (self.peers.clone(), digest.clone());
                     let call = PeerRequest::from(PeerCall::Note(RedeemLoginCode { digest }));
                     async move {
-                        let answer =
+                        let response =
                             tokio::time::timeout(MEMBER_TIMEOUT, peers.call(id, &call)).await;
-                        answer.ok()?.ok()?.read::<RedeemLoginCode>().ok()
+                        response.ok()?.ok()?.read::<RedeemLoginCode>().ok()
                     }
                 })
                 .collect();
-            while taken == RedeemResult::Unknown
-                && let Some(answer) = asked.next().await
+            while redeemed == RedeemResult::Unknown
+                && let Some(response) = queries.next().await
             {
-                taken = answer.unwrap_or(RedeemResult::Unknown);
+                redeemed = response.unwrap_or(RedeemResult::Unknown);
             }
         }
-        let caller = match taken {
+        let caller = match redeemed {
             RedeemResult::By(caller) => caller,
             RedeemResult::Used => {
                 return Err(denied(
@@ -285,46 +290,46 @@ impl Service {
                 ));
             }
         };
-        let ticket = AccessTokenClaims::session(&caller, wall_ms());
-        let sealed = TokenSigner::new(&self.web_ca_key().await?).seal(&ticket);
-        let sealed = sealed.map_err(|why| (CrmExit::ERROR, why))?;
+        let claims = AccessTokenClaims::session(&caller, wall_ms());
+        let signed = TokenSigner::new(&self.web_ca_key().await?).seal(&claims);
+        let signed = signed.map_err(|why| (CrmExit::ERROR, why))?;
         tracing::info!("user {} logged in to the web UI", caller.user);
         Ok(WebAuthResponse::Guest(
-            self.web_client(&ticket, Some(sealed)),
+            self.web_client(&claims, Some(signed)),
         ))
     }
 
     async fn authenticate_token(
         &self,
-        BearerSecret(shown): BearerSecret,
+        BearerSecret(token): BearerSecret,
         active: bool,
     ) -> Result<WebAuthResponse, Failure> {
         let now_s = wall_s();
-        let found = self.with_token_store(move |book| {
-            let ticket = book.check(&shown, now_s)?;
-            let next = ticket.renewed(now_s).filter(|_| active);
-            let sealer = book.authority().map(|kept| TokenSigner::new(&kept));
-            let sealed = next
-                .zip(sealer)
-                .and_then(|(next, sealer)| sealer.seal(&next).ok());
-            Ok::<_, String>((ticket, sealed))
+        let found = self.with_token_store(move |registry| {
+            let claims = registry.check(&token, now_s)?;
+            let next = claims.renewed(now_s).filter(|_| active);
+            let signer = registry.authority().map(|ca_pem| TokenSigner::new(&ca_pem));
+            let signed = next
+                .zip(signer)
+                .and_then(|(next, signer)| signer.seal(&next).ok());
+            Ok::<_, String>((claims, signed))
         });
         let found = found.await?;
-        let (ticket, sealed) = found.map_err(|why| (CrmExit::INSUFFICIENT_PRIV, why))?;
-        Ok(WebAuthResponse::Guest(self.web_client(&ticket, sealed)))
+        let (claims, signed) = found.map_err(|why| (CrmExit::INSUFFICIENT_PRIV, why))?;
+        Ok(WebAuthResponse::Guest(self.web_client(&claims, signed)))
     }
 
-    async fn log_out(&self, BearerSecret(shown): BearerSecret) -> Result<WebAuthResponse, Failure> {
+    async fn log_out(&self, BearerSecret(token): BearerSecret) -> Result<WebAuthResponse, Failure> {
         let found = self
-            .with_token_store(move |book| book.check(&shown, wall_s()))
+            .with_token_store(move |registry| registry.check(&token, wall_s()))
             .await?;
         // An invalid session needs no logout.
-        if let Ok(ticket) = found
-            && ticket.name.is_none()
+        if let Ok(claims) = found
+            && claims.name.is_none()
         {
-            let (label, made_ms, until_s) = (ticket.label(), ticket.made_ms, ticket.latest_s());
+            let (label, made_ms, until_s) = (claims.label(), claims.made_ms, claims.latest_s());
             // Do not wait for offline members.
-            self.update_token_register(|register| register.end(label, made_ms, until_s))
+            self.update_token_register(|ledger| ledger.end(label, made_ms, until_s))
                 .await?;
         }
         Ok(WebAuthResponse::Text(String::new()))
@@ -332,30 +337,30 @@ impl Service {
 
     fn web_client(
         &self,
-        ticket: &AccessTokenClaims,
-        sealed: Option<BearerSecret>,
+        claims: &AccessTokenClaims,
+        signed: Option<BearerSecret>,
     ) -> AuthenticatedClient {
         AuthenticatedClient {
-            caller: ticket.caller(&self.common.config.admin_group),
-            scope: ticket.scope,
-            ticket: sealed,
+            caller: claims.caller(&self.common.config.admin_group),
+            scope: claims.scope,
+            ticket: signed,
         }
     }
 
     /// Returns the caller with only the groups that matter to the cluster. In large organisations
     /// users belong to hundreds.
     fn with_relevant_groups(&self, caller: &Caller) -> Caller {
-        let mut plain = caller.clone();
+        let mut filtered = caller.clone();
         let cib = self.raft.local().cib.clone();
         let admin_group = &self.common.config.admin_group;
-        plain
+        filtered
             .groups
             .retain(|group| group == admin_group || is_in_acls(&cib, group));
-        plain
+        filtered
     }
 
     fn web_settings(&self) -> Result<WebSettings, Failure> {
-        WebSettings::load(&self.guests.paths).map_err(rpc_failure)
+        WebSettings::load(&self.web_auth.paths).map_err(rpc_failure)
     }
 
     /// Returns the other members that store secrets.
@@ -371,8 +376,8 @@ impl Service {
         &self,
         read: impl FnOnce(&TokenRegistry) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let book = self.guests.book.clone();
-        let done = tokio::task::spawn_blocking(move || read(&book)).await;
+        let registry = self.web_auth.registry.clone();
+        let done = tokio::task::spawn_blocking(move || read(&registry)).await;
         done.map_err(|e| (CrmExit::ERROR, e.to_string()))
     }
 
@@ -381,13 +386,15 @@ impl Service {
         &self,
         change: impl FnOnce(&mut TokenLedger),
     ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerResponse, String>>)>, Failure> {
-        let _turn = self.guests.turn.lock().await;
+        let _lock = self.web_auth.update_lock.lock().await;
         let me = self.me.0;
-        let mut register = self.with_token_store(move |book| book.register(me)).await?;
-        register.forget(wall_s());
-        change(&mut register);
-        let secret = SecretRequest::Keep(TokenRegistry::new_register(me, &register));
-        self.replicate_secret(secrets::stamp_as_newest(secret, &self.guests.secrets))
+        let mut ledger = self
+            .with_token_store(move |registry| registry.register(me))
+            .await?;
+        ledger.forget(wall_s());
+        change(&mut ledger);
+        let secret = SecretRequest::Keep(TokenRegistry::new_register(me, &ledger));
+        self.replicate_secret(secrets::stamp_as_newest(secret, &self.web_auth.secrets))
             .await
     }
 
@@ -395,33 +402,36 @@ impl Service {
     /// optional.
     async fn replicate_secret(
         &self,
-        ask: SecretRequest,
+        request: SecretRequest,
     ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerResponse, String>>)>, Failure> {
-        let kept = secrets::handle_request(self.guests.secrets.clone(), ask.clone()).await;
-        kept.read::<SecretRequest>()
+        let stored = secrets::handle_request(self.web_auth.secrets.clone(), request.clone()).await;
+        stored
+            .read::<SecretRequest>()
             .map_err(|why| (CrmExit::CANNOT_CREATE, why))?;
-        let tell = |id| {
-            let (peers, ask) = (self.peers.clone(), ask.clone());
-            let told =
-                tokio::spawn(async move { secrets::request_from_member(&peers, id, ask).await });
-            (id, told)
+        let send = |id| {
+            let (peers, request) = (self.peers.clone(), request.clone());
+            let sent =
+                tokio::spawn(
+                    async move { secrets::request_from_member(&peers, id, request).await },
+                );
+            (id, sent)
         };
-        Ok(self.other_secret_holders().into_iter().map(tell).collect())
+        Ok(self.other_secret_holders().into_iter().map(send).collect())
     }
 
     /// Returns the key and certificate of the web CA. It is created on first use, since clusters
     /// from earlier releases have none.
     async fn web_ca_key(&self) -> Result<String, Failure> {
-        let _turn = self.guests.turn.lock().await;
-        if let Some(kept) = self.with_token_store(TokenRegistry::authority).await? {
-            return Ok(kept);
+        let _lock = self.web_auth.update_lock.lock().await;
+        if let Some(ca_pem) = self.with_token_store(TokenRegistry::authority).await? {
+            return Ok(ca_pem);
         }
         let state = self.raft.local();
-        let keeps = |id| {
+        let stores_secrets = |id| {
             let member = state.members.get(&id);
             member.is_some_and(|it| it.role.runs_resources())
         };
-        if !keeps(self.me) {
+        if !stores_secrets(self.me) {
             let why = format!(
                 "{} is a witness and stores no keys: use a node that runs resources",
                 self.name
@@ -430,22 +440,23 @@ impl Service {
         }
         let others = self.other_secret_holders();
         let names = TokenRegistry::names(state.next_id.0);
-        secrets::fetch_from_peers(&self.peers, &others, &self.guests.secrets, names.clone()).await;
-        if let Some(kept) = self.with_token_store(TokenRegistry::authority).await? {
-            return Ok(kept);
+        secrets::fetch_from_peers(&self.peers, &others, &self.web_auth.secrets, names.clone())
+            .await;
+        if let Some(ca_pem) = self.with_token_store(TokenRegistry::authority).await? {
+            return Ok(ca_pem);
         }
         let pem = WebCa::create(&state.name).map_err(rpc_failure)?;
         let secret = TokenRegistry::new_authority(pem.to_pem(), wall_ms());
-        for (_, told) in self.replicate_secret(SecretRequest::Keep(secret)).await? {
+        for (_, sent) in self.replicate_secret(SecretRequest::Keep(secret)).await? {
             // Offline members fetch it when they rejoin.
-            drop(told.await);
+            drop(sent.await);
         }
         // Another node may have created a CA concurrently. Sync first, so that no client sees a CA
         // that is about to be replaced.
-        secrets::fetch_from_peers(&self.peers, &others, &self.guests.secrets, names).await;
+        secrets::fetch_from_peers(&self.peers, &others, &self.web_auth.secrets, names).await;
         tracing::info!("created the CA for the web UI");
-        let kept = self.with_token_store(TokenRegistry::authority).await?;
-        kept.ok_or_else(|| {
+        let ca_pem = self.with_token_store(TokenRegistry::authority).await?;
+        ca_pem.ok_or_else(|| {
             let why = "the web CA was created but cannot be read back: check the `@web` files among the \
                  node's secrets";
             (CrmExit::CANNOT_CREATE, why.to_owned())
@@ -456,37 +467,37 @@ impl Service {
     /// as it ages or when the node's names change.
     async fn server_certificate(&self) -> Result<WebCertificate, Failure> {
         let settings = self.web_settings()?;
-        if let Some(site) = own_site(&settings).map_err(rpc_failure)? {
-            return Ok(site);
+        if let Some(certificate) = own_site(&settings).map_err(rpc_failure)? {
+            return Ok(certificate);
         }
-        let kept = self.web_ca_key().await?;
+        let ca_pem = self.web_ca_key().await?;
         let names = self.certificate_names(&settings)?;
-        let file = self.guests.paths.data.join(SERVER_CERTIFICATE_FILE);
-        let made = tokio::task::spawn_blocking(move || {
-            let authority = WebCa::from_pem(&kept)?;
+        let file = self.web_auth.paths.data.join(SERVER_CERTIFICATE_FILE);
+        let task = tokio::task::spawn_blocking(move || {
+            let authority = WebCa::from_pem(&ca_pem)?;
             let now_s = wall_s();
             let text = std::fs::read_to_string(&file).unwrap_or_default();
             let at = text.find("-----BEGIN CERTIFICATE").unwrap_or(text.len());
             let (key, chain) = text.split_at(at);
-            let site = WebCertificate {
+            let certificate = WebCertificate {
                 chain: chain.to_owned(),
                 key: BearerSecret(key.to_owned()),
             };
-            if site.is_good(&authority, &names, now_s) {
-                return Ok(site);
+            if certificate.is_good(&authority, &names, now_s) {
+                return Ok(certificate);
             }
-            let site = authority.issue(&names, now_s)?;
-            let text = site.key.0.clone() + &site.chain;
+            let certificate = authority.issue(&names, now_s)?;
+            let text = certificate.key.0.clone() + &certificate.chain;
             if let Err(e) = files::replace(&file, text.as_bytes()) {
                 tracing::warn!(
                     "failed to write {}, so browsers will warn about the certificate again: {e}",
                     file.display()
                 );
             }
-            Ok::<_, Error>(site)
+            Ok::<_, Error>(certificate)
         });
-        let made = made.await.map_err(|e| (CrmExit::ERROR, e.to_string()))?;
-        made.map_err(rpc_failure)
+        let task = task.await.map_err(|e| (CrmExit::ERROR, e.to_string()))?;
+        task.map_err(rpc_failure)
     }
 
     /// Returns the host names and addresses that the certificate must cover.

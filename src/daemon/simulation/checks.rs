@@ -38,12 +38,12 @@ pub(super) struct AppliedResult {
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     /// The first violation.
-    pub(super) wrong: Option<String>,
+    pub(super) violation: Option<String>,
     /// The active resources, by resource and node; true if promoted.
     pub(super) active: BTreeMap<(String, usize), bool>,
     /// Resources whose node lost power, with the node and a deadline. They must not start elsewhere
     /// until the loss is proven or the deadline has passed.
-    owed: BTreeMap<String, (usize, u64)>,
+    unproven_losses: BTreeMap<String, (usize, u64)>,
     /// Term and CIB by log index, from the first node that applied the entry.
     applied: BTreeMap<usize, (u64, Cib)>,
     /// The result of each applied entry, by index.
@@ -61,17 +61,17 @@ pub(super) struct Checks {
     started: BTreeMap<(usize, String), u64>,
     /// The command executed under each node and call ID, and the reverse mapping.
     executions: BTreeMap<(usize, i64), String>,
-    carried_out: BTreeMap<(usize, u64, String), i64>,
+    call_ids: BTreeMap<(usize, u64, String), i64>,
 }
 
 impl Checks {
     pub(super) fn record_violation(&mut self, what: String) {
-        self.wrong.get_or_insert(what);
+        self.violation.get_or_insert(what);
     }
 
     pub(super) fn active_nodes(&self, rsc: &str) -> Vec<usize> {
-        let places = (rsc.to_owned(), 0)..=(rsc.to_owned(), usize::MAX);
-        self.active.range(places).map(|((_, n), _)| *n).collect()
+        let range = (rsc.to_owned(), 0)..=(rsc.to_owned(), usize::MAX);
+        self.active.range(range).map(|((_, n), _)| *n).collect()
     }
 }
 
@@ -128,13 +128,13 @@ impl World {
         if !self.faults.failing_agents || task == "stop" && !self.scenario.fencing {
             return AgentOutcome::Works;
         }
-        let fate = match self.random_below(40) {
+        let outcome = match self.random_below(40) {
             0 => AgentOutcome::Hangs,
             1..=6 => AgentOutcome::Fails,
             _ => return AgentOutcome::Works,
         };
         self.checks.agents_failed = true;
-        fate
+        outcome
     }
 
     /// S9: a group member starts only after its predecessors. After an agent failure, a predecessor
@@ -160,7 +160,7 @@ impl World {
         if done.call_id < 0 || done.op.interval_ms > 0 {
             return;
         }
-        let (key, life) = (done.key.to_string(), self.nodes[n].life);
+        let (key, incarnation) = (done.key.to_string(), self.nodes[n].incarnation);
         let what = format!("{} {key}", done.op);
         let before = self
             .checks
@@ -175,8 +175,8 @@ impl World {
         }
         let before = self
             .checks
-            .carried_out
-            .insert((n, life, what.clone()), done.call_id);
+            .call_ids
+            .insert((n, incarnation, what.clone()), done.call_id);
         if let Some(before) = before.filter(|before| *before != done.call_id) {
             self.checks.record_violation(format!(
                 "S10: h{} has carried out {what} twice, as {before} and {}",
@@ -189,7 +189,7 @@ impl World {
     /// S3, S7 and S8, at the moment a start or promotion begins.
     fn check_may_begin(&mut self, n: usize, rsc: &str, task: &str) {
         let now = self.now;
-        if let Some((of, until)) = self.checks.owed.get(rsc).copied()
+        if let Some((of, until)) = self.checks.unproven_losses.get(rsc).copied()
             && of != n
             && task == "start"
             && now < until
@@ -202,7 +202,7 @@ impl World {
                 of + 1
             ));
         }
-        if self.scenario.freeze && self.nodes[n].brain.is_alone() {
+        if self.scenario.freeze && self.nodes[n].machine.is_alone() {
             return; // An isolated node recovers its own resources locally.
         }
         let term = self.nodes[n].raft.term;
@@ -217,10 +217,14 @@ impl World {
         // A sole voter always has quorum, even after a pause: a node that replaces it has fenced it
         // first.
         let alone = self.nodes[n].raft.voters() == [NodeId(n as u32 + 1)];
-        let last_ok = if alone { now } else { self.nodes[n].last_ok };
-        if now > self.lease_expiry(last_ok) + SLACK_MS {
+        let majority_at = if alone {
+            now
+        } else {
+            self.nodes[n].majority_at
+        };
+        if now > self.lease_expiry(majority_at) + SLACK_MS {
             self.checks.record_violation(format!(
-                "S8: h{} begins {task} {rsc} at {now}, but is without a majority since {last_ok}",
+                "S8: h{} begins {task} {rsc} at {now}, but is without a majority since {majority_at}",
                 n + 1
             ));
         }
@@ -304,19 +308,19 @@ impl World {
         let until = if self.scenario.fencing {
             u64::MAX
         } else {
-            node.simulation_time(node.brain.lease_until())
+            node.simulation_time(node.machine.lease_until())
         };
         let ran: Vec<_> = self.checks.active_resources(n);
         for rsc in ran {
             self.checks.active.remove(&(rsc.clone(), n));
-            self.checks.owed.insert(rsc, (n, until));
+            self.checks.unproven_losses.insert(rsc, (n, until));
         }
     }
 
     /// A restarted daemon is probed again, so the resources that its node ran before are known to
     /// be lost.
     pub(super) fn record_daemon_start(&mut self, n: usize) {
-        self.checks.owed.retain(|_, (of, _)| *of != n);
+        self.checks.unproven_losses.retain(|_, (of, _)| *of != n);
     }
 
     /// S1 and S2.
@@ -351,7 +355,7 @@ impl World {
                 (true, false) => 4_200,
                 (true, true) => 40_200,
             };
-            let due = self.lease_expiry(self.nodes[n].last_ok) + stop_ms + SLACK_MS;
+            let due = self.lease_expiry(self.nodes[n].majority_at) + stop_ms + SLACK_MS;
             let is_overdue = |rsc: &String| match rsc.as_str() {
                 UNMANAGED_RESOURCE => false,
                 EXTERNAL_SERVICE => self.now > due + SLOWEST_STOP_MS,
@@ -367,7 +371,7 @@ impl World {
                     "S12: h{} still runs {rsc} at {}, but is without a majority since {}",
                     n + 1,
                     self.now,
-                    self.nodes[n].last_ok
+                    self.nodes[n].majority_at
                 ));
             }
         }
@@ -382,17 +386,17 @@ impl World {
         }
         let voters = node.raft.voters().iter().map(|id| id.0 as usize - 1);
         let voters: Vec<usize> = voters.collect();
-        let mut met = std::mem::take(&mut self.nodes[n].met);
-        met.resize(self.nodes.len(), 0);
+        let mut last_contact = std::mem::take(&mut self.nodes[n].last_contact);
+        last_contact.resize(self.nodes.len(), 0);
         for &m in voters.iter().filter(|m| **m == n || self.can_reach(n, **m)) {
-            met[m] = self.now;
+            last_contact[m] = self.now;
         }
-        let mut newest_first: Vec<u64> = voters.iter().map(|m| met[*m]).collect();
+        let mut newest_first: Vec<u64> = voters.iter().map(|m| last_contact[*m]).collect();
         newest_first.sort_unstable_by_key(|at| std::cmp::Reverse(*at));
         let majority = newest_first.get(voters.len() / 2).copied();
         let node = &mut self.nodes[n];
-        node.met = met;
-        node.last_ok = node.last_ok.max(majority.unwrap_or(0));
+        node.last_contact = last_contact;
+        node.majority_at = node.majority_at.max(majority.unwrap_or(0));
     }
 
     /// Runs a fence agent. Its effect on the node and its reported result are independent.
@@ -408,18 +412,20 @@ impl World {
             .find(|(name, _)| name == "nodename")
             .map(|(_, v)| v.clone());
         let kills = matches!(call.action.as_str(), "off" | "reboot");
-        let victim = target.and_then(|t| self.nodes.iter().position(|m| m.name.as_str() == t));
+        let target_index =
+            target.and_then(|t| self.nodes.iter().position(|m| m.name.as_str() == t));
         let device = if kills {
             self.faults.device
         } else {
             FenceDeviceBehavior::Works
         };
-        if let (true, Some(victim)) = (kills, victim) {
-            self.check_fencing_attempt(n, victim);
-            self.check_needless_disruption(victim, "fencing");
+        if let (true, Some(target_index)) = (kills, target_index) {
+            self.check_fencing_attempt(n, target_index);
+            self.check_needless_disruption(target_index, "fencing");
         }
-        let is_off = call.action == "status" && victim.is_some_and(|it| !self.nodes[it].powered);
-        if let Some(victim) = victim
+        let is_off =
+            call.action == "status" && target_index.is_some_and(|it| !self.nodes[it].powered);
+        if let Some(target_index) = target_index
             && kills
             && matches!(
                 device,
@@ -427,7 +433,7 @@ impl World {
             )
         {
             self.counters.fenced += 1;
-            self.power_off(victim, "fenced");
+            self.power_off(target_index, "fenced");
         }
         let (result, after) = match device {
             FenceDeviceBehavior::Works => {
@@ -442,11 +448,13 @@ impl World {
             ),
         };
         if device == FenceDeviceBehavior::Works
-            && let Some(victim) = victim
+            && let Some(target_index) = target_index
             && kills
         {
             // The loss is proven from now on; the result is reported below.
-            self.checks.owed.retain(|_, (of, _)| *of != victim);
+            self.checks
+                .unproven_losses
+                .retain(|_, (of, _)| *of != target_index);
         }
         let event = fencer::Event::Ended {
             run,
@@ -496,10 +504,10 @@ impl World {
     /// Checks the graph invariants, and S11: the policy engine gives the same result without its
     /// cache.
     pub(super) fn check_graph(&mut self, cib: &Cib, input: &policy::Input, graph: &Graph) {
-        let wrong = graph::check(graph, cib.configuration());
-        if let Some(wrong) = wrong.iter().find(|w| !w.rule.only_blocks()) {
+        let violation = graph::check(graph, cib.configuration());
+        if let Some(violation) = violation.iter().find(|w| !w.rule.only_blocks()) {
             self.checks
-                .record_violation(format!("S9: a graph breaks a rule: {wrong}"));
+                .record_violation(format!("S9: a graph breaks a rule: {violation}"));
         }
         if self.counters.plans.is_multiple_of(UNCACHED_RUN_EVERY)
             && policy::schedule(cib.root(), input).graph != *graph
@@ -517,16 +525,16 @@ impl World {
     pub(super) fn check_guard_action(&mut self, n: usize, stops: &[String]) {
         let node = &self.nodes[n];
         let long = |since: u64| self.now >= since + HEALTHY_AFTER_MS;
-        let well = node.up && node.well_since.is_some_and(long);
-        let known = |rsc: &&String| {
+        let is_healthy = node.up && node.healthy_since.is_some_and(long);
+        let is_established = |rsc: &&String| {
             let started = self.checks.started.get(&(n, (*rsc).clone()));
             started.is_some_and(|since| long(*since))
         };
-        let left = stops.iter().find(known);
-        let in_time = self.now >= node.alone_since + LEASE_TIMING.stop_deadline_ms * 4 / 5;
+        let left = stops.iter().find(is_established);
+        let in_time = self.now >= node.isolated_since + LEASE_TIMING.stop_deadline_ms * 4 / 5;
         let too_late = self.scenario.two_node && !in_time;
         let excused = self.checks.agents_failed || self.checks.agents_slow || too_late;
-        if let (true, false, Some(rsc)) = (well, excused, left) {
+        if let (true, false, Some(rsc)) = (is_healthy, excused, left) {
             self.checks.record_violation(format!(
                 "S12: the guard of h{} has to stop {rsc} at {}, and its daemon is well",
                 n + 1,

@@ -13,25 +13,26 @@ use crate::cib::Command;
 impl World {
     /// Runs one client action through a random node that is up.
     pub(super) fn on_client(&mut self) {
-        let over = !self.faults.is_busy(self.now);
-        let after = if over {
+        let is_burst_over = !self.faults.is_busy(self.now);
+        let after = if is_burst_over {
             1_000
         } else {
             100 + self.random_below(700)
         };
         let n = self.random_below(self.nodes.len() as u64) as usize;
-        let what = self.random_below(8);
+        let choice = self.random_below(8);
         let node = &self.nodes[n];
-        let here = node.up && node.paused_until <= self.now && !node.brain.is_alone();
+        let is_available = node.up && node.paused_until <= self.now && !node.machine.is_alone();
         self.schedule_client_action(after);
         // A node that has just started may not have seen the changes to revert yet, so the check is
         // repeated later.
-        let done = over && (self.operator_changes_reverted(n) || self.has_pending_writes());
-        if done || !here {
+        let done =
+            is_burst_over && (self.operator_changes_reverted(n) || self.has_pending_writes());
+        if done || !is_available {
             return;
         }
-        let command = match what {
-            _ if over => revert_changes(),
+        let command = match choice {
+            _ if is_burst_over => revert_changes(),
             0 => self.standby_command(),
             1 => self.move_command(),
             2 | 3 if self.scenario.takeover == Takeover::Mixed => {

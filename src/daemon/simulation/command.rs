@@ -89,9 +89,9 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
         let mut lines = report.trace.clone();
         if sim.json {
             lines.push(serde_json::to_string(&report).unwrap_or_default());
-        } else if let Some(wrong) = &report.wrong {
+        } else if let Some(violation) = &report.wrong {
             lines.push(format!(
-                "seed {seed}: {wrong}\n    {}",
+                "seed {seed}: {violation}\n    {}",
                 report.command_line()
             ));
         }
@@ -131,9 +131,9 @@ fn find_seeded_bugs(sim: &SimArgs, only: Option<Bug>) -> ExitCode {
         found += u64::from(report.is_some());
         let line = match report {
             Some(report) => {
-                let wrong = report.wrong.as_deref().unwrap_or_default();
+                let violation = report.wrong.as_deref().unwrap_or_default();
                 format!(
-                    "{bug:?}: seed {} of {}: {wrong}",
+                    "{bug:?}: seed {} of {}: {violation}",
                     report.seed, report.scenario
                 )
             }

@@ -11,12 +11,12 @@ use crate::raft::two_node::Phase;
 impl World {
     /// Returns all nodes except a permanently lost one.
     pub(super) fn surviving_nodes(&self) -> impl Iterator<Item = &super::node::Node> {
-        let living = self
+        let surviving = self
             .nodes
             .iter()
             .enumerate()
             .filter(|(n, _)| !self.is_permanently_lost(*n));
-        living.map(|(_, node)| node)
+        surviving.map(|(_, node)| node)
     }
 
     /// Returns why the cluster has not settled, or `None` if it has.
@@ -25,7 +25,7 @@ impl World {
             .filter(|n| {
                 self.nodes[*n].up
                     && matches!(
-                        self.nodes[*n].brain.authority(),
+                        self.nodes[*n].machine.authority(),
                         CommandAuthority::Leader(_)
                     )
             })
@@ -34,16 +34,16 @@ impl World {
             return Some(format!("L1: {} nodes coordinate", leaders.len()));
         };
         for node in self.surviving_nodes() {
-            if !node.up || node.brain.held() != Some(true) {
+            if !node.up || node.machine.held() != Some(true) {
                 return Some(format!("L1: {} holds no lease", node.name));
             }
             let phase = node.two_node.as_ref().map(|two| two.phase());
-            let wanted = match self.gone {
+            let expected = match self.lost_node {
                 Some(_) => Phase::Alone,
                 None => Phase::Together,
             };
-            if phase.is_some_and(|phase| phase != wanted) {
-                return Some(format!("L1: {} is {phase:?}, not {wanted:?}", node.name));
+            if phase.is_some_and(|phase| phase != expected) {
+                return Some(format!("L1: {} is {phase:?}, not {expected:?}", node.name));
             }
         }
         if !self.operator_changes_reverted(leader) {
@@ -108,12 +108,12 @@ impl World {
         }
         for node in self.surviving_nodes() {
             let log = node.raft.log.iter().filter_map(|e| e.write.as_ref());
-            let seen: BTreeSet<_> = log.map(|write| (write.client, write.seq)).collect();
+            let logged: BTreeSet<_> = log.map(|write| (write.client, write.seq)).collect();
             if let Some(lost) = self
                 .checks
                 .acknowledged
                 .keys()
-                .find(|id| !seen.contains(id))
+                .find(|id| !logged.contains(id))
             {
                 return Some(format!(
                     "S5: {} has lost the acknowledged write {lost:?}",
@@ -121,8 +121,8 @@ impl World {
                 ));
             }
         }
-        if let Some(wrong) = self.unrecorded_boot() {
-            return Some(wrong);
+        if let Some(violation) = self.unrecorded_boot() {
+            return Some(violation);
         }
         let log = any.raft.log.iter();
         let counted: BTreeSet<_> = log
@@ -157,11 +157,11 @@ impl World {
             return Some("S11: the policy answers the same question differently".into());
         }
         if !one.graph.is_empty() {
-            let wanted = one.graph.synapses.iter().map(|s| s.action.told());
-            let wanted: Vec<String> = wanted.collect();
+            let actions = one.graph.synapses.iter().map(|s| s.action.told());
+            let actions: Vec<String> = actions.collect();
             return Some(format!(
                 "L2: at rest, but the policy still wants {}",
-                wanted.join(", ")
+                actions.join(", ")
             ));
         }
         None

@@ -35,7 +35,7 @@ impl World {
             lost_peer: self.lost_peer(n),
         };
         let mut effects = Vec::new();
-        self.nodes[n].brain.step(&now, event, &mut effects);
+        self.nodes[n].machine.step(&now, event, &mut effects);
         for effect in effects {
             self.observe_effect(n, &effect);
             self.perform(n, effect);
@@ -52,13 +52,15 @@ impl World {
             Effect::Guard(lease) => {
                 let mono = self.nodes[n].local_time(self.now);
                 let _ = self.nodes[n]
-                    .watch
+                    .guard
                     .handle_message(mono, guard::GuardMessage::Lease(lease));
             }
             Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
-            Effect::TakeOrders(taken) => self.nodes[n].takes_orders = taken,
-            Effect::Life(id, Some(life)) => drop(self.nodes[n].lives.insert(id, life)),
-            Effect::Life(id, None) => drop(self.nodes[n].lives.remove(&id)),
+            Effect::TakeOrders(accepts) => self.nodes[n].accepts_commands = accepts,
+            Effect::Life(id, Some(incarnation)) => {
+                self.nodes[n].incarnations.insert(id, incarnation);
+            }
+            Effect::Life(id, None) => drop(self.nodes[n].incarnations.remove(&id)),
             Effect::Order {
                 to, term, command, ..
             } => self.send_command(n, to, term, command),
@@ -66,18 +68,18 @@ impl World {
             Effect::Write(id, term, command) => {
                 self.write(n, command, term, Waiter::Coordinator(id));
             }
-            Effect::Record(life, reports) => self.queue_reports(n, life, reports),
+            Effect::Record(incarnation, reports) => self.queue_reports(n, incarnation, reports),
             Effect::Abandon => self.discard_pending_reports(n),
             Effect::CatchUp(term) => {
                 let after = 1 + self.random_below(4);
-                self.schedule_daemon_event(n, after, DaemonEvent::Brain(Event::CaughtUp(term)));
+                self.schedule_daemon_event(n, after, DaemonEvent::Node(Event::CaughtUp(term)));
             }
             Effect::PeerFenced(number, result, human) => {
                 self.on_peer_fenced(n, number, result, human);
             }
             Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
             Effect::MayLeave => {
-                self.schedule_daemon_event(n, 0, DaemonEvent::Ends(DaemonExit::Left))
+                self.schedule_daemon_event(n, 0, DaemonEvent::Exit(DaemonExit::Clean))
             }
             // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
             // alerts or tools. A leader that cannot hand over fences itself; two-node mode keeps
@@ -128,7 +130,7 @@ impl World {
             )) => {
                 self.record_incarnation(n, node_index(*id), *incarnation);
             }
-            Effect::Executor(executor::Event::Alone) => self.nodes[n].alone_since = self.now,
+            Effect::Executor(executor::Event::Alone) => self.nodes[n].isolated_since = self.now,
             Effect::Executor(executor::Event::Command(command)) => {
                 self.record_command(n, n, command)
             }
@@ -163,8 +165,8 @@ impl World {
                     ..policy::Input::at(wall)
                 };
                 let begun = self.start_leader_cpu_timer(n);
-                let kept = &mut self.nodes[n].kept;
-                let outcome = policy::schedule_again(cib.root(), &input, kept);
+                let scheduler_cache = &mut self.nodes[n].scheduler_cache;
+                let outcome = policy::schedule_again(cib.root(), &input, scheduler_cache);
                 self.stop_cpu_timer(begun, |work| &mut work.policy_us);
                 self.counters.plans += 1;
                 self.check_graph(&cib, &input, &outcome.graph);
@@ -184,7 +186,7 @@ impl World {
             {
                 self.record_fencing_decision(n, target);
             }
-            self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Coordinator(effect)));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Coordinator(effect)));
         }
     }
 
@@ -199,7 +201,7 @@ impl World {
             let view = self.nodes[n].presence.view(mono);
             if view.held {
                 let renewed = guard::GuardMessage::Renewed(view.until.0, view.heard.0);
-                let _ = self.nodes[n].watch.handle_message(mono, renewed);
+                let _ = self.nodes[n].guard.handle_message(mono, renewed);
             }
         }
         for effect in effects {
@@ -210,25 +212,29 @@ impl World {
                 presence::Effect::Answer(to, grant) => {
                     self.send(n, node_index(to), NetMessage::Grant(grant))
                 }
-                presence::Effect::Question(to, question) => {
-                    self.send(n, node_index(to), NetMessage::Question(question));
+                presence::Effect::Question(to, heartbeat) => {
+                    self.send(n, node_index(to), NetMessage::Heartbeat(heartbeat));
                 }
-                presence::Effect::Reply(to, answer) => {
-                    self.send(n, node_index(to), NetMessage::Promise(answer));
+                presence::Effect::Reply(to, response) => {
+                    self.send(n, node_index(to), NetMessage::VoterResponse(response));
                 }
-                presence::Effect::Note(note) => {
+                presence::Effect::Note(voter_record) => {
                     // If the daemon exits before the confirmation, the write may or may not have
                     // reached the disk.
                     if self.random_below(2) == 0 {
-                        self.nodes[n].note = Some(note);
+                        self.nodes[n].voter_record = Some(voter_record);
                     }
                     let written = self.fsync_ms();
-                    self.schedule_daemon_event(n, written, DaemonEvent::Noted(note));
+                    self.schedule_daemon_event(
+                        n,
+                        written,
+                        DaemonEvent::VoterRecordWritten(voter_record),
+                    );
                 }
                 // The failure detector has its own thread, so its effect arrives after the current
                 // step.
                 effect => {
-                    self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Presence(effect)))
+                    self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Presence(effect)))
                 }
             }
         }
@@ -248,13 +254,13 @@ impl World {
             mono: self.nodes[n].local_time(self.now),
             wall_s: self.wall_s(),
         };
-        let asked = self.requested_operation(n, &event);
+        let requested = self.requested_operation(n, &event);
         let mut effects = Vec::new();
         self.nodes[n].executor.step(now, event, &mut effects);
-        if let Some(asked) = asked
+        if let Some(requested) = requested
             && !(effects.iter()).any(|e| matches!(e, executor::Effect::Refused(..)))
         {
-            self.record_command_accepted(asked);
+            self.record_command_accepted(requested);
         }
         self.nodes[n].calls = self.nodes[n].executor.last_call();
         let mut reports = Vec::new();
@@ -306,21 +312,21 @@ impl World {
                             stop.rsc.clone(),
                             stop.task == Verb::Demote,
                         );
-                        let _ = self.nodes[n].watch.handle_message(mono, role);
-                        let word = guard::GuardMessage::MayRun(guard::StopCall::from(&stop));
-                        let _ = self.nodes[n].watch.handle_message(mono, word);
+                        let _ = self.nodes[n].guard.handle_message(mono, role);
+                        let message = guard::GuardMessage::MayRun(guard::StopCall::from(&stop));
+                        let _ = self.nodes[n].guard.handle_message(mono, message);
                     }
                 }
                 Effect::Gone(rsc) => {
                     let mono = self.nodes[n].local_time(self.now);
                     let _ = self.nodes[n]
-                        .watch
+                        .guard
                         .handle_message(mono, guard::GuardMessage::Gone(rsc));
                 }
             }
         }
         if !reports.is_empty() {
-            self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Reports(reports)));
+            self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Reports(reports)));
         }
     }
 
@@ -374,7 +380,7 @@ impl World {
                     self.schedule_daemon_event(
                         n,
                         0,
-                        DaemonEvent::Brain(Event::Fenced(request, outcome)),
+                        DaemonEvent::Node(Event::Fenced(request, outcome)),
                     );
                 }
                 Effect::DeviceDone { call, result } => {
@@ -388,11 +394,11 @@ impl World {
                     self.schedule_daemon_event(
                         n,
                         0,
-                        DaemonEvent::Brain(Event::FencingEnded(record)),
+                        DaemonEvent::Node(Event::FencingEnded(record)),
                     );
                 }
                 Effect::PoweredOff(name) => {
-                    self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::PoweredOff(name)))
+                    self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::PoweredOff(name)))
                 }
                 Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
                 Effect::Panic(_) => self.power_off(n, "panic"),

@@ -137,7 +137,7 @@ pub(super) struct Faults {
     /// Start and end of the current burst.
     pub(super) from: u64,
     pub(super) to: u64,
-    theme: FaultMix,
+    mix: FaultMix,
     /// Number of faults that block each directed link.
     pub(super) cuts: BTreeMap<(usize, usize), u32>,
     pub(super) loss: u64,
@@ -145,16 +145,16 @@ pub(super) struct Faults {
     /// Whether messages are duplicated seconds later.
     pub(super) late: bool,
     /// Until this time delayed messages may still arrive, even over cut links.
-    pub(super) echo_until: u64,
+    pub(super) delayed_until: u64,
     pub(super) slow_disk: bool,
     /// No disk write completes before this time.
-    pub(super) still_until: u64,
+    pub(super) stalled_until: u64,
     pub(super) slow_agents: bool,
     pub(super) failing_agents: bool,
     pub(super) device: FenceDeviceBehavior,
     /// The node whose vote an administrator has removed.
-    voteless: Option<usize>,
-    lasting: BTreeMap<u64, OngoingFault>,
+    demoted: Option<usize>,
+    ongoing: BTreeMap<u64, OngoingFault>,
     /// When a fault last began or ended.
     pub(super) changed_at: u64,
 }
@@ -174,7 +174,7 @@ pub(super) const RECOVERY_LIMIT_MS: u64 = 30_000;
 impl Faults {
     /// Whether the network has no loss, delay or duplication.
     pub(super) fn is_network_healthy(&self, now: u64) -> bool {
-        self.loss == 0 && self.delay == 0 && !self.late && now >= self.echo_until
+        self.loss == 0 && self.delay == 0 && !self.late && now >= self.delayed_until
     }
 
     /// Whether clients and faults are active at this time.
@@ -201,13 +201,13 @@ impl World {
     /// Schedules the next burst after a quiet period.
     pub(super) fn schedule_next_burst(&mut self) {
         let from = self.now + 20_000 + self.random_below(80_000);
-        let long = 10_000 + self.random_below(30_000);
-        self.schedule_burst(from, long);
+        let duration_ms = 10_000 + self.random_below(30_000);
+        self.schedule_burst(from, duration_ms);
     }
 
-    fn schedule_burst(&mut self, from: u64, long: u64) {
-        (self.faults.from, self.faults.to) = (from, from + long);
-        self.faults.theme = match self.random_below(6) {
+    fn schedule_burst(&mut self, from: u64, duration_ms: u64) {
+        (self.faults.from, self.faults.to) = (from, from + duration_ms);
+        self.faults.mix = match self.random_below(6) {
             0 | 1 => FaultMix::Anything,
             2 => FaultMix::Elections,
             3 | 4 if self.scenario.fencing => FaultMix::Fencing,
@@ -218,14 +218,14 @@ impl World {
 
     /// Whether voters may lose power right after voting.
     pub(super) fn may_crash_after_voting(&self) -> bool {
-        self.faults.theme == FaultMix::Elections
+        self.faults.mix == FaultMix::Elections
             && self.faults.is_busy(self.now)
             && self.scenario.takeover != Takeover::Interruptions
     }
 
     /// Returns how long a machine takes to reboot.
     pub(super) fn boot_ms(&mut self) -> u64 {
-        match self.faults.theme {
+        match self.faults.mix {
             FaultMix::Elections => 300 + self.random_below(1_500),
             _ => 2_000 + self.random_below(5_000),
         }
@@ -233,13 +233,13 @@ impl World {
 
     /// One node or all of them lose the network for 0.1 to 4 s.
     fn interrupt_network(&mut self) {
-        let (n, long) = (
+        let (n, duration_ms) = (
             self.random_below(self.nodes.len() as u64) as usize,
             100 + self.random_below(3_900),
         );
         let of_all = self.random_below(2) == 0;
         for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
-            self.inject_fault(Fault::CutSymmetric, m, long);
+            self.inject_fault(Fault::CutSymmetric, m, duration_ms);
         }
         // Leases must not depend on the disk.
         if self.random_below(3) == 0 {
@@ -251,8 +251,8 @@ impl World {
             .faults
             .entry("network: interruption".into())
             .or_default() += 1;
-        self.trace(format_args!("interruption of {long} ms"));
-        let next = self.now + long + 1_000 + self.random_below(2_000);
+        self.trace(format_args!("interruption of {duration_ms} ms"));
+        let next = self.now + duration_ms + 1_000 + self.random_below(2_000);
         if next < self.faults.to {
             self.schedule_at(next, SimEvent::Fault);
         }
@@ -262,11 +262,11 @@ impl World {
         if self.scenario.takeover == Takeover::Interruptions {
             return self.interrupt_network();
         }
-        let theme = self.faults.theme;
+        let mix = self.faults.mix;
         // Leases are longer at cluster level 3, and so are the faults.
         let stretch = if self.has_takeover() { 3 } else { 1 };
         let pause = stretch
-            * if theme == FaultMix::Elections {
+            * if mix == FaultMix::Elections {
                 900
             } else {
                 2_500
@@ -275,7 +275,7 @@ impl World {
         if next < self.faults.to {
             self.schedule_at(next, SimEvent::Fault);
         }
-        let all: &[Fault] = match theme {
+        let all: &[Fault] = match mix {
             FaultMix::Anything => &GENERAL_FAULTS,
             FaultMix::Elections => &ELECTION_FAULTS,
             FaultMix::Fencing => &FENCING_FAULTS,
@@ -283,23 +283,23 @@ impl World {
         };
         let fault = all[self.random_below(all.len() as u64) as usize];
         let n = self.random_below(self.nodes.len() as u64) as usize;
-        let long = 200 + self.random_below(stretch * 6_000);
+        let duration_ms = 200 + self.random_below(stretch * 6_000);
         self.faults.changed_at = self.now;
-        let class = self.inject_fault(fault, n, long);
+        let class = self.inject_fault(fault, n, duration_ms);
         *self.counters.faults.entry(class.into()).or_default() += 1;
         self.trace(format_args!("fault {class} {}", n + 1));
     }
 
-    fn inject_fault(&mut self, fault: Fault, n: usize, long: u64) -> &'static str {
+    fn inject_fault(&mut self, fault: Fault, n: usize, duration_ms: u64) -> &'static str {
         match fault {
             Fault::Kill => {
                 self.stop_and_restart_daemon(n, DaemonExit::Killed);
                 "process: killed"
             }
             Fault::Pause => {
-                let until = (self.now + long).min(self.faults.to);
+                let until = (self.now + duration_ms).min(self.faults.to);
                 self.nodes[n].paused_until = until;
-                self.nodes[n].well_since = Some(until);
+                self.nodes[n].healthy_since = Some(until);
                 "process: paused"
             }
             Fault::PowerOff => {
@@ -317,62 +317,64 @@ impl World {
             }
             Fault::Partition => {
                 let side = 1 + self.random_below((1 << self.nodes.len().min(63)) - 2);
-                let there = |m: usize| side >> (m % 63) & 1 == 1;
+                let in_partition = |m: usize| side >> (m % 63) & 1 == 1;
                 let all = (0..self.nodes.len())
                     .flat_map(|n| self.other_nodes(n).into_iter().map(move |m| (n, m)));
-                let cut = all.filter(|(n, m)| there(*n) != there(*m)).collect();
-                self.cut_links(cut, long);
+                let cut = all
+                    .filter(|(n, m)| in_partition(*n) != in_partition(*m))
+                    .collect();
+                self.cut_links(cut, duration_ms);
                 "network: partition"
             }
             Fault::Leave if !self.scenario.two_node => {
                 // Its graceful shutdown request gets no response; the network may be back by the
                 // time it shuts down on its own.
-                self.inject_fault(Fault::CutSymmetric, n, long);
-                let at = 1_000 + self.random_below(long);
-                self.schedule_daemon_event(n, at, DaemonEvent::Brain(node::Event::LeaveAlone));
+                self.inject_fault(Fault::CutSymmetric, n, duration_ms);
+                let at = 1_000 + self.random_below(duration_ms);
+                self.schedule_daemon_event(n, at, DaemonEvent::Node(node::Event::LeaveAlone));
                 self.schedule_daemon_event(
                     n,
                     at + SHUTDOWN_TIMEOUT_MS,
-                    DaemonEvent::Ends(DaemonExit::Killed),
+                    DaemonEvent::Exit(DaemonExit::Killed),
                 );
                 "node: leaves alone"
             }
             Fault::CutSymmetric | Fault::Leave => {
                 let others = self.other_nodes(n).into_iter();
-                self.cut_links(others.flat_map(|m| [(n, m), (m, n)]).collect(), long);
+                self.cut_links(others.flat_map(|m| [(n, m), (m, n)]).collect(), duration_ms);
                 "network: symmetric cut"
             }
             Fault::CutAsymmetric => {
                 let inward = self.random_below(2) == 0;
                 let cut = self.other_nodes(n).into_iter();
                 let cut = cut.map(|m| if inward { (m, n) } else { (n, m) }).collect();
-                self.cut_links(cut, long);
+                self.cut_links(cut, duration_ms);
                 "network: asymmetric cut"
             }
             Fault::Loss => {
                 self.faults.loss = 5 + self.random_below(25);
-                self.start_ongoing_fault(long, OngoingFault::Loss);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Loss);
                 "network: loss and duplication"
             }
             Fault::Delay => {
                 self.faults.delay = 20 + self.random_below(400);
-                self.start_ongoing_fault(long, OngoingFault::Delay);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Delay);
                 "network: delay and reordering"
             }
             Fault::Late => {
                 self.faults.late = true;
-                self.start_ongoing_fault(long, OngoingFault::Late);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Late);
                 "network: late duplicates"
             }
             Fault::Disk => {
                 self.faults.slow_disk = true;
-                self.start_ongoing_fault(long, OngoingFault::Disk);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Disk);
                 "disk: slow"
             }
             Fault::Storage => {
-                let long = long.min(5_000);
-                self.faults.still_until = self.now + long;
-                self.start_ongoing_fault(long, OngoingFault::Storage);
+                let duration_ms = duration_ms.min(5_000);
+                self.faults.stalled_until = self.now + duration_ms;
+                self.start_ongoing_fault(duration_ms, OngoingFault::Storage);
                 "disk: all stand still"
             }
             Fault::Device if self.scenario.fencing => {
@@ -381,26 +383,26 @@ impl World {
                     FenceDeviceBehavior::DoneUnknown,
                     FenceDeviceBehavior::NotDoneUnknown,
                 ][self.random_below(3) as usize];
-                self.start_ongoing_fault(2 * long, OngoingFault::Device);
-                if self.faults.theme == FaultMix::Fencing && self.random_below(2) == 0 {
+                self.start_ongoing_fault(2 * duration_ms, OngoingFault::Device);
+                if self.faults.mix == FaultMix::Fencing && self.random_below(2) == 0 {
                     // The node and its fence device are connected to the same switch.
-                    self.inject_fault(Fault::CutSymmetric, n, long);
+                    self.inject_fault(Fault::CutSymmetric, n, duration_ms);
                 }
                 "fencing: device"
             }
             Fault::Device | Fault::Agents => {
                 self.faults.slow_agents = true;
-                self.start_ongoing_fault(long, OngoingFault::Agents);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Agents);
                 "agent: slow"
             }
             Fault::Voter if self.may_lose_a_vote(n) => {
-                self.faults.voteless = Some(n);
-                self.start_ongoing_fault(2 * long, OngoingFault::Voter);
+                self.faults.demoted = Some(n);
+                self.start_ongoing_fault(2 * duration_ms, OngoingFault::Voter);
                 "cluster: other voters"
             }
             Fault::Failures | Fault::Voter => {
                 self.faults.failing_agents = true;
-                self.start_ongoing_fault(long, OngoingFault::Failures);
+                self.start_ongoing_fault(duration_ms, OngoingFault::Failures);
                 "agent: failures"
             }
         }
@@ -409,7 +411,7 @@ impl World {
     /// Whether this node may lose its vote: only one at a time, and only if enough voters remain.
     fn may_lose_a_vote(&self, n: usize) -> bool {
         let votes = n < self.scenario.voters as usize;
-        votes && self.scenario.voters > 2 && self.faults.voteless.is_none()
+        votes && self.scenario.voters > 2 && self.faults.demoted.is_none()
     }
 
     /// The leader proposes the intended voter set. It never removes its own vote.
@@ -417,15 +419,15 @@ impl World {
         if self.scenario.two_node {
             return;
         }
-        let voteless = self.faults.voteless.filter(|gone| *gone != n);
+        let demoted = self.faults.demoted.filter(|lost_node| *lost_node != n);
         let all = 0..self.scenario.voters as usize;
-        let wanted: Vec<NodeId> = all
-            .filter(|m| Some(*m) != voteless)
+        let voters: Vec<NodeId> = all
+            .filter(|m| Some(*m) != demoted)
             .map(|m| self.nodes[m].id)
             .collect();
-        if self.nodes[n].raft.can_change_voters(&wanted) {
+        if self.nodes[n].raft.can_change_voters(&voters) {
             let mut out = Vec::new();
-            self.nodes[n].raft.propose(Entry::voters(wanted), &mut out);
+            self.nodes[n].raft.propose(Entry::voters(voters), &mut out);
             self.handle_raft_output(n, out);
             self.deliver_raft_updates(n);
         }
@@ -434,33 +436,33 @@ impl World {
     /// Stops a daemon and schedules its restart.
     pub(super) fn stop_and_restart_daemon(&mut self, n: usize, how: DaemonExit) {
         self.faults.changed_at = self.now;
-        if how == DaemonExit::Left {
+        if how == DaemonExit::Clean {
             self.trace(format_args!("{} has left", n + 1));
             // Its guard exits too.
             let mono = self.nodes[n].local_time(self.now);
-            self.nodes[n].watch = GuardState::new(mono);
+            self.nodes[n].guard = GuardState::new(mono);
         }
         self.kill_daemon(n);
         let at = self.now + 100 + self.random_below(3_000);
-        self.schedule_at(at, SimEvent::Daemon(n));
+        self.schedule_at(at, SimEvent::StartDaemon(n));
     }
 
-    fn cut_links(&mut self, pairs: Vec<(usize, usize)>, long: u64) {
+    fn cut_links(&mut self, pairs: Vec<(usize, usize)>, duration_ms: u64) {
         for pair in &pairs {
             *self.faults.cuts.entry(*pair).or_default() += 1;
         }
-        self.start_ongoing_fault(long, OngoingFault::Cut(pairs));
+        self.start_ongoing_fault(duration_ms, OngoingFault::Cut(pairs));
     }
 
     fn start_ongoing_fault(&mut self, ms: u64, what: OngoingFault) {
         let id = self.next_id();
-        self.faults.lasting.insert(id, what);
+        self.faults.ongoing.insert(id, what);
         let at = (self.now + ms).min(self.faults.to);
         self.schedule_at(at, SimEvent::Heals(id));
     }
 
     pub(super) fn heal_fault(&mut self, id: u64) {
-        let what = self.faults.lasting.remove(&id);
+        let what = self.faults.ongoing.remove(&id);
         self.trace(format_args!("heals {what:?}"));
         let faults = &mut self.faults;
         faults.changed_at = self.now;
@@ -478,18 +480,18 @@ impl World {
             Some(OngoingFault::Loss) => faults.loss = 0,
             Some(OngoingFault::Delay) => {
                 faults.delay = 0;
-                faults.echo_until = faults.echo_until.max(self.now + MAX_MESSAGE_DELAY_MS);
+                faults.delayed_until = faults.delayed_until.max(self.now + MAX_MESSAGE_DELAY_MS);
             }
             Some(OngoingFault::Late) => {
                 faults.late = false;
-                faults.echo_until = self.now + MAX_DUPLICATE_DELAY_MS;
+                faults.delayed_until = self.now + MAX_DUPLICATE_DELAY_MS;
             }
             Some(OngoingFault::Disk) => faults.slow_disk = false,
             Some(OngoingFault::Storage) | None => {}
             Some(OngoingFault::Agents) => faults.slow_agents = false,
             Some(OngoingFault::Failures) => faults.failing_agents = false,
             Some(OngoingFault::Device) => faults.device = FenceDeviceBehavior::Works,
-            Some(OngoingFault::Voter) => faults.voteless = None,
+            Some(OngoingFault::Voter) => faults.demoted = None,
         }
     }
 
@@ -497,7 +499,7 @@ impl World {
     /// With no other faults, recovery must be fast.
     pub(super) fn lose_node_permanently(&mut self) {
         let n = self.random_below(self.nodes.len() as u64) as usize;
-        self.gone = Some((n, self.now + RECOVERY_LIMIT_MS));
+        self.lost_node = Some((n, self.now + RECOVERY_LIMIT_MS));
         if self.scenario.more == 0 && self.runs_resources(n) && self.random_below(2) == 0 {
             let others = self.other_nodes(n);
             let by = others[self.random_below(others.len() as u64) as usize];

@@ -69,16 +69,16 @@ impl SeedReport {
 pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> SeedReport {
     let scenario = scenario.unwrap_or(SCENARIOS[(seed % SCENARIOS.len() as u64) as usize]);
     let mut world = World::new(seed, scenario, minutes, traced);
-    let wrong = world.run();
+    let violation = world.run();
     SeedReport {
         seed,
         scenario: scenario.name,
         minutes,
-        wrong,
+        wrong: violation,
         digest: world.digest(),
         simulated_ms: world.now,
         work: world.work.take(),
-        trace: world.told.take().unwrap_or_default(),
+        trace: world.trace_lines.take().unwrap_or_default(),
         counters: world.counters,
     }
 }
@@ -87,7 +87,7 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
 /// without the bug are skipped.
 pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<SeedReport> {
     let scenario = Scenario::for_bug(bug);
-    let wrong = |bug: Option<Bug>, seed: u64| {
+    let failing_report = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);
         let report = run(seed, scenario, minutes, false);
         seeded::seed(None);
@@ -95,8 +95,8 @@ pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Opt
     };
     seeds
         .into_iter()
-        .filter_map(|seed| wrong(Some(bug), seed))
-        .find(|report| wrong(None, report.seed).is_none())
+        .filter_map(|seed| failing_report(Some(bug), seed))
+        .find(|report| failing_report(None, report.seed).is_none())
 }
 
 // Released library paths.

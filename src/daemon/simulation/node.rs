@@ -35,7 +35,7 @@ pub(super) enum Waiter {
 #[derive(Debug)]
 pub(super) struct PendingWrite {
     pub(super) write: Write,
-    pub(super) again_at: u64,
+    pub(super) retry_at: u64,
     pub(super) waiter: Waiter,
 }
 
@@ -43,11 +43,11 @@ pub(super) struct PendingWrite {
 #[derive(Debug)]
 pub(super) struct Delivery {
     pub(super) to: NodeId,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) term: Term,
     pub(super) command: executor::Command,
-    pub(super) again_at: u64,
-    pub(super) refusals: u32,
+    pub(super) retry_at: u64,
+    pub(super) rejections: u32,
 }
 
 /// A simulated node. Disk and guard state survive daemon restarts.
@@ -56,53 +56,53 @@ pub(super) struct Node {
     pub(super) name: NodeName,
     pub(super) powered: bool,
     pub(super) up: bool,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) paused_until: u64,
     pub(super) offset: u64,
     pub(super) ppm: i64,
     /// Since when the daemon has been running without a pause.
-    pub(super) well_since: Option<u64>,
+    pub(super) healthy_since: Option<u64>,
     /// When the node last became isolated.
-    pub(super) alone_since: u64,
+    pub(super) isolated_since: u64,
     pub(super) calls: i64,
     pub(super) raft: Raft,
     /// State of two-node mode (no witness).
     pub(super) two_node: Option<TwoNode>,
-    pub(super) seat: Option<(VotingStatus, LogPosition)>,
+    pub(super) voter_role: Option<(VotingStatus, LogPosition)>,
     /// The log position of the voter set last sent to the failure detector.
-    pub(super) roll: presence::VoterConfigId,
-    pub(super) watch: GuardState,
+    pub(super) voter_config: presence::VoterConfigId,
+    pub(super) guard: GuardState,
     pub(super) guard_busy: bool,
     /// Number of boots of the machine.
     pub(super) boot: u64,
     /// The resources that its state machine knows to be local.
     pub(super) local: Option<node::stop_rules::LocalResources>,
     /// When this node was last in contact with each other node.
-    pub(super) met: Vec<u64>,
+    pub(super) last_contact: Vec<u64>,
     /// When this node last had a majority.
-    pub(super) last_ok: u64,
+    pub(super) majority_at: u64,
     pub(super) presence: presence::Machine,
     /// The persisted lease state.
-    pub(super) note: Option<presence::VoterRecord>,
+    pub(super) voter_record: Option<presence::VoterRecord>,
     pub(super) coordinator: coordinator::CoordinatorMachine,
     pub(super) executor: executor::Machine,
     pub(super) fencer: fencer::Machine,
     /// The node state machine, which connects the others.
-    pub(super) brain: node::Machine,
+    pub(super) machine: node::Machine,
     /// Whether commands from other nodes are accepted.
-    pub(super) takes_orders: bool,
+    pub(super) accepts_commands: bool,
     /// The CIB that Raft has applied on this node.
     pub(super) state: Cib,
     pub(super) applied: usize,
     /// The log index and result of each write.
-    pub(super) answers: BTreeMap<(u64, u64), (usize, Option<String>)>,
+    pub(super) results: BTreeMap<(u64, u64), (usize, Option<String>)>,
     /// The snapshot on disk, from which a daemon starts.
     pub(super) snapshot: Option<Snapshot>,
     /// The newest term sent to the state machines.
-    pub(super) term_told: Term,
+    pub(super) announced_term: Term,
     /// The leadership last sent to the node state machine.
     pub(super) leadership: Leadership,
-    pub(super) lives: BTreeMap<NodeId, u64>,
+    pub(super) incarnations: BTreeMap<NodeId, u64>,
     pub(super) open: BTreeMap<(u64, u64), PendingWrite>,
     /// Reports that are not written yet.
     pub(super) unwritten: ReportQueue,
@@ -110,7 +110,7 @@ pub(super) struct Node {
     pub(super) deliveries: BTreeMap<u64, Delivery>,
     pub(super) runs: BTreeMap<executor::RunId, (RscId, String)>,
     /// The policy engine's cache between runs.
-    pub(super) kept: policy::SchedulerCache,
+    pub(super) scheduler_cache: policy::SchedulerCache,
     pub(super) wakes: WakeTimes,
     /// The node is idle until this time, unless an event arrives.
     pub(super) idle_until: u64,
@@ -143,44 +143,44 @@ impl Node {
             id,
             powered: true,
             up: false,
-            life: 0,
+            incarnation: 0,
             paused_until: 0,
-            well_since: None,
-            alone_since: 0,
+            healthy_since: None,
+            isolated_since: 0,
             offset: 0,
             ppm: 0,
             calls: 0,
             raft: Raft::new(id, voters.to_vec(), members.to_vec()),
             two_node: None,
-            seat: None,
-            roll: presence::VoterConfigId::default(),
-            watch: GuardState::new(Mono(0)),
+            voter_role: None,
+            voter_config: presence::VoterConfigId::default(),
+            guard: GuardState::new(Mono(0)),
             guard_busy: false,
             boot: 0,
             local: None,
-            met: Vec::new(),
-            last_ok: 0,
+            last_contact: Vec::new(),
+            majority_at: 0,
             presence: presence::Machine::new(id, 0, LEASE_TIMING),
-            note: None,
+            voter_record: None,
             coordinator: coordinator::CoordinatorMachine::new(settings),
             executor: executor::Machine::new(16, 1),
             fencer: fencer::Machine::new(name.clone(), 0),
-            brain: node::Machine::new(node_settings(id, &name, true), Mono(0), cib.clone(), 0),
-            takes_orders: false,
+            machine: node::Machine::new(node_settings(id, &name, true), Mono(0), cib.clone(), 0),
+            accepts_commands: false,
             state: cib.clone(),
             applied: 0,
-            answers: BTreeMap::new(),
+            results: BTreeMap::new(),
             snapshot: None,
-            term_told: Term(0),
+            announced_term: Term(0),
             leadership: Leadership::default(),
-            lives: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             open: BTreeMap::new(),
             unwritten: ReportQueue::new(id, &name),
             name,
             seq: 0,
             deliveries: BTreeMap::new(),
             runs: BTreeMap::new(),
-            kept: policy::SchedulerCache::default(),
+            scheduler_cache: policy::SchedulerCache::default(),
             wakes: WakeTimes::default(),
             idle_until: 0,
         }
@@ -217,7 +217,7 @@ impl Node {
     }
 
     pub(super) fn client_id(&self) -> u64 {
-        u64::from(self.id.0) * 100_000 + self.life
+        u64::from(self.id.0) * 100_000 + self.incarnation
     }
 }
 
@@ -242,7 +242,7 @@ fn node_settings(me: NodeId, name: &NodeName, runs_resources: bool) -> node::Set
 impl World {
     /// Starts a daemon on a machine that is powered on.
     pub(super) fn start_daemon(&mut self, n: usize, power_lost: bool) {
-        let (incarnation, seed, jitter) = (
+        let (incarnation_id, seed, jitter) = (
             self.next_random(),
             self.next_random(),
             self.random_below(40),
@@ -259,14 +259,14 @@ impl World {
         node.up = true;
         self.faults.changed_at = now;
         // A pause applied to the previous process only.
-        (node.paused_until, node.well_since) = (0, Some(now));
-        node.life += 1;
+        (node.paused_until, node.healthy_since) = (0, Some(now));
+        node.incarnation += 1;
         node.raft.restart(now, jitter, power_lost);
         let _ = node
-            .watch
+            .guard
             .handle_message(mono, guard::GuardMessage::Hello(1));
-        let presence = presence::Machine::new(node.id, incarnation, LEASE_TIMING);
-        node.presence = presence.with_note(node.note);
+        let presence = presence::Machine::new(node.id, incarnation_id, LEASE_TIMING);
+        node.presence = presence.with_note(node.voter_record);
         let is_raised_later = self.scenario.raised
             && (self.scenario.takeover == Takeover::Off || now < self.raised_at);
         if !is_raised_later {
@@ -276,47 +276,47 @@ impl World {
         node.coordinator =
             coordinator::CoordinatorMachine::new(coordinator_settings(node.id, u128::from(seed)));
         node.executor = executor::Machine::new(16, node.calls + 1);
-        node.fencer = fencer::Machine::new(node.name.clone(), incarnation);
-        node.takes_orders = false;
+        node.fencer = fencer::Machine::new(node.name.clone(), incarnation_id);
+        node.accepts_commands = false;
         // The log is replayed from the snapshot up to the persisted commit index; the leader
         // supplies the rest. A snapshot that covers entries lost from disk is discarded.
-        let kept = node.raft.log.len();
-        node.snapshot = node.snapshot.take().filter(|it| it.applied <= kept);
+        let log_len = node.raft.log.len();
+        node.snapshot = node.snapshot.take().filter(|it| it.applied <= log_len);
         let start = node.snapshot.clone().unwrap_or(Snapshot {
             state: first,
             applied: 0,
         });
         (node.state, node.applied) = (start.state, start.applied);
-        node.answers.retain(|_, (at, _)| *at <= start.applied);
-        node.brain = node::Machine::new(
+        node.results.retain(|_, (at, _)| *at <= start.applied);
+        node.machine = node::Machine::new(
             node_settings(node.id, &node.name, runs_resources),
             mono,
             node.state.clone(),
             node.applied as u64,
         );
-        node.term_told = Term(0);
+        node.announced_term = Term(0);
         node.leadership = Leadership::default();
-        node.roll = presence::VoterConfigId::default();
-        node.lives.clear();
+        node.voter_config = presence::VoterConfigId::default();
+        node.incarnations.clear();
         node.open.clear();
         node.unwritten = ReportQueue::new(node.id, &node.name);
         node.deliveries.clear();
         node.runs.clear();
-        node.kept = policy::SchedulerCache::default();
+        node.scheduler_cache = policy::SchedulerCache::default();
         node.wakes = WakeTimes::default();
         node.idle_until = 0;
         if is_raised_later {
             // The daemon learns the cluster level once it has applied enough of its log.
-            let rises = self.raised_at.saturating_sub(now) + self.random_below(1_500);
-            self.schedule_daemon_event(n, rises, DaemonEvent::Level);
+            let delay_ms = self.raised_at.saturating_sub(now) + self.random_below(1_500);
+            self.schedule_daemon_event(n, delay_ms, DaemonEvent::Level);
         }
         self.record_daemon_start(n);
         // Every component knows the persisted term before it sends anything.
         self.on_term_seen(n);
         if self.scenario.two_node {
-            let life = self.next_random();
+            let incarnation = self.next_random();
             let node = &mut self.nodes[n];
-            (node.two_node, node.seat) = (Some(TwoNode::new(life, now)), None);
+            (node.two_node, node.voter_role) = (Some(TwoNode::new(incarnation, now)), None);
             self.update_voter_role(n);
         }
         let members = self.nodes.iter().enumerate().map(|(m, node)| Member {
@@ -348,19 +348,19 @@ impl World {
             return;
         }
         self.nodes[n].up = false;
-        self.nodes[n].life += 1;
+        self.nodes[n].incarnation += 1;
         if self.nodes[n].powered {
             for to in self.other_nodes(n) {
-                self.send(n, to, NetMessage::HungUp);
+                self.send(n, to, NetMessage::Disconnected);
             }
         }
     }
 
     /// Delivers an event to a node.
-    pub(super) fn deliver_event(&mut self, n: usize, word: DaemonEvent) {
+    pub(super) fn deliver_event(&mut self, n: usize, input: DaemonEvent) {
         self.nodes[n].idle_until = 0;
-        match word {
-            DaemonEvent::Brain(event) => {
+        match input {
+            DaemonEvent::Node(event) => {
                 self.observe_event(n, &event);
                 self.step_node(n, event);
             }
@@ -383,12 +383,12 @@ impl World {
             DaemonEvent::AgentTimesOut(run) => self.time_out_agent_call(n, run),
             DaemonEvent::FencePeer(number) => self.fence_peer(n, number),
             DaemonEvent::ProofWritten(proof) => self.on_proof_written(n, proof),
-            DaemonEvent::Noted(note) => {
-                self.nodes[n].note = Some(note);
+            DaemonEvent::VoterRecordWritten(voter_record) => {
+                self.nodes[n].voter_record = Some(voter_record);
                 self.step_presence(n, presence::Event::Noted);
             }
-            DaemonEvent::GoOnAlone => self.continue_as_sole_voter(n),
-            DaemonEvent::Ends(how) => self.stop_and_restart_daemon(n, how),
+            DaemonEvent::BecomeSoleVoter => self.continue_as_sole_voter(n),
+            DaemonEvent::Exit(how) => self.stop_and_restart_daemon(n, how),
             DaemonEvent::Level => {
                 self.step_presence(n, presence::Event::Level(presence::PROMISES));
                 if self.has_takeover() {
@@ -402,8 +402,8 @@ impl World {
 
     fn on_network_message(&mut self, n: usize, from: NodeId, net: NetMessage) {
         match net {
-            NetMessage::Raft(_) if self.nodes[n].raft.shut => {}
-            NetMessage::Hello(word) => self.on_hello(n, from, word),
+            NetMessage::Raft(_) if self.nodes[n].raft.is_disabled => {}
+            NetMessage::Hello(input) => self.on_hello(n, from, input),
             NetMessage::Raft(msg) => {
                 if matches!(msg, Msg::Append { .. } | Msg::Appended { .. }) {
                     self.record_peer_contact(n);
@@ -421,34 +421,42 @@ impl World {
             NetMessage::Grant(grant) => {
                 self.step_presence(n, presence::Event::Grant { from, grant })
             }
-            NetMessage::Question(question) => {
-                self.step_presence(n, presence::Event::Question(question))
+            NetMessage::Heartbeat(heartbeat) => {
+                self.step_presence(n, presence::Event::Question(heartbeat))
             }
-            NetMessage::Promise(answer) => {
-                self.step_presence(n, presence::Event::Answer { from, answer })
-            }
-            NetMessage::HungUp => self.step_presence(n, presence::Event::HungUp(from)),
-            NetMessage::Execute { id, life, command } => {
+            NetMessage::VoterResponse(response) => self.step_presence(
+                n,
+                presence::Event::Answer {
+                    from,
+                    answer: response,
+                },
+            ),
+            NetMessage::Disconnected => self.step_presence(n, presence::Event::HungUp(from)),
+            NetMessage::Execute {
+                id,
+                incarnation,
+                command,
+            } => {
                 let node = &self.nodes[n];
                 let mut me = node.presence.view(node.local_time(self.now));
-                me.held &= node.takes_orders;
-                let taken = deliver::check_can_accept(&me, life);
-                match taken {
+                me.held &= node.accepts_commands;
+                let accepted = deliver::check_can_accept(&me, incarnation);
+                match accepted {
                     Ok(()) => {
                         self.step_executor(n, executor::Event::Command(Box::new(command)));
-                        self.send(n, node_index(from), NetMessage::Taken(id));
+                        self.send(n, node_index(from), NetMessage::Accepted(id));
                     }
-                    Err(_) => self.send(n, node_index(from), NetMessage::Refused(id)),
+                    Err(_) => self.send(n, node_index(from), NetMessage::Rejected(id)),
                 }
             }
-            NetMessage::Refused(id) => self.on_command_rejected(n, id),
+            NetMessage::Rejected(id) => self.on_command_rejected(n, id),
             NetMessage::NotDone { key, why } => {
                 if self.nodes[n].leadership.mine {
                     let event = coordinator::Event::NotDone { key, why };
                     self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
                 }
             }
-            NetMessage::Taken(id) => drop(self.nodes[n].deliveries.remove(&id)),
+            NetMessage::Accepted(id) => drop(self.nodes[n].deliveries.remove(&id)),
             NetMessage::Fencer(message) => {
                 let name = self.nodes[node_index(from)].name.clone();
                 self.step_fencer(n, fencer::Event::Message(name, message));
@@ -512,8 +520,8 @@ impl World {
 
     fn on_term_seen(&mut self, n: usize) {
         let term = Term(self.nodes[n].raft.term);
-        if term > self.nodes[n].term_told {
-            self.nodes[n].term_told = term;
+        if term > self.nodes[n].announced_term {
+            self.nodes[n].announced_term = term;
             self.step_presence(n, presence::Event::TermSeen(term));
             self.step_node(n, Event::TermSeen(term));
         }
@@ -527,12 +535,15 @@ impl World {
         self.apply_committed(n);
         self.update_voter_role(n);
         let node = &self.nodes[n];
-        let roll = voter_set_position(&node.raft);
-        if node.raft.leadership() != node.leadership || roll != node.roll {
+        let voter_config = voter_set_position(&node.raft);
+        if node.raft.leadership() != node.leadership || voter_config != node.voter_config {
             self.leadership_changed(n);
-            self.nodes[n].roll = roll;
+            self.nodes[n].voter_config = voter_config;
             // Send these after the voter set.
-            for event in [presence::Event::RollSeen(roll), presence::Event::Roll(roll)] {
+            for event in [
+                presence::Event::RollSeen(voter_config),
+                presence::Event::Roll(voter_config),
+            ] {
                 self.step_presence(n, event);
             }
         }
@@ -553,7 +564,7 @@ impl World {
         let (now, at) = (self.nodes[n].raft.leadership(), self.now);
         let node = &mut self.nodes[n];
         node.leadership = now;
-        node.open.values_mut().for_each(|open| open.again_at = at);
+        node.open.values_mut().for_each(|open| open.retry_at = at);
         let voters = vec![node.raft.voters().iter().copied().collect()];
         self.step_node(n, Event::Leadership(now, voters));
     }

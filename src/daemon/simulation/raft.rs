@@ -90,13 +90,13 @@ enum Role {
 pub(super) struct Raft {
     me: NodeId,
     /// The initial voter set.
-    founders: Vec<NodeId>,
+    initial_voters: Vec<NodeId>,
     /// The voter set from the newest membership entry, committed or not, and the log length up to
     /// that entry.
     voters: Vec<NodeId>,
     voters_at: usize,
     /// Blocks all messages and elections while, in two-node mode, it is unknown which node is dead.
-    pub(super) shut: bool,
+    pub(super) is_disabled: bool,
     /// Voters and learners.
     members: Vec<NodeId>,
     timing: Timing,
@@ -108,19 +108,19 @@ pub(super) struct Raft {
     pub(super) generation: u64,
     pub(super) commit: usize,
     /// The persisted commit index, as of the last disk write.
-    noted: usize,
+    persisted_commit: usize,
     role: Role,
     leader: Option<NodeId>,
     votes: BTreeSet<NodeId>,
     next: BTreeMap<NodeId, usize>,
     matched: BTreeMap<NodeId, usize>,
-    began_at: usize,
+    term_start: usize,
     heard_at: u64,
     elect_at: u64,
-    beat_at: u64,
-    owed: Option<(NodeId, usize)>,
+    heartbeat_at: u64,
+    pending_ack: Option<(NodeId, usize)>,
     /// Whether a proposal is waiting to be sent.
-    soon: bool,
+    flush_pending: bool,
 }
 
 /// An output of a step.
@@ -130,7 +130,7 @@ pub(super) enum RaftOutput {
     /// Persist the log up to this length.
     Sync(usize),
     /// Something was proposed: flush in a moment.
-    Soon,
+    ScheduleFlush,
 }
 
 impl Msg {
@@ -149,10 +149,10 @@ impl Raft {
     pub(super) fn new(me: NodeId, voters: Vec<NodeId>, members: Vec<NodeId>) -> Self {
         Self {
             me,
-            founders: voters.clone(),
+            initial_voters: voters.clone(),
             voters,
             voters_at: 0,
-            shut: false,
+            is_disabled: false,
             members,
             timing: Timing::default(),
             term: 0,
@@ -161,18 +161,18 @@ impl Raft {
             synced: 0,
             generation: 0,
             commit: 0,
-            noted: 0,
+            persisted_commit: 0,
             role: Role::Follower,
             leader: None,
             votes: BTreeSet::new(),
             next: BTreeMap::new(),
             matched: BTreeMap::new(),
-            began_at: 0,
+            term_start: 0,
             heard_at: 0,
             elect_at: 0,
-            beat_at: 0,
-            owed: None,
-            soon: false,
+            heartbeat_at: 0,
+            pending_ack: None,
+            flush_pending: false,
         }
     }
 
@@ -188,7 +188,7 @@ impl Raft {
             // The entries are in the page cache, and the store syncs them before it responds.
             self.synced = self.log.len();
         }
-        self.commit = self.noted.min(self.log.len());
+        self.commit = self.persisted_commit.min(self.log.len());
         self.reset_to_follower(now, jitter);
     }
 
@@ -197,16 +197,16 @@ impl Raft {
         self.generation += 1;
         self.role = Role::Follower;
         self.leader = None;
-        self.owed = None;
-        self.soon = false;
+        self.pending_ack = None;
+        self.flush_pending = false;
         self.heard_at = now;
         self.reset_election_timer(now, jitter);
     }
 
     /// Appends an entry that makes this node the sole voter, atomically with a previously unused
     /// term.
-    pub(super) fn become_sole_voter(&mut self, now: u64, jitter: u64, peers_term: u64) {
-        self.term = two_node::next_term(self.term, peers_term);
+    pub(super) fn become_sole_voter(&mut self, now: u64, jitter: u64, peer_term: u64) {
+        self.term = two_node::next_term(self.term, peer_term);
         self.voted = Some(self.me);
         let entry = Entry {
             term: self.term,
@@ -235,9 +235,9 @@ impl Raft {
 
     /// Returns the voter set according to the first `upto` entries, and its log position.
     fn voters_in(&self, upto: usize) -> (Vec<NodeId>, usize) {
-        let said = self.log[..upto].iter().rposition(|e| e.voters.is_some());
-        let voters = said.and_then(|at| Some((self.log[at].voters.clone()?, at + 1)));
-        voters.unwrap_or_else(|| (self.founders.clone(), 0))
+        let position = self.log[..upto].iter().rposition(|e| e.voters.is_some());
+        let voters = position.and_then(|at| Some((self.log[at].voters.clone()?, at + 1)));
+        voters.unwrap_or_else(|| (self.initial_voters.clone(), 0))
     }
 
     pub(super) fn voters(&self) -> &[NodeId] {
@@ -254,8 +254,8 @@ impl Raft {
 
     /// Whether this leader may change the voter set: the previous change and an entry of its own
     /// term must be committed.
-    pub(super) fn can_change_voters(&self, wanted: &[NodeId]) -> bool {
-        self.leadership().mine && self.commit >= self.voters_at && self.voters != wanted
+    pub(super) fn can_change_voters(&self, voters: &[NodeId]) -> bool {
+        self.leadership().mine && self.commit >= self.voters_at && self.voters != voters
     }
 
     pub(super) fn voters_are_on_disk(&self) -> bool {
@@ -273,7 +273,7 @@ impl Raft {
             "{:?} of term {}, shut {}, log {:?} with {} on disk and {} committed, voters {:?} since {:?}, elects at {}",
             self.role,
             self.term,
-            self.shut,
+            self.is_disabled,
             self.last_log_id(),
             self.synced,
             self.commit,
@@ -291,15 +291,15 @@ impl Raft {
     pub(super) fn leadership(&self) -> Leadership {
         Leadership {
             term: Term(self.term),
-            leader: self.leader.filter(|_| !self.shut),
-            mine: !self.shut && self.role == Role::Leader && self.commit >= self.began_at,
+            leader: self.leader.filter(|_| !self.is_disabled),
+            mine: !self.is_disabled && self.role == Role::Leader && self.commit >= self.term_start,
         }
     }
 
     /// Returns the next timer expiry.
     pub(super) fn next_wake(&self) -> u64 {
         match self.role {
-            Role::Leader => self.beat_at,
+            Role::Leader => self.heartbeat_at,
             _ => self.elect_at,
         }
     }
@@ -310,7 +310,7 @@ impl Raft {
 
     /// Returns this node's term if it considers itself the leader.
     pub(super) fn leader_term(&self) -> Option<u64> {
-        (self.role == Role::Leader && !self.shut).then_some(self.term)
+        (self.role == Role::Leader && !self.is_disabled).then_some(self.term)
     }
 
     fn reset_election_timer(&mut self, now: u64, jitter: u64) {
@@ -339,11 +339,11 @@ impl Raft {
     }
 
     pub(super) fn tick(&mut self, now: u64, jitter: u64, out: &mut Vec<RaftOutput>) {
-        if self.shut {
+        if self.is_disabled {
             return;
         }
         if self.role == Role::Leader {
-            if now >= self.beat_at {
+            if now >= self.heartbeat_at {
                 self.broadcast_append(now, out);
             }
         } else if now >= self.elect_at && !self.can_campaign() {
@@ -367,8 +367,9 @@ impl Raft {
     /// consensus, however, a node that has appended its own removal may be the only one with the
     /// newest log, and is needed until that entry commits.
     fn can_campaign(&self) -> bool {
-        let said = self.voters_at.checked_sub(1).map(|at| &self.log[at]);
-        let is_needed = self.commit < self.voters_at && said.is_some_and(|entry| !entry.is_alone);
+        let membership = self.voters_at.checked_sub(1).map(|at| &self.log[at]);
+        let is_needed =
+            self.commit < self.voters_at && membership.is_some_and(|entry| !entry.is_alone);
         is_needed || self.voters.contains(&self.me)
     }
 
@@ -381,7 +382,7 @@ impl Raft {
         self.leader = Some(self.me);
         self.next = self.peers().iter().map(|v| (*v, self.log.len())).collect();
         self.matched = BTreeMap::from([(self.me, self.synced)]);
-        self.began_at = self.log.len() + 1;
+        self.term_start = self.log.len() + 1;
         self.propose(Entry::default(), out);
     }
 
@@ -394,7 +395,7 @@ impl Raft {
     }
 
     fn broadcast_append(&mut self, now: u64, out: &mut Vec<RaftOutput>) {
-        self.beat_at = now + self.timing.heartbeat_ms;
+        self.heartbeat_at = now + self.timing.heartbeat_ms;
         for to in self.peers() {
             let from = self.next.get(&to).copied().unwrap_or(0).min(self.log.len());
             let prev = (from.checked_sub(1).map_or(0, |i| self.log[i].term), from);
@@ -411,22 +412,22 @@ impl Raft {
 
     /// Appends an entry if this node is the leader.
     pub(super) fn propose(&mut self, entry: Entry, out: &mut Vec<RaftOutput>) -> bool {
-        if self.role != Role::Leader || self.shut {
+        if self.role != Role::Leader || self.is_disabled {
             return false;
         }
         let term = self.term;
         self.push(Arc::new(Entry { term, ..entry }));
         // Concurrent proposals are sent in one batch.
-        if !std::mem::replace(&mut self.soon, true) {
-            out.push(RaftOutput::Soon);
+        if !std::mem::replace(&mut self.flush_pending, true) {
+            out.push(RaftOutput::ScheduleFlush);
         }
         true
     }
 
     /// Persists and sends the pending proposals.
     pub(super) fn flush(&mut self, now: u64, out: &mut Vec<RaftOutput>) {
-        self.soon = false;
-        if self.role == Role::Leader && !self.shut {
+        self.flush_pending = false;
+        if self.role == Role::Leader && !self.is_disabled {
             out.push(RaftOutput::Sync(self.log.len()));
             self.broadcast_append(now, out);
         }
@@ -442,14 +443,14 @@ impl Raft {
         if generation != self.generation {
             return;
         }
-        self.noted = self.noted.max(committed);
+        self.persisted_commit = self.persisted_commit.max(committed);
         self.synced = self.synced.max(upto.min(self.log.len()));
         if self.role == Role::Leader {
             self.matched.insert(self.me, self.synced);
             self.advance_commit();
         }
-        if let Some((to, upto)) = self.owed.filter(|(_, upto)| *upto <= self.synced) {
-            self.owed = None;
+        if let Some((to, upto)) = self.pending_ack.filter(|(_, upto)| *upto <= self.synced) {
+            self.pending_ack = None;
             out.push(RaftOutput::Send(
                 to,
                 Msg::Appended {
@@ -524,11 +525,11 @@ impl Raft {
                 commit,
             } => {
                 if term < self.term && !seeded(Bug::HearOldLeader) {
-                    let answer = Msg::Appended {
+                    let response = Msg::Appended {
                         term: self.term,
                         matched: None,
                     };
-                    out.push(RaftOutput::Send(from, answer));
+                    out.push(RaftOutput::Send(from, response));
                     return;
                 }
                 self.update_term(term);
@@ -578,7 +579,7 @@ impl Raft {
                         },
                     ));
                 } else {
-                    self.owed = Some((from, upto));
+                    self.pending_ack = Some((from, upto));
                 }
                 if self.synced < self.log.len() {
                     out.push(RaftOutput::Sync(self.log.len()));
@@ -612,7 +613,7 @@ mod tests {
 
     const LEADER: NodeId = NodeId(1);
 
-    fn says_who_votes(prev: (u64, usize), voters: &[NodeId], commit: usize) -> Msg {
+    fn membership_append(prev: (u64, usize), voters: &[NodeId], commit: usize) -> Msg {
         let entry = Entry {
             term: 1,
             ..Entry::voters(voters.to_vec())
@@ -625,7 +626,7 @@ mod tests {
         }
     }
 
-    fn stands(raft: &mut Raft, now: u64) -> bool {
+    fn campaigns(raft: &mut Raft, now: u64) -> bool {
         let mut out = Vec::new();
         raft.tick(now, 0, &mut out);
         out.iter()
@@ -638,12 +639,18 @@ mod tests {
         let mut raft = Raft::new(NodeId(2), both.to_vec(), both.to_vec());
         let mut out = Vec::new();
         raft.restart(0, 0, false);
-        raft.step(0, 0, LEADER, says_who_votes((0, 0), &[LEADER], 1), &mut out);
-        assert!(!stands(&mut raft, 100_000));
-        let again = says_who_votes((1, 1), &both, 1);
+        raft.step(
+            0,
+            0,
+            LEADER,
+            membership_append((0, 0), &[LEADER], 1),
+            &mut out,
+        );
+        assert!(!campaigns(&mut raft, 100_000));
+        let again = membership_append((1, 1), &both, 1);
         raft.step(100_000, 0, LEADER, again, &mut out);
-        assert!(!stands(&mut raft, 100_001), "it hears its leader");
-        assert!(stands(&mut raft, 200_000));
+        assert!(!campaigns(&mut raft, 100_001), "it hears its leader");
+        assert!(campaigns(&mut raft, 200_000));
     }
 
     #[test]
@@ -654,14 +661,14 @@ mod tests {
         let mut raft = Raft::new(NodeId(2), both.to_vec(), both.to_vec());
         let mut out = Vec::new();
         raft.restart(0, 0, false);
-        let told = Msg::Append {
+        let append = Msg::Append {
             term: alone.term,
             prev: (0, 0),
             entries: alone.log.clone(),
             commit: 0,
         };
-        raft.step(0, 0, LEADER, told, &mut out);
-        assert!(!stands(&mut raft, 100_000));
+        raft.step(0, 0, LEADER, append, &mut out);
+        assert!(!campaigns(&mut raft, 100_000));
     }
 
     #[test]
@@ -669,7 +676,13 @@ mod tests {
         let mut raft = Raft::new(NodeId(2), vec![LEADER, NodeId(2)], vec![LEADER, NodeId(2)]);
         let mut out = Vec::new();
         raft.restart(0, 0, false);
-        raft.step(0, 0, LEADER, says_who_votes((0, 0), &[LEADER], 0), &mut out);
-        assert!(stands(&mut raft, 100_000));
+        raft.step(
+            0,
+            0,
+            LEADER,
+            membership_append((0, 0), &[LEADER], 0),
+            &mut out,
+        );
+        assert!(campaigns(&mut raft, 100_000));
     }
 }

@@ -52,7 +52,7 @@ impl World {
         let node = &mut self.nodes[n];
         let mono = node.local_time(self.now);
         for (rsc, step) in plan {
-            node.watch.handle_message(
+            node.guard.handle_message(
                 mono,
                 guard::GuardMessage::Step(rsc.clone(), Some(step.clone())),
             );
@@ -69,7 +69,7 @@ impl World {
         for owner in ownership::owners_on(record, &node_id) {
             let rsc = owner.base_resource();
             let is_running = self.checks.active.contains_key(&(rsc.to_owned(), n));
-            let step = self.nodes[n].watch.stop_step(&rsc.into());
+            let step = self.nodes[n].guard.stop_step(&rsc.into());
             if let (Some(recorded), Some(step)) = (owner.pending_commitment(), step)
                 && is_running
                 && step.undertaking.strictest(recorded) != step.undertaking
@@ -97,7 +97,7 @@ impl World {
     pub(super) fn send_local_resources(&mut self, n: usize) {
         let node = &mut self.nodes[n];
         let local: LocalResources = node
-            .watch
+            .guard
             .stop_calls()
             .into_iter()
             .map(|it| (it.rsc.clone(), it.rsc.as_str() != EXTERNAL_SERVICE))
@@ -131,7 +131,7 @@ impl World {
     pub(super) fn run_guard_stops(&mut self, n: usize) -> u64 {
         let mut last = self.now;
         for task in self.nodes[n]
-            .watch
+            .guard
             .tasks(self.nodes[n].local_time(self.now))
         {
             let rsc = task.call.rsc.to_string();
@@ -148,7 +148,7 @@ impl World {
     }
 
     pub(super) fn guard_removes_addresses(&mut self, n: usize) {
-        for task in self.nodes[n].watch.take_address_tasks() {
+        for task in self.nodes[n].guard.take_address_tasks() {
             self.trace(format_args!("{} guard removes {}", n + 1, task.call.rsc));
             self.record_forced_stop(n, task.call.rsc.as_str());
         }
@@ -215,7 +215,7 @@ impl World {
 
     /// S16: an interruption shorter than the loss timeout stops nothing and fences nobody.
     pub(super) fn check_needless_disruption(&mut self, n: usize, what: &str) {
-        let is_calm = self.scenario.takeover == Takeover::Interruptions && self.gone.is_none();
+        let is_calm = self.scenario.takeover == Takeover::Interruptions && self.lost_node.is_none();
         if is_calm && self.now >= self.faults.from {
             let (node, now) = (n + 1, self.now);
             self.checks.record_violation(format!(

@@ -13,9 +13,9 @@ use crate::terms::{NodeName, Term};
 /// when it was issued.
 #[derive(Debug)]
 pub(super) struct IssuedCommand {
-    place: (usize, String, String),
+    operation: (usize, String, String),
     term: u64,
-    life: u64,
+    incarnation: u64,
 }
 
 /// The observed history of terms and incarnations.
@@ -26,21 +26,21 @@ pub(super) struct TermHistory {
     /// When each node was last the leader.
     led_at: BTreeMap<usize, u64>,
     /// The newest term in which each node has sent a message.
-    spoken: BTreeMap<usize, u64>,
+    sent_terms: BTreeMap<usize, u64>,
     /// The target's incarnation when each command was issued, by transition key.
-    given: BTreeMap<String, u64>,
+    issued: BTreeMap<String, u64>,
     /// Term and incarnation of accepted commands that have not started, by node, resource and task.
-    taken: BTreeMap<(usize, String, String), (u64, u64)>,
+    accepted: BTreeMap<(usize, String, String), (u64, u64)>,
     /// The newest term of a node that began a start.
     pub(super) newest_start: u64,
     /// The newest term in which fencing of each node was requested.
     fencing: BTreeMap<usize, u64>,
     /// The nodes whose fencing each coordinator has requested since it gained its authority.
-    asked_for: BTreeSet<(usize, usize)>,
+    fencing_requested: BTreeSet<(usize, usize)>,
     /// The incarnation that was reported dead, by coordinator and fenced node.
-    told_dead: BTreeMap<(usize, usize), u64>,
+    reported_dead: BTreeMap<(usize, usize), u64>,
     /// The last incarnation that was reported alive, by coordinator and node.
-    heard: BTreeMap<(usize, usize), u64>,
+    reported_alive: BTreeMap<(usize, usize), u64>,
     /// Length of the longest log, and when it was sampled.
     log: (usize, u64),
 }
@@ -53,9 +53,9 @@ const MAX_LOG_GROWTH: usize = 4_000;
 impl World {
     /// S7: a node never sends a message with an older term than before, even after a crash.
     pub(super) fn check_sent_term(&mut self, n: usize, msg: &Msg) {
-        let spoken = self.checks.terms.spoken.entry(n).or_default();
-        let (before, now) = (*spoken, msg.term());
-        *spoken = before.max(now);
+        let sent_terms = self.checks.terms.sent_terms.entry(n).or_default();
+        let (before, now) = (*sent_terms, msg.term());
+        *sent_terms = before.max(now);
         if now < before {
             self.checks.record_violation(format!(
                 "S7: h{} speaks in term {now} at {}, and has spoken in term {before}",
@@ -145,10 +145,10 @@ impl World {
 
     /// Records that a coordinator issued a command.
     pub(super) fn record_command_issued(&mut self, to: usize, command: &executor::Command) {
-        if let executor::Command::Execute(order) = command {
-            let life = self.nodes[to].life;
-            let name = order.key.to_string();
-            self.checks.terms.given.insert(name, life);
+        if let executor::Command::Execute(operation) = command {
+            let incarnation = self.nodes[to].incarnation;
+            let name = operation.key.to_string();
+            self.checks.terms.issued.insert(name, incarnation);
         }
     }
 
@@ -161,43 +161,47 @@ impl World {
         let executor::Event::Command(command) = event else {
             return None;
         };
-        let executor::Command::Execute(order) = &**command else {
+        let executor::Command::Execute(operation) = &**command else {
             return None;
         };
-        let life = self.checks.terms.given.get(&order.key.to_string())?;
-        (order.op.interval_ms == 0).then(|| IssuedCommand {
-            place: (n, order.op.rsc.to_string(), order.op.task.to_string()),
-            term: order.term.0,
-            life: *life,
+        let incarnation = self.checks.terms.issued.get(&operation.key.to_string())?;
+        (operation.op.interval_ms == 0).then(|| IssuedCommand {
+            operation: (
+                n,
+                operation.op.rsc.to_string(),
+                operation.op.task.to_string(),
+            ),
+            term: operation.term.0,
+            incarnation: *incarnation,
         })
     }
 
     /// Records that the executor accepted a command.
-    pub(super) fn record_command_accepted(&mut self, asked: IssuedCommand) {
-        let (term, life) = (asked.term, asked.life);
+    pub(super) fn record_command_accepted(&mut self, issued_command: IssuedCommand) {
+        let (term, incarnation) = (issued_command.term, issued_command.incarnation);
         // Of two commands for the same operation, keep the newer term and incarnation.
-        let have = self.checks.terms.taken.entry(asked.place);
-        let have = have.or_insert((term, life));
-        *have = (have.0.max(term), have.1.max(life));
+        let have = self.checks.terms.accepted.entry(issued_command.operation);
+        let have = have.or_insert((term, incarnation));
+        *have = (have.0.max(term), have.1.max(incarnation));
     }
 
     /// S7 and S10: no operation starts on a command from a deposed coordinator, or for an earlier
     /// incarnation.
     pub(super) fn check_command_is_current(&mut self, n: usize, rsc: &str, task: &str) {
         let key = (n, rsc.to_owned(), task.to_owned());
-        let Some((term, life)) = self.checks.terms.taken.remove(&key) else {
+        let Some((term, incarnation)) = self.checks.terms.accepted.remove(&key) else {
             return;
         };
         let (newest, now) = (self.checks.terms.newest_start, self.now);
         // An isolated node follows its own commands.
-        if term < newest && !self.nodes[n].brain.is_alone() {
+        if term < newest && !self.nodes[n].machine.is_alone() {
             self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} on an order of term {}, after a node did so in term {newest}",
                 n + 1,
                 term
             ));
         }
-        if life < self.nodes[n].life {
+        if incarnation < self.nodes[n].incarnation {
             self.checks.record_violation(format!(
                 "S10: h{} begins {task} {rsc} at {now}, which an earlier life of it was told",
                 n + 1
@@ -219,9 +223,9 @@ impl World {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
         };
-        self.checks.terms.asked_for.insert((n, victim));
-        let told = self.checks.terms.told_dead.get(&(n, victim)).copied();
-        if told == Some(self.nodes[victim].life) && !self.nodes[victim].powered {
+        self.checks.terms.fencing_requested.insert((n, victim));
+        let reported = self.checks.terms.reported_dead.get(&(n, victim)).copied();
+        if reported == Some(self.nodes[victim].incarnation) && !self.nodes[victim].powered {
             self.checks.record_violation(format!(
                 "S4: h{} has {target} fenced at {}, and was told of its death before",
                 n + 1,
@@ -233,34 +237,40 @@ impl World {
     /// Records that a coordinator was correctly notified of a node's death. Requests made under an
     /// earlier authority do not count.
     pub(super) fn record_death_notice(&mut self, n: usize, target: &NodeName) {
-        let leads = matches!(self.nodes[n].brain.authority(), CommandAuthority::Leader(_));
-        let asked_for = &self.checks.terms.asked_for;
+        let leads = matches!(
+            self.nodes[n].machine.authority(),
+            CommandAuthority::Leader(_)
+        );
+        let fencing_requested = &self.checks.terms.fencing_requested;
         if let Some(victim) = self.nodes.iter().position(|m| m.name == *target)
             && !self.nodes[victim].powered
             && leads
-            && asked_for.contains(&(n, victim))
+            && fencing_requested.contains(&(n, victim))
         {
-            let life = self.nodes[victim].life;
-            self.checks.terms.told_dead.insert((n, victim), life);
+            let incarnation = self.nodes[victim].incarnation;
+            self.checks
+                .terms
+                .reported_dead
+                .insert((n, victim), incarnation);
         }
     }
 
     /// Clears a coordinator's recorded deaths and incarnations when its authority changes, since it
     /// forgets them too.
     pub(super) fn clear_death_notices(&mut self, n: usize) {
-        self.checks.terms.heard.retain(|(m, _), _| *m != n);
-        self.checks.terms.told_dead.retain(|(m, _), _| *m != n);
-        self.checks.terms.asked_for.retain(|(m, _)| *m != n);
+        self.checks.terms.reported_alive.retain(|(m, _), _| *m != n);
+        self.checks.terms.reported_dead.retain(|(m, _), _| *m != n);
+        self.checks.terms.fencing_requested.retain(|(m, _)| *m != n);
     }
 
     /// Records that a coordinator was notified of a live node. The last messages of a previously
     /// unseen incarnation may arrive after its death.
     pub(super) fn record_incarnation(&mut self, n: usize, from: usize, incarnation: u64) {
         let terms = &mut self.checks.terms;
-        if terms.heard.insert((n, from), incarnation) != Some(incarnation) {
-            terms.told_dead.remove(&(n, from));
+        if terms.reported_alive.insert((n, from), incarnation) != Some(incarnation) {
+            terms.reported_dead.remove(&(n, from));
             // It is unknown whether the fencing in progress hits the new incarnation.
-            terms.asked_for.remove(&(n, from));
+            terms.fencing_requested.remove(&(n, from));
         }
     }
 
@@ -270,9 +280,9 @@ impl World {
             return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_single_sole_voter`.
         }
         let newest = self.checks.terms.newest_start;
-        let knows = self.nodes[n].raft.term;
-        let ordered = self.checks.terms.fencing.get(&victim).copied();
-        let term = knows.min(ordered.unwrap_or(0));
+        let known_term = self.nodes[n].raft.term;
+        let requested_term = self.checks.terms.fencing.get(&victim).copied();
+        let term = known_term.min(requested_term.unwrap_or(0));
         if term < newest {
             self.checks.record_violation(format!(
                 "S4: h{} fences h{} at {} in term {term}, after something was started in term {newest}",

@@ -23,12 +23,12 @@ const MAX_LEARNER_LAG: usize = 100;
 pub(super) struct TwoNode {
     machine: Machine,
     /// The unique incarnation of this daemon.
-    life: u64,
+    incarnation: u64,
     /// When Raft last heard from the peer, and when the peer last responded.
     heard_at: u64,
-    answered_at: u64,
-    looked_at: u64,
-    peers_term: u64,
+    responded_at: u64,
+    checked_at: u64,
+    peer_term: u64,
     /// Whether the peer was the leader when it was last heard from.
     led: bool,
     failed_at: Option<u64>,
@@ -37,14 +37,14 @@ pub(super) struct TwoNode {
 }
 
 impl TwoNode {
-    pub(super) fn new(life: u64, now: u64) -> Self {
+    pub(super) fn new(incarnation: u64, now: u64) -> Self {
         Self {
-            machine: Machine::new(life),
-            life,
+            machine: Machine::new(incarnation),
+            incarnation,
             heard_at: now,
-            answered_at: now,
-            looked_at: now,
-            peers_term: 0,
+            responded_at: now,
+            checked_at: now,
+            peer_term: 0,
             led: false,
             failed_at: None,
             proof: None,
@@ -63,8 +63,8 @@ impl TwoNode {
 pub(super) struct HelloMessage {
     hello: Hello,
     /// For a response: the incarnation that sent the request, and when.
-    answers: Option<(u64, u64)>,
-    asked_at: u64,
+    in_reply_to: Option<(u64, u64)>,
+    sent_at: u64,
 }
 
 fn peer_timeout_ms(timing: &Timing) -> u64 {
@@ -76,18 +76,18 @@ impl World {
     fn voter_role(&self, n: usize) -> (VotingStatus, LogPosition) {
         let raft = &self.nodes[n].raft;
         let me = self.nodes[n].id;
-        let (place, voters) = (raft.voters_since(), raft.voters());
+        let (position, voters) = (raft.voters_since(), raft.voters());
         let others = voters.iter().any(|id| *id != me);
-        let seat = match (voters.contains(&me), others) {
+        let voter_role = match (voters.contains(&me), others) {
             (true, true) => VotingStatus::Both,
             (true, false) => VotingStatus::Sole,
             (false, _) => VotingStatus::Outside,
         };
-        let place = LogPosition {
-            term: place.0,
-            index: place.1 as u64,
+        let position = LogPosition {
+            term: position.0,
+            index: position.1 as u64,
         };
-        (seat, place)
+        (voter_role, position)
     }
 
     /// Builds a node's hello message.
@@ -105,10 +105,10 @@ impl World {
         if self.nodes[n].two_node.is_none() {
             return;
         }
-        let seat = self.voter_role(n);
-        if self.nodes[n].seat != Some(seat) {
-            self.nodes[n].seat = Some(seat);
-            self.step_two_node(n, Event::Seated(seat.0, seat.1));
+        let voter_role = self.voter_role(n);
+        if self.nodes[n].voter_role != Some(voter_role) {
+            self.nodes[n].voter_role = Some(voter_role);
+            self.step_two_node(n, Event::Seated(voter_role.0, voter_role.1));
         }
     }
 
@@ -123,10 +123,10 @@ impl World {
         let _ = two.machine.step(event, &mut effects);
         let after = two.machine.phase();
         if after == Phase::Together && before != Phase::Fencing {
-            two.answered_at = now;
+            two.responded_at = now;
         }
-        let shut = !two.machine.is_raft_enabled();
-        self.nodes[n].raft.shut = shut;
+        let is_disabled = !two.machine.is_raft_enabled();
+        self.nodes[n].raft.is_disabled = is_disabled;
         if before != after {
             self.nodes[n].idle_until = 0;
             self.trace(format_args!("{} two nodes: {before:?} -> {after:?}", n + 1));
@@ -143,7 +143,7 @@ impl World {
                 }
                 Effect::GoOnAlone => {
                     let after = self.fsync_ms();
-                    self.schedule_daemon_event(n, after, DaemonEvent::GoOnAlone);
+                    self.schedule_daemon_event(n, after, DaemonEvent::BecomeSoleVoter);
                 }
             }
         }
@@ -154,8 +154,8 @@ impl World {
         let (peer, two) = (self.nodes[1 - n].id, self.nodes[n].two_node.as_ref());
         let led = two.is_some_and(|two| two.led);
         self.trace(format_args!("{} has its peer fenced: shot {number}", n + 1));
-        let want = TwoNodeRequest::Fence { number, peer, led };
-        self.step_node(n, node::Event::Want(want));
+        let request = TwoNodeRequest::Fence { number, peer, led };
+        self.step_node(n, node::Event::Want(request));
     }
 
     /// Handles the result of a fencing that Raft requested.
@@ -191,10 +191,8 @@ impl World {
         let Some(two) = &self.nodes[n].two_node else {
             return;
         };
-        let peers_term = two.peers_term;
-        self.nodes[n]
-            .raft
-            .become_sole_voter(now, jitter, peers_term);
+        let peer_term = two.peer_term;
+        self.nodes[n].raft.become_sole_voter(now, jitter, peer_term);
         self.trace(format_args!("{} votes alone", n + 1));
         self.check_single_sole_voter(n);
         self.update_voter_role(n);
@@ -206,29 +204,29 @@ impl World {
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
         };
-        if now < two.looked_at + timing.heartbeat_ms {
+        if now < two.checked_at + timing.heartbeat_ms {
             return;
         }
         // A loop that stalled could not receive responses, so it must not declare a timeout.
-        if now - two.looked_at > peer_timeout_ms(&timing) / 2 {
-            two.answered_at = now;
+        if now - two.checked_at > peer_timeout_ms(&timing) / 2 {
+            two.responded_at = now;
         }
-        two.looked_at = now;
+        two.checked_at = now;
         self.update_voter_role(n);
         let Some(hello) = self.build_hello(n) else {
             return;
         };
-        let word = HelloMessage {
+        let message = HelloMessage {
             hello,
-            answers: None,
-            asked_at: now,
+            in_reply_to: None,
+            sent_at: now,
         };
-        self.send(n, 1 - n, NetMessage::Hello(word));
+        self.send(n, 1 - n, NetMessage::Hello(message));
         let leads = self.nodes[n].raft.leader() == Some(self.nodes[1 - n].id);
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
         };
-        if now < two.answered_at.max(two.heard_at) + peer_timeout_ms(&timing) {
+        if now < two.responded_at.max(two.heard_at) + peer_timeout_ms(&timing) {
             two.led = leads;
             if two.phase() == Phase::Together {
                 two.failed_at = None;
@@ -244,7 +242,7 @@ impl World {
         let (me, peer) = (self.nodes[n].id, self.nodes[1 - n].id);
         let raft = &self.nodes[n].raft;
         let fresh = (self.nodes[n].two_node.as_ref()).is_some_and(|two| {
-            two.phase() == Phase::Alone && self.now < two.answered_at + PEER_RESPONSIVE_MS
+            two.phase() == Phase::Alone && self.now < two.responded_at + PEER_RESPONSIVE_MS
         });
         let near = raft
             .match_index(peer)
@@ -260,24 +258,24 @@ impl World {
     }
 
     /// Handles a hello request or response from the peer.
-    pub(super) fn on_hello(&mut self, n: usize, from: NodeId, word: HelloMessage) {
+    pub(super) fn on_hello(&mut self, n: usize, from: NodeId, message: HelloMessage) {
         let now = self.now;
         self.update_voter_role(n);
         let Some(two) = &mut self.nodes[n].two_node else {
             return;
         };
-        if let Some((life, asked_at)) = word.answers {
+        if let Some((incarnation, sent_at)) = message.in_reply_to {
             // Ignore responses to another incarnation, and stale ones.
-            if life != two.life || now >= asked_at + Timing::default().lease_ms {
+            if incarnation != two.incarnation || now >= sent_at + Timing::default().lease_ms {
                 return;
             }
-            two.answered_at = now;
+            two.responded_at = now;
         }
-        two.peers_term = two.peers_term.max(word.hello.term);
+        two.peer_term = two.peer_term.max(message.hello.term);
         let dead = two.machine.peer_incarnation();
-        let event = match word.answers {
-            Some(_) => Event::Answered(word.hello),
-            None => Event::Asked(word.hello),
+        let event = match message.in_reply_to {
+            Some(_) => Event::Answered(message.hello),
+            None => Event::Asked(message.hello),
         };
         self.step_two_node(n, event);
         if let Some(two) = &mut self.nodes[n].two_node
@@ -286,15 +284,15 @@ impl World {
         {
             two.proof = None;
         }
-        if word.answers.is_none()
+        if message.in_reply_to.is_none()
             && let Some(hello) = self.build_hello(n)
         {
-            let answer = HelloMessage {
+            let response = HelloMessage {
                 hello,
-                answers: Some((word.hello.life, word.asked_at)),
-                asked_at: now,
+                in_reply_to: Some((message.hello.life, message.sent_at)),
+                sent_at: now,
             };
-            self.send(n, from.0 as usize - 1, NetMessage::Hello(answer));
+            self.send(n, from.0 as usize - 1, NetMessage::Hello(response));
         }
     }
 

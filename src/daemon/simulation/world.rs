@@ -26,16 +26,16 @@ pub(super) enum NetMessage {
     Raft(raft::Msg),
     Renewal(presence::RenewalRequest),
     Grant(presence::LeaderGrant),
-    Question(presence::QuorumHeartbeat),
-    Promise(presence::VoterResponse),
-    HungUp,
+    Heartbeat(presence::QuorumHeartbeat),
+    VoterResponse(presence::VoterResponse),
+    Disconnected,
     Execute {
         id: u64,
-        life: u64,
+        incarnation: u64,
         command: executor::Command,
     },
-    Taken(u64),
-    Refused(u64),
+    Accepted(u64),
+    Rejected(u64),
     NotDone {
         key: TransitionKey,
         why: String,
@@ -65,7 +65,7 @@ impl NetMessage {
 #[derive(Debug)]
 pub(super) enum DaemonEvent {
     /// An event for the node state machine.
-    Brain(crate::node::Event),
+    Node(crate::node::Event),
     Coordinator(crate::coordinator::Event),
     Executor(executor::Event),
     NotDone {
@@ -84,9 +84,9 @@ pub(super) enum DaemonEvent {
     FencePeer(u64),
     ProofWritten(PeerDownProof),
     /// The lease state was persisted.
-    Noted(presence::VoterRecord),
-    GoOnAlone,
-    Ends(DaemonExit),
+    VoterRecordWritten(presence::VoterRecord),
+    BecomeSoleVoter,
+    Exit(DaemonExit),
     /// The daemon has learned that the cluster level was raised.
     Level,
     Net(NodeId, NetMessage),
@@ -97,17 +97,17 @@ pub(super) enum DaemonEvent {
 pub(super) enum DaemonExit {
     Killed,
     /// Clean shutdown: nothing runs on its node any more.
-    Left,
+    Clean,
 }
 
 pub(super) enum SimEvent {
     /// An event for one incarnation of a daemon.
-    Word(usize, u64, DaemonEvent),
+    DaemonEvent(usize, u64, DaemonEvent),
     /// A message, delivered to whichever incarnation is running.
     Arrives(usize, NodeId, NetMessage),
-    Grid,
-    Daemon(usize),
-    Power(usize),
+    Tick,
+    StartDaemon(usize),
+    PowerOn(usize),
     GuardEnds(usize, Vec<String>),
     /// The guard has stopped or killed one resource, during this boot of its machine.
     GuardStopped(usize, u64, String),
@@ -116,7 +116,7 @@ pub(super) enum SimEvent {
     /// A node loses power permanently.
     Lost(usize),
     /// A voter loses power right after voting.
-    Dies(usize),
+    CrashAfterVote(usize),
     /// A lasting fault ends.
     Heals(u64),
 }
@@ -169,13 +169,13 @@ pub(super) struct World {
     /// No burst of faults starts after this time.
     until: u64,
     /// The permanently lost node, and the deadline for recovering its resources.
-    pub(super) gone: Option<(usize, u64)>,
+    pub(super) lost_node: Option<(usize, u64)>,
     pub(super) checks: Checks,
     pub(super) counters: Counters,
     /// Measured only while a large cluster recovers, since it is not deterministic.
     pub(super) work: Option<LeaderCpuTime>,
     digest: u64,
-    pub(super) told: Option<Vec<String>>,
+    pub(super) trace_lines: Option<Vec<String>>,
 }
 
 /// Time allowed for settling. A command lost to the last fault is abandoned after its timeout plus
@@ -210,12 +210,12 @@ impl World {
             raised_at: 0,
             faults: Faults::default(),
             until: minutes.saturating_mul(60_000),
-            gone: None,
+            lost_node: None,
             checks: Checks::default(),
             counters: Counters::default(),
             work: None,
             digest: 0xcbf2_9ce4_8422_2325,
-            told: traced.then(Vec::new),
+            trace_lines: traced.then(Vec::new),
         };
         if scenario.raised {
             world.raised_at = match world.has_takeover() {
@@ -227,11 +227,11 @@ impl World {
         for n in 0..world.nodes.len() {
             world.nodes[n].offset = 100_000 + world.random_below(10_000_000);
             world.nodes[n].ppm = world.random_below(1_000) as i64 - 500;
-            world.nodes[n].watch = crate::guard::GuardState::new(world.nodes[n].local_time(0));
+            world.nodes[n].guard = crate::guard::GuardState::new(world.nodes[n].local_time(0));
             let at = world.random_below(200);
-            world.schedule_at(at, SimEvent::Daemon(n));
+            world.schedule_at(at, SimEvent::StartDaemon(n));
         }
-        world.schedule_at(0, SimEvent::Grid);
+        world.schedule_at(0, SimEvent::Tick);
         world.schedule_first_burst();
         world
     }
@@ -289,8 +289,8 @@ impl World {
         for byte in text.bytes() {
             self.digest = (self.digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
-        if let Some(told) = &mut self.told {
-            told.push(text);
+        if let Some(trace_lines) = &mut self.trace_lines {
+            trace_lines.push(text);
         }
     }
 
@@ -305,9 +305,9 @@ impl World {
         self.queue.insert((at, id), Box::new(what));
     }
 
-    pub(super) fn schedule_daemon_event(&mut self, n: usize, after: u64, word: DaemonEvent) {
-        let (at, life) = (self.now + after, self.nodes[n].life);
-        self.schedule_at(at, SimEvent::Word(n, life, word));
+    pub(super) fn schedule_daemon_event(&mut self, n: usize, after: u64, event: DaemonEvent) {
+        let (at, incarnation) = (self.now + after, self.nodes[n].incarnation);
+        self.schedule_at(at, SimEvent::DaemonEvent(n, incarnation, event));
     }
 
     pub(super) fn other_nodes(&self, n: usize) -> Vec<usize> {
@@ -347,13 +347,13 @@ impl World {
 
     pub(super) fn fsync_ms(&mut self) -> u64 {
         let slow = self.faults.slow_disk;
-        let still = self.faults.still_until.saturating_sub(self.now);
-        still + 1 + self.random_below(if slow { 600 } else { 4 })
+        let stall_ms = self.faults.stalled_until.saturating_sub(self.now);
+        stall_ms + 1 + self.random_below(if slow { 600 } else { 4 })
     }
 
     /// Runs to the end and returns the first violation, if any.
     pub(super) fn run(&mut self) -> Option<String> {
-        let (mut quiet_since, mut look_at) = (None, 0);
+        let (mut quiet_since, mut check_at) = (None, 0);
         let (mut at_once, mut in_second) = (0, 0);
         while let Some(((at, id), what)) = self.queue.pop_first() {
             at_once = if self.now == at { at_once + 1 } else { 0 };
@@ -369,30 +369,30 @@ impl World {
             self.now = at;
             self.counters.events += 1;
             self.handle_sim_event(id, *what);
-            if let Some(wrong) = self.checks.wrong.take() {
+            if let Some(violation) = self.checks.violation.take() {
                 self.show_status();
-                return Some(wrong);
+                return Some(violation);
             }
-            if self.now < self.faults.to + 3_000 || self.now < look_at {
+            if self.now < self.faults.to + 3_000 || self.now < check_at {
                 continue;
             }
-            look_at = self.now + 100;
+            check_at = self.now + 100;
             match (self.unsettled_reason(), quiet_since) {
                 (Some(_), _) => quiet_since = None,
                 (None, None) => quiet_since = Some(self.now),
                 (None, Some(since)) if self.now >= since + STABLE_PERIOD_MS => {
-                    let wrong = self.check_final_state();
+                    let violation = self.check_final_state();
                     // An old failure may just have expired, which triggers another transition.
-                    let waits = wrong.as_ref().is_some_and(|w| w.starts_with("L2"));
-                    if wrong.is_none() && self.now < self.until {
+                    let waits = violation.as_ref().is_some_and(|w| w.starts_with("L2"));
+                    if violation.is_none() && self.now < self.until {
                         self.schedule_next_burst();
-                    } else if self.gone.is_none()
-                        && wrong.is_none()
+                    } else if self.lost_node.is_none()
+                        && violation.is_none()
                         && (self.scenario.more > 0 || self.random_below(2) == 0)
                     {
                         self.lose_node_permanently();
                     } else if !waits || self.now >= self.settle_deadline() {
-                        return wrong;
+                        return violation;
                     }
                     quiet_since = None;
                 }
@@ -407,14 +407,18 @@ impl World {
 
     /// Traces each node's Raft state and each leader's status section, for debugging.
     fn show_status(&mut self) {
-        if self.told.is_none() {
+        if self.trace_lines.is_none() {
             return;
         }
         for n in 0..self.nodes.len() {
             let raft = self.nodes[n].raft.describe();
             self.trace(format_args!("{} is {raft}", n + 1));
             if self.nodes[n].raft.leader_term().is_some() {
-                let status = self.nodes[n].brain.cib().status().map(ToString::to_string);
+                let status = self.nodes[n]
+                    .machine
+                    .cib()
+                    .status()
+                    .map(ToString::to_string);
                 self.trace(format_args!(
                     "{} knows {}",
                     n + 1,
@@ -427,14 +431,14 @@ impl World {
     /// Returns the deadline for settling.
     fn settle_deadline(&self) -> u64 {
         let settled = self.faults.to + SETTLE_TIMEOUT_MS;
-        self.gone.map_or(settled, |(_, until)| until)
+        self.lost_node.map_or(settled, |(_, until)| until)
     }
 
     fn describe_settle_timeout(&mut self) -> String {
         let why = self.unsettled_reason().or_else(|| self.check_final_state());
         let why = why.unwrap_or_else(|| "it changes all the time".into());
         self.show_status();
-        match self.gone {
+        match self.lost_node {
             None => format!(
                 "L2: not settled {} s after the last fault: {why}",
                 SETTLE_TIMEOUT_MS / 1000
@@ -453,17 +457,17 @@ impl World {
 
     fn handle_sim_event(&mut self, id: u64, what: SimEvent) {
         match what {
-            SimEvent::Word(n, life, word) => {
+            SimEvent::DaemonEvent(n, incarnation, event) => {
                 let node = &self.nodes[n];
-                if !node.up || node.life != life {
+                if !node.up || node.incarnation != incarnation {
                     return;
                 }
                 if node.paused_until > self.now {
                     // Reusing the ID preserves the order of deferred events.
-                    let again = Box::new(SimEvent::Word(n, life, word));
+                    let again = Box::new(SimEvent::DaemonEvent(n, incarnation, event));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
-                    self.deliver_event(n, word);
+                    self.deliver_event(n, event);
                 }
             }
             SimEvent::Arrives(n, from, net) => {
@@ -473,19 +477,23 @@ impl World {
                 }
                 if node.paused_until > self.now {
                     // Messages queued in its sockets are lost if the process exits.
-                    let again = Box::new(SimEvent::Word(n, node.life, DaemonEvent::Net(from, net)));
+                    let again = Box::new(SimEvent::DaemonEvent(
+                        n,
+                        node.incarnation,
+                        DaemonEvent::Net(from, net),
+                    ));
                     self.queue.insert((node.paused_until, id), again);
                 } else {
                     self.deliver_event(n, DaemonEvent::Net(from, net));
                 }
             }
-            SimEvent::Grid => self.on_periodic_tick(),
-            SimEvent::Daemon(n) => self.start_daemon(n, false),
-            SimEvent::Power(n) => {
+            SimEvent::Tick => self.on_periodic_tick(),
+            SimEvent::StartDaemon(n) => self.start_daemon(n, false),
+            SimEvent::PowerOn(n) => {
                 if !self.nodes[n].powered {
                     self.trace(format_args!("{} has power", n + 1));
                     self.nodes[n].powered = true;
-                    self.nodes[n].watch =
+                    self.nodes[n].guard =
                         crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
                     self.start_daemon(n, true);
                 }
@@ -503,7 +511,7 @@ impl World {
                 self.work = (self.scenario.more > 0).then(LeaderCpuTime::default);
                 self.power_off(n, "for good");
             }
-            SimEvent::Dies(n) => {
+            SimEvent::CrashAfterVote(n) => {
                 let class = "node: power-off after a vote";
                 *self.counters.faults.entry(class.into()).or_default() += 1;
                 self.power_off(n, "it has voted");
@@ -513,7 +521,7 @@ impl World {
 
     fn on_periodic_tick(&mut self) {
         let at = self.now + TICK_INTERVAL_MS;
-        self.schedule_at(at, SimEvent::Grid);
+        self.schedule_at(at, SimEvent::Tick);
         for n in 0..self.nodes.len() {
             let node = &self.nodes[n];
             if node.powered && node.up && node.paused_until <= self.now {
@@ -532,13 +540,13 @@ impl World {
     /// dead.
     fn step_guard(&mut self, n: usize) {
         let mono = self.nodes[n].local_time(self.now);
-        match self.nodes[n].watch.decide(mono) {
+        match self.nodes[n].guard.decide(mono) {
             GuardDecision::Act => self.check_needless_disruption(n, "the guard acts"),
             GuardDecision::RemoveAddresses => return self.guard_removes_addresses(n),
             GuardDecision::Wait(_) | GuardDecision::Leave => return,
         }
         let stops: Vec<_> = self.nodes[n]
-            .watch
+            .guard
             .stop_calls()
             .iter()
             .map(|s| s.rsc.to_string())
@@ -564,9 +572,9 @@ impl World {
             self.record_forced_stop(n, rsc);
         }
         self.nodes[n].guard_busy = false;
-        self.nodes[n].watch = crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
+        self.nodes[n].guard = crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
         let at = self.now + 300;
-        self.schedule_at(at, SimEvent::Daemon(n));
+        self.schedule_at(at, SimEvent::StartDaemon(n));
     }
 
     pub(super) fn power_off(&mut self, n: usize, why: &str) {
@@ -577,26 +585,26 @@ impl World {
         let node = &mut self.nodes[n];
         node.powered = false;
         node.up = false;
-        node.life += 1;
+        node.incarnation += 1;
         node.paused_until = 0;
         node.guard_busy = false;
         self.record_power_loss(n);
         if !self.is_permanently_lost(n) {
             let at = self.now + self.boot_ms();
-            self.schedule_at(at, SimEvent::Power(n));
+            self.schedule_at(at, SimEvent::PowerOn(n));
         }
     }
 
     /// Whether a node is permanently lost.
     pub(super) fn is_permanently_lost(&self, n: usize) -> bool {
-        self.gone.is_some_and(|(gone, _)| gone == n)
+        self.lost_node.is_some_and(|(lost_node, _)| lost_node == n)
     }
 
-    /// Returns the latest lease expiry of a node that last had a majority at `last_ok`.
-    pub(super) fn lease_expiry(&self, last_ok: u64) -> u64 {
+    /// Returns the latest lease expiry of a node that last had a majority at `majority_at`.
+    pub(super) fn lease_expiry(&self, majority_at: u64) -> u64 {
         // Leases may be longer if a fence device proves the node's loss.
         let is_long = self.scenario.fencing && !self.scenario.two_node;
-        last_ok
+        majority_at
             + if is_long {
                 LONGEST_LEASE_MS
             } else if self.has_takeover() {

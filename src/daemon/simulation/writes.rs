@@ -36,7 +36,7 @@ impl World {
         let mut answered = None;
         if let Some(write) = &entry.write {
             let id = (write.client, write.seq);
-            if !node.answers.contains_key(&id) || seeded(Bug::ApplyTwice) {
+            if !node.results.contains_key(&id) || seeded(Bug::ApplyTwice) {
                 let late = write.term.is_some_and(|term| term != entry.term);
                 let (state, error) = match late && !seeded(Bug::OldTermWrites) {
                     true => (before.clone(), Some("of another term".into())),
@@ -44,9 +44,9 @@ impl World {
                 };
                 let node = &mut self.nodes[n];
                 node.state = state;
-                node.answers.insert(id, (at, error));
+                node.results.insert(id, (at, error));
             }
-            let answer = self.nodes[n].answers.get(&id);
+            let answer = self.nodes[n].results.get(&id);
             answered = Some((id, answer.and_then(|(_, error)| error.clone())));
         }
         let node = &mut self.nodes[n];
@@ -112,7 +112,7 @@ impl World {
     pub(super) fn record_command(&mut self, n: usize, to: usize, command: &executor::Command) {
         self.record_command_issued(to, command);
         let (what, op) = match command {
-            executor::Command::Execute(order) => ("", order.op.to_string()),
+            executor::Command::Execute(operation) => ("", operation.op.to_string()),
             executor::Command::Cancel { op, .. } => ("the end of ", op.to_string()),
             executor::Command::Account { op, .. } => ("an account of ", op.to_string()),
             executor::Command::Forget { rsc, .. } => ("to forget ", rsc.to_string()),
@@ -127,15 +127,15 @@ impl World {
         term: Term,
         command: executor::Command,
     ) {
-        if let Some(life) = self.nodes[n].lives.get(&to).copied() {
+        if let Some(incarnation) = self.nodes[n].incarnations.get(&to).copied() {
             let id = self.next_id();
             let delivery = Delivery {
                 to,
-                life,
+                incarnation,
                 term,
                 command,
-                again_at: self.now,
-                refusals: 0,
+                retry_at: self.now,
+                rejections: 0,
             };
             self.nodes[n].deliveries.insert(id, delivery);
             self.retry(n);
@@ -151,8 +151,8 @@ impl World {
         let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
             return;
         };
-        delivery.refusals += 1;
-        if delivery.refusals == deliver::MAX_REJECTIONS {
+        delivery.rejections += 1;
+        if delivery.rejections == deliver::MAX_REJECTIONS {
             let key = delivery.command.key().clone();
             self.nodes[n].deliveries.remove(&id);
             let why = "refused".to_owned();
@@ -170,11 +170,11 @@ impl World {
         alone: bool,
     ) {
         let times = NOTIFY_ATTEMPTS;
-        let word = match alone {
+        let notice = match alone {
             true => DaemonEvent::Coordinator(coordinator::Event::NotDone { key, why }),
             false => DaemonEvent::NotDone { key, why, times },
         };
-        self.schedule_daemon_event(n, RETRY_INTERVAL_MS, word);
+        self.schedule_daemon_event(n, RETRY_INTERVAL_MS, notice);
     }
 
     /// Sends the notification several times without acknowledgement; the coordinator ignores
@@ -183,12 +183,12 @@ impl World {
         let (to, again) = (self.nodes[n].leadership.leader, times - 1);
         if again > 0 {
             let (key, why) = (key.clone(), why.clone());
-            let word = DaemonEvent::NotDone {
+            let notice = DaemonEvent::NotDone {
                 key,
                 why,
                 times: again,
             };
-            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, word);
+            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, notice);
         }
         if self.nodes[n].leadership.mine {
             let event = coordinator::Event::NotDone { key, why };
@@ -202,28 +202,28 @@ impl World {
     pub(super) fn retry(&mut self, n: usize) {
         let now = self.now;
         let node = &mut self.nodes[n];
-        let (newest, lives) = (node.raft.term, &node.lives);
+        let (newest, incarnations) = (node.raft.term, &node.incarnations);
         node.deliveries
-            .retain(|_, d| newest <= d.term.0 && lives.get(&d.to) == Some(&d.life));
+            .retain(|_, d| newest <= d.term.0 && incarnations.get(&d.to) == Some(&d.incarnation));
         let mut sends = Vec::new();
         for (id, d) in node
             .deliveries
             .iter_mut()
-            .filter(|(_, d)| now >= d.again_at)
+            .filter(|(_, d)| now >= d.retry_at)
         {
-            d.again_at = now + 100;
+            d.retry_at = now + 100;
             let net = NetMessage::Execute {
                 id: *id,
-                life: d.life,
+                incarnation: d.incarnation,
                 command: d.command.clone(),
             };
             sends.push((node_index(d.to), net));
         }
         let leader = node.raft.leader();
         let mut own = Vec::new();
-        for open in node.open.values_mut().filter(|o| now >= o.again_at) {
+        for open in node.open.values_mut().filter(|o| now >= o.retry_at) {
             if let Some(leader) = leader {
-                open.again_at = now + 600;
+                open.retry_at = now + 600;
                 if leader == node.id {
                     own.push(open.write.clone());
                 } else {
@@ -268,7 +268,7 @@ impl World {
             id,
             PendingWrite {
                 write,
-                again_at: now,
+                retry_at: now,
                 waiter,
             },
         );
@@ -279,7 +279,7 @@ impl World {
     pub(super) fn submit(&mut self, n: usize, _from: NodeId, write: Write) {
         let id = (write.client, write.seq);
         let node = &mut self.nodes[n];
-        if let Some((_, error)) = node.answers.get(&id).cloned() {
+        if let Some((_, error)) = node.results.get(&id).cloned() {
             // The write is already applied here. Only an established leader responds.
             if node.leadership.mine {
                 self.send_write_result(n, id, error);
@@ -287,11 +287,11 @@ impl World {
             return;
         }
         let mut out = Vec::new();
-        let taken = self.nodes[n]
+        let accepted = self.nodes[n]
             .raft
             .propose(raft::Entry::write(write), &mut out);
         self.handle_raft_output(n, out);
-        if taken && seeded(Bug::AckBeforeCommit) {
+        if accepted && seeded(Bug::AckBeforeCommit) {
             self.send_write_result(n, id, None);
         }
     }
@@ -303,15 +303,15 @@ impl World {
         self.record_acknowledgement(id, result.is_ok());
         match open.waiter {
             Waiter::Coordinator(id) => {
-                self.schedule_daemon_event(n, 0, DaemonEvent::Brain(Event::Written(id, result)));
+                self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Written(id, result)));
             }
             Waiter::Reports(batch) => {
                 if result.is_err() {
-                    let unread: Vec<_> = batch
+                    let unrecorded: Vec<_> = batch
                         .unrecorded_actions()
                         .map(|(k, why)| (k.clone(), why))
                         .collect();
-                    for (key, why) in unread {
+                    for (key, why) in unrecorded {
                         self.schedule_not_run_notice(n, key, why, false);
                     }
                 }
@@ -322,8 +322,8 @@ impl World {
         }
     }
 
-    fn confirm_to_executor(&mut self, n: usize, told: impl IntoIterator<Item = executor::Event>) {
-        for event in told {
+    fn confirm_to_executor(&mut self, n: usize, events: impl IntoIterator<Item = executor::Event>) {
+        for event in events {
             self.schedule_daemon_event(n, 0, DaemonEvent::Executor(event));
         }
     }
@@ -345,7 +345,7 @@ impl World {
     pub(super) fn queue_reports(
         &mut self,
         n: usize,
-        life: Option<u64>,
+        incarnation: Option<u64>,
         reports: Vec<executor::Report>,
     ) {
         if seeded(Bug::LoseResults) && self.random_below(4) == 0 {
@@ -356,7 +356,7 @@ impl World {
             }
             return;
         }
-        let lost = self.nodes[n].unwritten.enqueue((0, life), reports);
+        let lost = self.nodes[n].unwritten.enqueue((0, incarnation), reports);
         self.confirm_to_executor(n, lost);
         self.flush_reports(n);
     }
@@ -376,17 +376,19 @@ impl World {
     pub(super) fn handle_raft_output(&mut self, n: usize, out: Vec<raft::RaftOutput>) {
         for out in out {
             match out {
-                raft::RaftOutput::Send(..) if self.nodes[n].raft.shut => {}
+                raft::RaftOutput::Send(..) if self.nodes[n].raft.is_disabled => {}
                 raft::RaftOutput::Send(to, msg) => {
                     self.check_sent_term(n, &msg);
                     let voted = matches!(msg, raft::Msg::Voted { granted: true, .. });
                     self.send(n, node_index(to), NetMessage::Raft(msg));
                     if voted && self.may_crash_after_voting() && self.random_below(6) == 0 {
                         let at = self.now + self.random_below(40);
-                        self.schedule_at(at, SimEvent::Dies(n));
+                        self.schedule_at(at, SimEvent::CrashAfterVote(n));
                     }
                 }
-                raft::RaftOutput::Soon => self.schedule_daemon_event(n, 1, DaemonEvent::Flush),
+                raft::RaftOutput::ScheduleFlush => {
+                    self.schedule_daemon_event(n, 1, DaemonEvent::Flush)
+                }
                 raft::RaftOutput::Sync(upto) => {
                     let after = self.fsync_ms();
                     let raft = &self.nodes[n].raft;

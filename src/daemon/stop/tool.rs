@@ -42,39 +42,39 @@ pub fn stop(stop: &StopArgs) -> ExitCode {
     run_and_report("stop", || {
         let within_ms =
             span::parse_ms(&stop.within).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
-        let began = Mono::now();
+        let started_at = Mono::now();
         let socket = Paths::of(stop.dir.as_deref()).socket;
         let Some(daemon) = DaemonProcess::find_by_socket(&socket) else {
             // Send the request anyway, to get a precise error.
-            let asked = rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
-            return asked
+            let response = rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
+            return response
                 .map(|_| "cluster services stopped on this node".into())
                 .map_err(rpc_failure);
         };
-        let mut said = String::new();
-        let mut taken = false;
+        let mut last_shown = String::new();
+        let mut is_accepted = false;
         loop {
             // Keep retrying: a hung daemon may resume, and must then receive the request.
-            if !taken {
+            if !is_accepted {
                 match rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT) {
                     Ok(AdminResponse::Failed { exit, message }) => return Err((exit, message)),
-                    answer => taken = answer.is_ok(),
+                    result => is_accepted = result.is_ok(),
                 }
             }
             if daemon.wait_for_exit(PROGRESS_INTERVAL) {
                 break;
             }
-            let waited_ms = Mono::now().since(began);
+            let waited_ms = Mono::now().since(started_at);
             if waited_ms >= within_ms {
                 return daemon.kill(&stop.within);
             }
-            let text = match taken {
+            let text = match is_accepted {
                 true => query_wait_reason(&socket),
                 false => "the daemon is not responding".to_owned(),
             };
-            if text != said {
+            if text != last_shown {
                 print_progress(waited_ms / 1000, &text);
-                said = text;
+                last_shown = text;
             }
         }
         Ok("cluster services stopped on this node".into())
@@ -87,7 +87,7 @@ struct DaemonProcess<'a> {
     pid: i32,
     /// A pidfd that becomes readable on exit; `None` if the PID is not visible, as from another
     /// container.
-    end: Option<OwnedFd>,
+    pidfd: Option<OwnedFd>,
 }
 
 impl<'a> DaemonProcess<'a> {
@@ -95,18 +95,18 @@ impl<'a> DaemonProcess<'a> {
         let stream = UnixStream::connect(socket).ok()?;
         let peer = getsockopt(&stream, PeerCredentials);
         let pid = peer.map_or(0, |peer| peer.pid());
-        let end = Pid::from_raw(pid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
-        Some(Self { socket, pid, end })
+        let pidfd = Pid::from_raw(pid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+        Some(Self { socket, pid, pidfd })
     }
 
     /// Waits up to `limit` for the daemon to exit, and returns whether it did.
     fn wait_for_exit(&self, limit: Duration) -> bool {
-        let Some(end) = &self.end else {
+        let Some(pidfd) = &self.pidfd else {
             std::thread::sleep(limit);
             return UnixStream::connect(self.socket).is_err();
         };
         let limit = Timespec::try_from(limit).expect("a second fits");
-        let mut ended = [PollFd::new(end, PollFlags::IN)];
+        let mut ended = [PollFd::new(pidfd, PollFlags::IN)];
         // EINTR only causes another check.
         poll(&mut ended, Some(&limit)).is_ok_and(|ready| ready > 0)
     }
@@ -114,8 +114,8 @@ impl<'a> DaemonProcess<'a> {
     /// Kills the daemon as a last resort, as a service manager would.
     fn kill(&self, within: &str) -> Result<String, (CrmExit, String)> {
         let pid = self.pid;
-        let killed = match &self.end {
-            Some(end) => pidfd_send_signal(end, Signal::KILL).map_err(|e| e.to_string()),
+        let killed = match &self.pidfd {
+            Some(pidfd) => pidfd_send_signal(pidfd, Signal::KILL).map_err(|e| e.to_string()),
             None => Err("its process is not visible in this PID namespace".to_owned()),
         };
         let text = match killed {

@@ -21,74 +21,74 @@ fn may_run(rsc: &str) -> GuardMessage {
     })
 }
 
-fn names(watch: &GuardState) -> Vec<String> {
-    let stops = watch.stop_calls();
+fn names(state: &GuardState) -> Vec<String> {
+    let stops = state.stop_calls();
     stops.iter().map(|stop| stop.rsc.to_string()).collect()
 }
 
 #[test]
 fn acts_when_the_lease_of_a_frozen_daemon_expires() {
-    let mut watch = GuardState::default();
-    watch.handle_message(Mono(1_000), lease(2_000));
-    watch.handle_message(Mono(1_001), may_run("vip"));
-    assert_eq!(watch.decide(Mono(1_900)), GuardDecision::Wait(Mono(2_000)));
-    assert_eq!(watch.decide(Mono(2_000)), GuardDecision::Act);
-    assert_eq!(names(&watch), ["vip"]);
+    let mut state = GuardState::default();
+    state.handle_message(Mono(1_000), lease(2_000));
+    state.handle_message(Mono(1_001), may_run("vip"));
+    assert_eq!(state.decide(Mono(1_900)), GuardDecision::Wait(Mono(2_000)));
+    assert_eq!(state.decide(Mono(2_000)), GuardDecision::Act);
+    assert_eq!(names(&state), ["vip"]);
 }
 
 /// rules/safety S12: once the lease has expired, only a node with no running resources avoids the
 /// reset.
 #[test]
 fn keepalives_pause_from_lease_expiry_until_everything_is_stopped() {
-    let mut watch = GuardState::default();
-    assert!(watch.may_feed(Mono(500)), "nothing runs yet");
-    watch.handle_message(Mono(1_000), lease(2_000));
-    watch.handle_message(Mono(1_001), may_run("vip"));
-    assert!(watch.may_feed(Mono(1_999)));
-    assert!(!watch.may_feed(Mono(2_000)));
-    watch.handle_message(Mono(2_050), lease(2_000));
+    let mut state = GuardState::default();
+    assert!(state.may_feed(Mono(500)), "nothing runs yet");
+    state.handle_message(Mono(1_000), lease(2_000));
+    state.handle_message(Mono(1_001), may_run("vip"));
+    assert!(state.may_feed(Mono(1_999)));
+    assert!(!state.may_feed(Mono(2_000)));
+    state.handle_message(Mono(2_050), lease(2_000));
     assert!(
-        !watch.may_feed(Mono(2_050)),
+        !state.may_feed(Mono(2_050)),
         "that it is at it is not enough"
     );
-    watch.handle_message(Mono(2_300), GuardMessage::Gone("vip".into()));
-    assert!(watch.may_feed(Mono(2_300)));
-    watch.handle_message(Mono(2_400), may_run("vip"));
-    assert!(!watch.may_feed(Mono(2_400)));
+    state.handle_message(Mono(2_300), GuardMessage::Gone("vip".into()));
+    assert!(state.may_feed(Mono(2_300)));
+    state.handle_message(Mono(2_400), may_run("vip"));
+    assert!(!state.may_feed(Mono(2_400)));
     let keep = Lease {
         until: 2_000,
         stop_by: 2_500,
         keep: true,
         heard: 0,
     };
-    watch.handle_message(Mono(2_500), GuardMessage::Lease(keep));
-    assert!(watch.may_feed(Mono(2_500)));
+    state.handle_message(Mono(2_500), GuardMessage::Lease(keep));
+    assert!(state.may_feed(Mono(2_500)));
 }
 
 #[test]
 fn responsive_daemon_has_until_the_stop_deadline() {
-    let mut watch = GuardState::default();
-    watch.handle_message(Mono(1_000), lease(2_000));
-    watch.handle_message(Mono(1_000), may_run("vip"));
-    watch.handle_message(Mono(2_050), lease(2_000));
-    assert_eq!(watch.decide(Mono(2_100)), GuardDecision::Wait(Mono(2_300)));
-    watch.handle_message(Mono(2_480), lease(2_000));
-    assert_eq!(watch.decide(Mono(2_500)), GuardDecision::Act);
+    let mut state = GuardState::default();
+    state.handle_message(Mono(1_000), lease(2_000));
+    state.handle_message(Mono(1_000), may_run("vip"));
+    state.handle_message(Mono(2_050), lease(2_000));
+    assert_eq!(state.decide(Mono(2_100)), GuardDecision::Wait(Mono(2_300)));
+    state.handle_message(Mono(2_480), lease(2_000));
+    assert_eq!(state.decide(Mono(2_500)), GuardDecision::Act);
 }
 
 #[test]
 fn a_daemon_that_stopped_everything_is_left_alone() {
-    let mut watch = GuardState::default();
-    watch.handle_message(Mono(1_000), lease(2_000));
-    watch.handle_message(Mono(1_000), may_run("vip"));
-    watch.handle_message(Mono(2_100), GuardMessage::Gone("vip".into()));
-    assert!(matches!(watch.decide(Mono(2_600)), GuardDecision::Wait(_)));
-    assert!(matches!(watch.decide(Mono(62_500)), GuardDecision::Leave));
+    let mut state = GuardState::default();
+    state.handle_message(Mono(1_000), lease(2_000));
+    state.handle_message(Mono(1_000), may_run("vip"));
+    state.handle_message(Mono(2_100), GuardMessage::Gone("vip".into()));
+    assert!(matches!(state.decide(Mono(2_600)), GuardDecision::Wait(_)));
+    assert!(matches!(state.decide(Mono(62_500)), GuardDecision::Leave));
 }
 
 #[test]
 fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
-    let mut watch = GuardState::default();
+    let mut state = GuardState::default();
     let keep = |until| {
         GuardMessage::Lease(Lease {
             until,
@@ -97,39 +97,39 @@ fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
             heard: 0,
         })
     };
-    watch.handle_message(Mono(1_000), keep(2_000));
-    watch.handle_message(Mono(1_000), may_run("vip"));
-    assert!(matches!(watch.decide(Mono(99_000)), GuardDecision::Wait(_)));
-    watch.handle_message(Mono(99_000), GuardMessage::Gone("vip".into()));
+    state.handle_message(Mono(1_000), keep(2_000));
+    state.handle_message(Mono(1_000), may_run("vip"));
+    assert!(matches!(state.decide(Mono(99_000)), GuardDecision::Wait(_)));
+    state.handle_message(Mono(99_000), GuardMessage::Gone("vip".into()));
     assert!(matches!(
-        watch.decide(Mono(100_000)),
+        state.decide(Mono(100_000)),
         GuardDecision::Wait(_)
     ));
-    assert_eq!(watch.decide(Mono(159_000)), GuardDecision::Leave);
+    assert_eq!(state.decide(Mono(159_000)), GuardDecision::Leave);
 }
 
 /// The daemon sends the lease first. If the order were ever reversed, the guard would not intervene
 /// immediately.
 #[test]
 fn start_before_the_first_lease_gets_the_silence_timeout() {
-    let mut watch = GuardState::default();
-    watch.handle_message(Mono(5_000), lease(0));
-    watch.handle_message(Mono(5_050), may_run("vip"));
-    assert_eq!(watch.decide(Mono(5_060)), GuardDecision::Wait(Mono(5_300)));
-    assert_eq!(watch.decide(Mono(5_300)), GuardDecision::Act);
+    let mut state = GuardState::default();
+    state.handle_message(Mono(5_000), lease(0));
+    state.handle_message(Mono(5_050), may_run("vip"));
+    assert_eq!(state.decide(Mono(5_060)), GuardDecision::Wait(Mono(5_300)));
+    assert_eq!(state.decide(Mono(5_300)), GuardDecision::Act);
 }
 
 #[test]
 fn restarted_daemon_inherits_the_lease_and_resources() {
-    let mut watch = GuardState::default();
-    watch.handle_message(Mono(1_000), lease(2_000));
-    watch.handle_message(Mono(1_000), may_run("a"));
-    watch.handle_message(Mono(1_000), may_run("b"));
-    watch.handle_message(Mono(1_500), lease(0));
-    assert_eq!(watch.decide(Mono(1_700)), GuardDecision::Wait(Mono(2_000)));
+    let mut state = GuardState::default();
+    state.handle_message(Mono(1_000), lease(2_000));
+    state.handle_message(Mono(1_000), may_run("a"));
+    state.handle_message(Mono(1_000), may_run("b"));
+    state.handle_message(Mono(1_500), lease(0));
+    assert_eq!(state.decide(Mono(1_700)), GuardDecision::Wait(Mono(2_000)));
     // The new daemon has probed one resource; the state of the other is unknown.
-    watch.handle_message(Mono(1_800), GuardMessage::Gone("a".into()));
-    assert_eq!(names(&watch), ["b"]);
+    state.handle_message(Mono(1_800), GuardMessage::Gone("a".into()));
+    assert_eq!(names(&state), ["b"]);
 }
 
 fn step(
@@ -153,27 +153,27 @@ fn step(
     GuardMessage::Step(rsc.into(), Some(step))
 }
 
-fn watching(words: impl IntoIterator<Item = GuardMessage>) -> GuardState {
-    let mut watch = GuardState::default();
-    for word in [lease(6_000), GuardMessage::Renewed(6_000, 800)]
+fn state_after(messages: impl IntoIterator<Item = GuardMessage>) -> GuardState {
+    let mut state = GuardState::default();
+    for message in [lease(6_000), GuardMessage::Renewed(6_000, 800)]
         .into_iter()
-        .chain(words)
+        .chain(messages)
     {
-        watch.handle_message(Mono(1_000), word);
+        state.handle_message(Mono(1_000), message);
     }
-    watch
+    state
 }
 
 #[test]
 fn a_responsive_daemon_has_until_the_first_deadline_of_the_plan() {
-    let mut watch = watching([
+    let mut state = state_after([
         step("db", LeaseExpiryAction::Stop, 2_200, None),
         may_run("db"),
     ]);
-    watch.handle_message(Mono(7_900), lease(6_000));
-    assert_eq!(watch.decide(Mono(7_999)), GuardDecision::Wait(Mono(8_000)));
-    assert_eq!(watch.decide(Mono(8_000)), GuardDecision::Act);
-    assert_eq!(watch.tasks(Mono(8_000))[0].kill_at, Some(Mono(8_000)));
+    state.handle_message(Mono(7_900), lease(6_000));
+    assert_eq!(state.decide(Mono(7_999)), GuardDecision::Wait(Mono(8_000)));
+    assert_eq!(state.decide(Mono(8_000)), GuardDecision::Act);
+    assert_eq!(state.tasks(Mono(8_000))[0].kill_at, Some(Mono(8_000)));
 }
 
 #[test]
@@ -185,12 +185,12 @@ fn restarted_daemon_with_an_outdated_cib_cannot_postpone_a_kill() {
             unreachable!()
         };
         long.is_provisional = is_provisional;
-        let watch = watching([
+        let state = state_after([
             may_run("a"),
             step("a", LeaseExpiryAction::Stop, 2_200, None),
             GuardMessage::Step(rsc, Some(long)),
         ]);
-        watch.tasks(Mono(6_000))[0].kill_at
+        state.tasks(Mono(6_000))[0].kill_at
     };
     assert_eq!(kill_at(true), Some(Mono(8_000)));
     assert_eq!(kill_at(false), Some(Mono(26_000)));
@@ -198,19 +198,19 @@ fn restarted_daemon_with_an_outdated_cib_cannot_postpone_a_kill() {
 
 #[test]
 fn kept_and_demoted_resources_neither_wake_the_guard_nor_starve_the_watchdog() {
-    let mut watch = watching([
+    let mut state = state_after([
         step("unmanaged", LeaseExpiryAction::Keep, 0, None),
         step("db", LeaseExpiryAction::Demote, 2_200, None),
         may_run("unmanaged"),
         may_run("db"),
     ]);
     assert!(
-        matches!(watch.decide(Mono(99_000)), GuardDecision::Wait(_))
-            && watch.may_feed(Mono(99_000))
+        matches!(state.decide(Mono(99_000)), GuardDecision::Wait(_))
+            && state.may_feed(Mono(99_000))
     );
-    watch.handle_message(Mono(1_000), GuardMessage::Promoted("db".into(), true));
-    assert!(watch.decide(Mono(6_000)) == GuardDecision::Act && !watch.may_feed(Mono(6_000)));
-    let tasks = watch.tasks(Mono(6_000));
+    state.handle_message(Mono(1_000), GuardMessage::Promoted("db".into(), true));
+    assert!(state.decide(Mono(6_000)) == GuardDecision::Act && !state.may_feed(Mono(6_000)));
+    let tasks = state.tasks(Mono(6_000));
     assert_eq!(
         (tasks.len(), tasks[0].demote_ms, tasks[0].stops),
         (1, Some(20_000), false)
@@ -219,15 +219,15 @@ fn kept_and_demoted_resources_neither_wake_the_guard_nor_starve_the_watchdog() {
 
 #[test]
 fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
-    let mut watch = watching([
+    let mut state = state_after([
         step("vip", LeaseExpiryAction::Stop, 350, Some(1_100)),
         may_run("vip"),
         may_run("db"),
     ]);
-    assert_eq!(watch.decide(Mono(2_000)), GuardDecision::Wait(Mono(2_050)));
-    assert_eq!(watch.decide(Mono(2_050)), GuardDecision::RemoveAddresses);
-    assert_eq!(watch.take_address_tasks().len(), 1);
-    assert_eq!(watch.decide(Mono(2_050)), GuardDecision::Wait(Mono(6_000)));
+    assert_eq!(state.decide(Mono(2_000)), GuardDecision::Wait(Mono(2_050)));
+    assert_eq!(state.decide(Mono(2_050)), GuardDecision::RemoveAddresses);
+    assert_eq!(state.take_address_tasks().len(), 1);
+    assert_eq!(state.decide(Mono(2_050)), GuardDecision::Wait(Mono(6_000)));
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
     let mut first = GuardState::default();
     let mut journal = Journal::open(dir.path(), &mut first, Mono(1_000)).expect("writable");
     let churn = (0..600).flat_map(|_| [may_run("web"), GuardMessage::Gone("web".into())]);
-    for word in [
+    for message in [
         lease(6_000),
         step("db", LeaseExpiryAction::Stop, 2_200, None),
         may_run("db"),
@@ -245,8 +245,8 @@ fn a_new_guard_meets_the_deadlines_of_one_that_was_killed() {
     .into_iter()
     .chain(churn)
     {
-        first.handle_message(Mono(1_000), word.clone());
-        journal.record(&word, &first);
+        first.handle_message(Mono(1_000), message.clone());
+        journal.record(&message, &first);
     }
     let mut second = GuardState::new(Mono(3_000));
     let mut journal = Journal::open(dir.path(), &mut second, Mono(3_000)).expect("writable");
@@ -269,8 +269,8 @@ fn the_target_of_a_migration_starves_its_watchdog_though_nothing_runs() {
         is_incoming: true,
         ..settled.clone()
     };
-    let mut watch = watching([GuardMessage::Step(rsc.clone(), Some(incoming))]);
-    assert!(watch.may_feed(Mono(5_999)) && !watch.may_feed(Mono(6_000)));
-    watch.handle_message(Mono(2_000), GuardMessage::Step(rsc, Some(settled)));
-    assert!(watch.may_feed(Mono(6_000)));
+    let mut state = state_after([GuardMessage::Step(rsc.clone(), Some(incoming))]);
+    assert!(state.may_feed(Mono(5_999)) && !state.may_feed(Mono(6_000)));
+    state.handle_message(Mono(2_000), GuardMessage::Step(rsc, Some(settled)));
+    assert!(state.may_feed(Mono(6_000)));
 }
