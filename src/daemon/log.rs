@@ -1,9 +1,18 @@
 //! Log output: to the journal under systemd, otherwise to standard error, and optionally to a file.
+//!
+//! A log message is a complete sentence, and its fields repeat the values that it mentions so that
+//! the journal can be filtered by them (`journalctl F_NODE=host1`). The journal gets every field;
+//! a text line shows only those that add something to the message.
 
+use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::path::Path;
 use std::sync::Mutex;
 
+use tracing::field::{Field, Visit};
+use tracing_subscriber::field::{RecordFields, VisitOutput as _};
+use tracing_subscriber::fmt::FormatFields;
+use tracing_subscriber::fmt::format::{DefaultVisitor, Writer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
@@ -27,6 +36,7 @@ pub fn init() {
     let failed = failed.map(ToString::to_string);
     let file = file.and_then(Result::ok).map(|file| {
         tracing_subscriber::fmt::layer()
+            .fmt_fields(TextFields)
             .with_writer(Mutex::new(file))
             .with_ansi(false)
             .with_target(false)
@@ -38,6 +48,7 @@ pub fn init() {
         Some(journal) => registry.with(journal).try_init(),
         None => {
             let layer = tracing_subscriber::fmt::layer()
+                .fmt_fields(TextFields)
                 .with_writer(|| OutputWriter::on(std::io::stderr()))
                 .with_ansi(false)
                 .with_target(false)
@@ -85,15 +96,133 @@ fn open(path: &Path) -> std::io::Result<File> {
 struct TimestampFormat;
 
 impl tracing_subscriber::fmt::time::FormatTime for TimestampFormat {
-    fn format_time(&self, w: &mut tracing_subscriber::fmt::format::Writer<'_>) -> std::fmt::Result {
+    fn format_time(&self, w: &mut Writer<'_>) -> fmt::Result {
         let now = jiff::Timestamp::from_millisecond(crate::clock::wall_ms()).unwrap_or_default();
         write!(w, "{}", now.strftime("%Y-%m-%dT%H:%M:%S%.3fZ"))
     }
 }
 
+/// A field whose name starts with this character is left out of text lines. The journal layer
+/// strips the character, so `_term` is stored like `term`.
+const JOURNAL_ONLY_PREFIX: char = '_';
+
+/// Field formatter for text lines: the message, then the fields whose values it does not mention.
+struct TextFields;
+
+impl<'w> FormatFields<'w> for TextFields {
+    fn format_fields<R: RecordFields>(&self, writer: Writer<'w>, fields: R) -> fmt::Result {
+        let mut visitor = TextVisitor {
+            output: DefaultVisitor::new(writer, true),
+            message: String::new(),
+        };
+        fields.record(&mut visitor);
+        visitor.output.finish()
+    }
+}
+
+/// Passes the fields to show on to tracing's own visitor, which escapes control characters in the
+/// message. The logging macros always record the message first.
+struct TextVisitor<'w> {
+    output: DefaultVisitor<'w>,
+    message: String,
+}
+
+impl TextVisitor<'_> {
+    /// Whether to print a field with this value. Remembers the message.
+    fn should_print(&mut self, field: &Field, value: &str) -> bool {
+        if field.name() == "message" {
+            value.clone_into(&mut self.message);
+            return true;
+        }
+        !field.name().starts_with(JOURNAL_ONLY_PREFIX) && !mentions(&self.message, value)
+    }
+}
+
+impl Visit for TextVisitor<'_> {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if self.should_print(field, value) {
+            self.output.record_str(field, value);
+        }
+    }
+
+    fn record_error(&mut self, field: &Field, value: &(dyn std::error::Error + 'static)) {
+        if self.should_print(field, &value.to_string()) {
+            self.output.record_error(field, value);
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        if self.should_print(field, &format!("{value:?}")) {
+            self.output.record_debug(field, value);
+        }
+    }
+}
+
+/// Whether `value` occurs in `message`, and not just as part of a longer word or number: "host10"
+/// mentions neither `host1` nor `0`. The quotes of `Debug` output are ignored.
+fn mentions(message: &str, value: &str) -> bool {
+    let value = value.trim_matches('"');
+    let joins = |left: &str, right: &str| {
+        left.ends_with(char::is_alphanumeric) && right.starts_with(char::is_alphanumeric)
+    };
+    message
+        .match_indices(value)
+        .any(|(at, _)| !joins(&message[..at], value) && !joins(value, &message[at + value.len()..]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns the text line of the event that `log` emits, without its timestamp and level.
+    fn text_line(log: impl FnOnce()) -> String {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        let layer = tracing_subscriber::fmt::layer()
+            .fmt_fields(TextFields)
+            .with_writer(Mutex::new(file.reopen().expect("the file exists")))
+            .with_ansi(false)
+            .with_target(false)
+            .with_level(false)
+            .without_time();
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), log);
+        let text = std::fs::read_to_string(file.path()).expect("the file is readable");
+        text.trim().to_owned()
+    }
+
+    #[test]
+    fn text_line_omits_fields_that_the_message_mentions() {
+        let (node, path) = ("host1", Path::new("/srv/a b"));
+        let error = std::io::Error::other("disk full");
+        let line = text_line(|| {
+            tracing::warn!(node, ?path, %error, term = 7, "{node}: failed to write /srv/a b in term 7: {error}");
+        });
+        assert_eq!(line, "host1: failed to write /srv/a b in term 7: disk full");
+    }
+
+    #[test]
+    fn text_line_shows_other_fields_after_the_message() {
+        let line = text_line(|| {
+            tracing::info!(node = "host1", killed = 0, resource = %"db", "host10 stopped db");
+        });
+        assert_eq!(line, r#"host10 stopped db node="host1" killed=0"#);
+    }
+
+    #[test]
+    fn text_line_omits_journal_only_fields() {
+        assert_eq!(
+            text_line(|| tracing::info!(_term = 7, "elected")),
+            "elected"
+        );
+    }
+
+    #[test]
+    fn text_line_escapes_terminal_control_sequences_in_the_message() {
+        let line = text_line(|| tracing::info!("agent: \x1b[2J"));
+        assert!(
+            line.starts_with("agent: ") && !line.contains('\x1b'),
+            "{line:?}"
+        );
+    }
 
     #[test]
     fn library_paths_select_the_crate_that_has_the_module() {
