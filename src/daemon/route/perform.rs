@@ -129,10 +129,19 @@ impl Router {
             }
             Effect::Configured(cib) => self.alerts.configured(cib),
             Effect::Shown(cib) => self.send_cib_to_attributes(cib).await,
-            Effect::Say(tracing::Level::ERROR, text) => tracing::error!("{text}"),
-            Effect::Say(tracing::Level::WARN, text) => tracing::warn!("{text}"),
-            Effect::Say(tracing::Level::INFO, text) => tracing::info!("{text}"),
-            Effect::Say(_, text) => tracing::debug!("{text}"),
+            Effect::Say(level, text) => self.log(level, &text),
+        }
+    }
+
+    /// Logs a message of a state machine. The Raft term goes only to the journal, because tests and
+    /// the demo parse the text lines.
+    fn log(&self, level: tracing::Level, text: &str) {
+        let term = self.raft.leadership().borrow().term.0;
+        match level {
+            tracing::Level::ERROR => tracing::error!(_term = term, "{text}"),
+            tracing::Level::WARN => tracing::warn!(_term = term, "{text}"),
+            tracing::Level::INFO => tracing::info!(_term = term, "{text}"),
+            _ => tracing::debug!(_term = term, "{text}"),
         }
     }
 
