@@ -53,7 +53,7 @@ impl CertificateManager {
     /// Starts the task that maintains this node's keys.
     ///
     /// # Errors
-    /// Names the file that cannot be read.
+    /// Fails if a key file cannot be read; the error names the file.
     pub(super) fn start(
         raft: Raft,
         peers: Peers,
@@ -128,12 +128,13 @@ impl CertificateManager {
             }
             last_error = result.as_ref().err().cloned().unwrap_or_default();
             for reply in waiting {
-                // A client that has disconnected can see the result in the status.
+                // Sending fails if the client has disconnected; it can see the result in the
+                // status.
                 let _ = reply.send(result.clone().map(|()| self.renewal_message()));
             }
             tokio::select! {
                 reply = receiver.recv() => match reply {
-                    // Requeue it; the next round starts immediately and handles it.
+                    // Requeue the request; the next round starts immediately and handles it.
                     Some(reply) => drop(self.renewal_requests.send(reply)),
                     None => return,
                 },

@@ -71,7 +71,8 @@ impl TokenSource {
     /// Read limit in bytes, larger than any token.
     const MAX_BYTES: u64 = 16 << 10;
 
-    /// Returns the token, and the cluster's time if a member was contacted to resolve it.
+    /// Returns the token. A short token is resolved by contacting a member, whose clock (Unix time
+    /// in seconds) is then returned too.
     pub(super) fn read(&self) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
         let text = match (self.token.as_deref(), &self.file) {
             (Some("-"), _) => {
@@ -226,7 +227,7 @@ pub fn join(join: &JoinArgs) -> ExitCode {
     })
 }
 
-/// Prints a token.
+/// Creates and prints a join token, or with `--web` a login link or an API token.
 pub fn token(token: &TokenArgs) -> ExitCode {
     run_and_report("token", || {
         let valid = token.valid.as_deref();

@@ -1,7 +1,7 @@
 //! Enrollment of bundle containers by the member that hosts them. Before a container starts, its
 //! host writes the key file that the container authenticates with. If the container has no
-//! certificate when the member connects, it is issued one. See `rpc/container_enrollment.rs` for the protocol
-//! and its impersonation risks.
+//! certificate when the member connects, it is issued one. See `rpc/container_enrollment.rs` for
+//! the protocol and its impersonation risks.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};

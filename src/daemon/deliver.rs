@@ -24,8 +24,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// slightly before it learns of its first lease.
 pub(super) const MAX_REJECTIONS: u32 = 5;
 
-/// Maximum attempts to notify the coordinator that an action will not run. Its own timeout expires
-/// soon afterwards.
+/// Maximum attempts to notify the coordinator that an action will not run. The coordinator's
+/// timeout for the action expires soon afterwards.
 const MAX_NOTIFY_ATTEMPTS: u32 = 600;
 
 /// The incarnation of each online node, as known to the coordinator (`Effect::Life`). A command is
@@ -123,8 +123,8 @@ pub(super) fn deliver_command(
     let (notifier, highest_term) = (notifier.clone(), Arc::clone(highest_term));
     let mut incarnations = incarnations.subscribe();
     let Some(incarnation) = incarnations.borrow().get(&to).copied() else {
-        // The coordinator was notified of this before it issued the command, and may not be
-        // notified again.
+        // The coordinator learned that the node is offline before it issued the command, so no
+        // later event may tell it that the command will not run.
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };

@@ -9,7 +9,7 @@ use crate::presence::PeerState;
 use crate::raft::{Change, WriteBody};
 use crate::terms::NodeId;
 
-/// The previous state needed to count changes.
+/// Remembers the previous leader and peer states, to count their changes.
 #[derive(Debug, Default)]
 pub(super) struct EventCounter {
     leader: Option<NodeId>,

@@ -1,6 +1,6 @@
 //! Time-based tasks of the leader: rolls back unconfirmed changes, and removes expired `move` and
 //! `ban` constraints. All required data is replicated, so a new leader continues the work.
-//! Repeating a task is harmless, because the state machine validates it.
+//! Repeating a task is harmless, because the Raft state machine validates it.
 //!
 //! The deadline of an unconfirmed change comes from another machine's clock, and the skew may
 //! exceed the confirmation period. Each node therefore times the period from when it received the

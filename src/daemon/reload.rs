@@ -14,7 +14,8 @@ use crate::terms::{CrmExit, Verb};
 
 /// How long to wait for running operations. Slower ones are interrupted and run again.
 const OPERATIONS_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long to wait for the leadership transfer; ample if any node can take over.
+/// How long to wait for the leadership transfer. It completes much sooner if any node can take
+/// over.
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
@@ -40,7 +41,7 @@ pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
     {
         tracing::warn!("timed out waiting for running operations; the restart interrupts them");
     }
-    // The next daemon must be up before the lease ends, so it should have little to replay.
+    // The next daemon must be up before the lease ends, so a snapshot shortens its log replay.
     if let Some(raft) = &raft
         && let Err(error) = raft.snapshot_now().await
     {

@@ -33,7 +33,8 @@ pub(super) struct ResultWriter {
 /// Delay between retries of a write.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// A healthy migration target answers within one tick of its daemon.
+/// How long a migration waits for its target's reset guarantee. A healthy target records it within
+/// one tick of its daemon.
 const RESET_GUARANTEE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ResultWriter {
@@ -156,8 +157,9 @@ impl WriterTask {
         }
     }
 
-    /// Delays migrations until their targets have promised to reset when they lose their lease.
-    /// Without that promise a migration is still safe, but the loss of its target blocks recovery.
+    /// Delays migrations until each target has recorded its guarantee to reset itself if it loses
+    /// its lease. Without that guarantee a migration is still safe, but the loss of its target
+    /// blocks recovery.
     async fn await_reset_guarantees(&self, targets: &[(String, String)]) {
         let has_promised = |(node_id, resource): &(String, String)| {
             ownership::find(&self.raft.local().cib, node_id, resource)

@@ -56,6 +56,7 @@ pub(super) struct Router {
     pub(super) reports: result_writer::ResultWriter,
     pub(super) notifier: CoordinatorNotifier,
     pub(super) router_requests: mpsc::UnboundedSender<RouterRequest>,
+    /// The highest Raft term that this node has seen.
     pub(super) highest_term: Arc<AtomicU64>,
     pub(super) shared: Arc<SharedState>,
     pub(super) guard_client: Arc<std::sync::Mutex<GuardClient>>,
@@ -81,10 +82,12 @@ pub(super) struct Router {
     pub(super) event_counter: EventCounter,
 }
 
-/// A guard outlives upgrades. It is replaced once, when the executor has probed all that it guards.
+/// Tracks the replacement of a guard that still runs the binary from before an upgrade. It is
+/// replaced once, after the executor has probed all resources that it guards.
 #[derive(Debug, Default)]
 pub(super) struct GuardUpgrade {
-    /// Since when this node has been a member with an idle executor, recurring monitors aside.
+    /// Since when this node has been a member and has run no operations other than recurring
+    /// monitors.
     idle_since: Option<Mono>,
     is_done: bool,
 }

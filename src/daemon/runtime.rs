@@ -10,7 +10,8 @@ use crate::rpc::Paths;
 /// Environment variable that names a tmpfs directory, for a node with non-default paths.
 const RUNTIME_DIR_VARIABLE: &str = "SYSTOLE_RUNTIME_DIR";
 
-/// Creates a private subdirectory. Returns `None` if the node has no runtime directory.
+/// Creates a private subdirectory of the runtime directory. Returns `None` if the node has no
+/// runtime directory.
 fn create_subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
     let usual = Paths::new(None);
     let named = std::env::var_os(RUNTIME_DIR_VARIABLE).filter(|dir| !dir.is_empty());
@@ -37,8 +38,8 @@ pub(super) fn alert_registry_path(paths: &Paths) -> PathBuf {
     create_subdirectory(paths, "alerts").unwrap_or_else(|| paths.data.join("run/alerts"))
 }
 
-/// Returns the directory of the guard's journal. There is no fallback on disk: the guard must never
-/// block on one.
+/// Returns the directory of the guard's journal. There is no fallback to the data directory: the
+/// guard must never block on disk I/O.
 pub(super) fn guard_dir(paths: &Paths) -> Option<PathBuf> {
     create_subdirectory(paths, "guard")
 }
@@ -53,7 +54,7 @@ pub(super) fn boot_id() -> u64 {
     let started = fields
         .and_then(|it| it.split_whitespace().nth(19))
         .unwrap_or_default();
-    // FNV-1a: the value is compared across releases.
+    // FNV-1a, not the standard hasher, because the value must be stable across releases.
     let bytes = boot.trim().bytes().chain(started.bytes());
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

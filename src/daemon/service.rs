@@ -52,6 +52,7 @@ pub(super) struct Service {
     pub(super) attributes: attributes::driver::Handle,
     pub(super) remote_connections: super::remote::RemoteConnections,
     pub(super) router_requests: mpsc::UnboundedSender<RouterRequest>,
+    /// The highest Raft term that this node has seen.
     pub(super) highest_term: Arc<AtomicU64>,
     pub(super) shared: Arc<SharedState>,
     pub(super) shutdown_handle: super::stop::ShutdownHandle,

@@ -1,5 +1,6 @@
-//! A daemon is working or visibly failed. When a long-lived task panics or hangs, the daemon logs it
-//! and exits: the service manager restarts it, another node leads, and resources keep running.
+//! Task supervision, so that a daemon never keeps running with a broken component. When a
+//! long-lived task panics or hangs, the daemon logs it and exits: the service manager restarts it,
+//! another node leads, and resources keep running.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

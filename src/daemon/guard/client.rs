@@ -99,7 +99,7 @@ impl GuardClient {
     /// Sends the lease; called several times per lease period. Reconnects if necessary.
     ///
     /// # Errors
-    /// Fails if there is no guard, unless this daemon has dismissed it.
+    /// Fails if there is no guard, unless this daemon has signed off with [`Self::bye`].
     pub fn lease(&mut self, lease: Lease) -> std::io::Result<()> {
         if self.signed_off {
             return Ok(());
@@ -229,7 +229,8 @@ impl RenewalSender {
         }
     }
 
-    /// Passes a renewal on. One that is lost here arrives with the next tick of the daemon's loop.
+    /// Sends a lease renewal to the guard. If it is lost, the next tick of the daemon's main loop
+    /// sends the lease anyway.
     pub(crate) fn send(&mut self, until: Mono, heard: Mono) {
         let Ok(mut line) = serde_json::to_vec(&GuardMessage::Renewed(until.0, heard.0)) else {
             return;

@@ -42,7 +42,7 @@ pub fn run(
     })
 }
 
-/// What the guard has to carry out.
+/// The resources that the guard stops or demotes in one intervention.
 #[derive(Debug)]
 pub(super) struct GuardJob {
     pub(super) tasks: Vec<StopTask>,
@@ -50,7 +50,8 @@ pub(super) struct GuardJob {
     pub(super) replaces_daemon: bool,
 }
 
-/// [`run`] with the stop plan, and with a journal in this directory.
+/// Like [`run`], but `stop` receives the order and deadlines of the stop plan, and the guard's
+/// state is persisted in the directory `journal`.
 pub(super) fn serve(
     socket: &Path,
     watchdog: Option<&WatchdogSettings>,
@@ -105,7 +106,7 @@ pub(super) fn serve(
                 wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
             }
             decision @ (GuardDecision::Act | GuardDecision::RemoveAddresses) => {
-                // A message that has just arrived may change the verdict.
+                // A message that has just arrived may change the decision.
                 if process_messages(
                     &mut daemons,
                     &mut state,
@@ -124,7 +125,8 @@ pub(super) fn serve(
                     });
                     continue;
                 }
-                // A new daemon must wait for the next guard. Unlinking the socket could block on a frozen file system.
+                // A new daemon must wait for the next guard. Unlinking the socket could block on a
+                // frozen file system.
                 drop((listener, daemons));
                 kill_daemon(state.pid);
                 break stop(GuardJob {
@@ -279,8 +281,8 @@ fn process_messages(
         while let Some(end) = daemon.buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = daemon.buffer.drain(..=end).collect();
             // A guard outlives its daemon, and the next daemon may be newer. Messages that were
-            // added after the first release and expect a response therefore start with a question
-            // mark.
+            // added after the first release and expect a response therefore start with `?`, so that
+            // a guard that does not know them still responds.
             let (expects_response, message) = match line.strip_prefix(b"?") {
                 Some(message) => (true, message),
                 None => (false, &line[..]),

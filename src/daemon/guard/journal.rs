@@ -16,7 +16,8 @@ use super::{GuardMessage, Lease};
 use crate::clock::Mono;
 use crate::runtime;
 
-/// The journal is rewritten when it has this many lines more than twice what is needed.
+/// The journal is compacted once it is twice as long as after the last compaction, plus this many
+/// lines.
 const REWRITE_SLACK_LINES: usize = 256;
 /// Length of the line in `lease`.
 const LEASE_BYTES: usize = 160;
@@ -25,9 +26,10 @@ const LEASE_BYTES: usize = 160;
 #[derive(Debug)]
 pub(crate) struct Journal {
     dir: PathBuf,
-    /// None after an error, until the next rewrite.
+    /// `None` after a write error, until the next rewrite.
     journal: Option<File>,
     lease: File,
+    /// Number of appends until the next compaction.
     lines_left: usize,
 }
 
@@ -65,7 +67,8 @@ impl Journal {
         (boot == runtime::boot_id().to_string()).then(|| messages.to_owned())
     }
 
-    /// Restores into `state` what the previous guard left. Only the holder of the guard's lock may call this.
+    /// Restores into `state` what the previous guard left. Only the holder of the guard's lock may
+    /// call this.
     pub(super) fn open(dir: &Path, state: &mut GuardState, now: Mono) -> io::Result<Self> {
         if let Some(messages) = Self::read(dir) {
             let text = fs::read_to_string(Self::lease_file(dir)).unwrap_or_default();

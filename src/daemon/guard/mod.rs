@@ -1,7 +1,7 @@
 //! The guard stops the resources of a dead or frozen daemon before another node may take them over.
 //!
-//! Inputs: messages ([`GuardMessage`]) from its daemon: when the run lease expires, which resources may be
-//! running, and how to stop them.
+//! Inputs: messages ([`GuardMessage`]) from its daemon: when the run lease expires, which resources
+//! may be running, and how to stop them.
 //! Outputs: in the worst case, kills the daemon and its agents and stops all resources.
 //! Side effects: its socket, lock and marker files in the node directory; this node's processes;
 //! its slots on shared disks; resetting or powering off the machine.
@@ -20,7 +20,7 @@
 //! pill, or when neither the disks nor the peers can confirm that none was sent.
 //!
 //! ```text
-//!   executor ── may run / gone, before each start ──► feeder ──► socket ──► watch ──► stops
+//!   executor ── may run / gone, before each start ──► GuardClient ──► socket ──► GuardState
 //!   router ──── lease, a few times per lease ────────►
 //! ```
 
@@ -72,14 +72,14 @@ pub enum GuardMessage {
     Renewed(u64, u64),
     /// Whether a resource may be promoted; sent before its [`GuardMessage::MayRun`].
     Promoted(RscId, bool),
-    /// A resource's step of the stop plan, or that it has none any more.
+    /// Sets a resource's step in the stop plan; `None` removes it.
     Step(RscId, Option<StopStep>),
-    /// Requests the watchdog status. The response is one line: a [`WatchdogStatus`], or `null` if the node has
-    /// no watchdog.
+    /// Requests the watchdog status. The response is one line: a [`WatchdogStatus`], or `null` if
+    /// the node has no watchdog.
     Health,
     /// The cluster assumes that the watchdog has reset this machine, so reset it now.
     Reset,
-    /// The node is shutting down cleanly, and nothing is left to stop.
+    /// The daemon signs off: the node is shutting down cleanly, and nothing is left to stop.
     Bye,
 }
 

@@ -23,8 +23,8 @@ const STARTUP_TIMEOUT_MS: u32 = 30_000;
 /// Interval between checks that the awaited guard is still alive.
 const RESPAWN_CHECK_INTERVAL_MS: u64 = 500;
 
-/// Connects to this node's guard, and starts one if there is none. One that is stopping resources is
-/// waited for, so that the cluster sees what is left afterwards.
+/// Connects to this node's guard, and starts one if there is none. If a guard is stopping
+/// resources, waits until it has finished, so that the cluster sees the resulting state.
 pub(crate) async fn connect_or_spawn(
     paths: &Paths,
     program: &Path,
@@ -102,7 +102,8 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
             tracing::debug!("the guard runs without real-time scheduling: {e}");
         }
         event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
-            // The guard is in the daemon's cgroup, so it finds those of resources there.
+            // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
+            // its own.
             let groups = ControlGroup::base(node.as_str());
             let deadlines = stopping::kill_deadlines(&job.tasks);
             let (progress, reports) = mpsc::channel();

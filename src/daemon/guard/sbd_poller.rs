@@ -89,7 +89,8 @@ pub(super) fn were_read_since_boot(slots: &SbdSlots) -> bool {
 
 /// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
 pub(super) fn watchdog_timeout_ms(slots: &SbdSlots) -> u64 {
-    // Short, because the watchdog of a previous guard may still be counting down.
+    // The read timeout is short, because the watchdog of a previous guard may still be counting
+    // down.
     let headers = sbd::read_headers(&slots.devices, Duration::from_secs(1));
     let timeouts = headers.iter().flatten();
     let timeouts = timeouts.map(|header| header.watchdog_s.min(header.msgwait_s / 2));

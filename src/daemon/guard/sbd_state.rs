@@ -82,9 +82,9 @@ pub struct SharedDisk {
     /// Time after which the sender assumes that a poison pill has taken effect, in milliseconds; 0
     /// if not yet known.
     pub msgwait_ms: u64,
-    /// Whether this node's slot was read recently.
+    /// Whether this node's slot on the disk was read recently.
     pub is_read: bool,
-    /// Why the slot cannot be read.
+    /// The error from the last attempt to read the slot, if it failed.
     pub why: Option<String>,
 }
 
@@ -149,8 +149,9 @@ pub(super) struct SlotReading {
 /// The combined state of all slots.
 #[derive(Debug)]
 pub(super) struct SbdState {
+    /// Per disk: its status, when it was last read, and after how many milliseconds that is stale.
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
-    /// The watchdog timeout.
+    /// The watchdog timeout, in milliseconds.
     timeout_ms: u64,
     /// Set once peers may rely on this node honouring poison pills. As far as an earlier guard
     /// knew, none was sent before this time.

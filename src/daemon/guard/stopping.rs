@@ -24,7 +24,7 @@ const LINGERING_AGENTS: [&str; 2] = ["vrrp", "VirtualServer"];
 
 /// A report from the agent thread to the real-time thread.
 pub(super) enum Progress {
-    /// This resource needs no kill.
+    /// This resource's cgroup must not be killed at its deadline.
     Done(RscId),
     /// All tasks have ended; true if everything has certainly stopped.
     Finished(bool),
@@ -39,7 +39,7 @@ pub(super) fn kill_deadlines(tasks: &[StopTask]) -> BTreeMap<RscId, Mono> {
 }
 
 /// Kills cgroups at their deadlines until the job is finished, and returns its result. It touches
-/// no disk and starts no process, so it is on time however the agents fare.
+/// no disk and starts no process, so it meets the deadlines even if agents hang.
 pub(super) fn enforce_deadlines(
     groups: Option<&ControlGroup>,
     mut deadlines: BTreeMap<RscId, Mono>,
@@ -48,7 +48,7 @@ pub(super) fn enforce_deadlines(
     loop {
         let now = Mono::now();
         for (rsc, _) in deadlines.extract_if(.., |_, at| *at <= now) {
-            // An error shows in the kill that the other thread repeats.
+            // Errors are ignored here: the agent thread repeats the kill and logs them.
             let _ = groups
                 .and_then(|base| base.child(rsc.as_str()))
                 .map(|it| it.kill());
@@ -129,7 +129,8 @@ impl ResourceStopper<'_> {
         self.run_agent(task, Verb::Stop, ADDRESS_TIMEOUT_MS).await
     }
 
-    /// True when the resource has certainly been stopped, or demoted if that is all it needs.
+    /// Stops a resource after its predecessors, by force at its deadline. Returns true if it has
+    /// certainly been stopped, or demoted if that is all it needs.
     async fn stop_in_order(&self, task: &StopTask) -> bool {
         let mut ended = self.ended.subscribe();
         let deadline = || async {
@@ -166,7 +167,8 @@ impl ResourceStopper<'_> {
             true => true,
             false => self.force_stop(task).await,
         };
-        // What a clean stop has left behind is still killed at the deadline.
+        // For all other resources, processes that a clean stop left behind are still killed at the
+        // deadline.
         if is_clean && (is_lingering || !task.stops) {
             let _ = self.progress.send(Progress::Done(task.call.rsc.clone()));
         }

@@ -1,8 +1,8 @@
 //! Resets or powers off this machine through sysrq.
 //!
 //! `reboot(2)` is no substitute: it first stops watchdogs and then flushes disks while user space
-//! still runs, so a single hung disk keeps a fenced node alive. Without sysrq the guard only
-//! starves the watchdog.
+//! still runs, so a single hung disk keeps a fenced node alive. Without sysrq the guard only stops
+//! sending watchdog keepalives.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -44,7 +44,7 @@ impl Sysrq {
         match how {
             SelfFenceAction::Crashdump if has_crash_kernel() => self.send(b'c'),
             SelfFenceAction::Off => {
-                // The fallback comes first: the power-off may stop the watchdog.
+                // Start the fallback thread first: the power-off may stop the watchdog.
                 let fallback = self.0.try_clone().map(Self).and_then(|sysrq| {
                     thread::Builder::new().name("reset".into()).spawn(move || {
                         thread::sleep(grace);

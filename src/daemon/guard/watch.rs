@@ -22,8 +22,10 @@ const IDLE_EXIT_MS: u64 = 60_000;
 pub(crate) struct GuardState {
     pub(crate) pid: Option<i32>,
     lease_until: Mono,
+    /// When resources without a step in the stop plan must have stopped.
     stop_by: Mono,
     last_message_at: Mono,
+    /// Whether resources may keep running without a lease.
     keep: bool,
     /// When a majority last heard from this node.
     pub(crate) heard: Mono,
@@ -32,7 +34,8 @@ pub(crate) struct GuardState {
     plan: StopPlan,
     /// The daemon has held no lease yet, so it does not know when its predecessor's ends.
     is_daemon_new: bool,
-    /// The renewal after which the addresses under the short lease were removed.
+    /// The value of `heard` when the addresses under the short lease were last removed. They are
+    /// removed at most once per renewal.
     removed_after: Mono,
 }
 
@@ -46,7 +49,7 @@ pub(crate) struct StopTask {
     pub(crate) stops: bool,
     /// Tasks that must finish before this one begins.
     pub(crate) after: BTreeSet<RscId>,
-    /// When it is killed; none below cluster level 3.
+    /// When its processes are killed; `None` below cluster level 3.
     pub(crate) kill_at: Option<Mono>,
 }
 
@@ -57,7 +60,8 @@ pub(crate) enum GuardDecision {
     Wait(Mono),
     /// The daemon is not stopping the resources in time: stop them all.
     Act,
-    /// The short lease has lapsed and the daemon has not removed its addresses: remove them, and carry on.
+    /// The short lease has lapsed and the daemon has not removed its addresses: remove them, and
+    /// carry on.
     RemoveAddresses,
     /// Nothing is left to guard.
     Leave,
@@ -214,8 +218,8 @@ impl GuardState {
             .min()
     }
 
-    /// The tasks for [`GuardDecision::RemoveAddresses`]. The addresses stay guarded: a start may be in
-    /// progress.
+    /// The tasks for [`GuardDecision::RemoveAddresses`]. The addresses stay guarded: a start may be
+    /// in progress.
     pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
         self.removed_after = self.heard;
         let short = self
@@ -251,7 +255,8 @@ impl GuardState {
         self.lease_bound_resources().map(task).collect()
     }
 
-    /// The local resources that stop before a step, also by way of resources that run elsewhere.
+    /// Returns the local resources that must stop before this step, including those ordered before
+    /// it only through resources on other nodes.
     fn predecessors(&self, step: &StopStep) -> BTreeSet<RscId> {
         let mut visited: BTreeSet<&str> = BTreeSet::new();
         let mut to_visit: Vec<&RscId> = step.after.iter().collect();
@@ -270,7 +275,7 @@ impl GuardState {
             .collect()
     }
 
-    /// The lease as the guard knows it.
+    /// Returns the latest lease that the guard has received.
     pub(crate) fn current_lease(&self) -> Lease {
         Lease {
             until: self.lease_until.0,
@@ -280,7 +285,7 @@ impl GuardState {
         }
     }
 
-    /// The messages that restore what is guarded and how.
+    /// Returns the messages that rebuild the stop plan and the set of guarded resources.
     pub(crate) fn to_messages(&self) -> Vec<GuardMessage> {
         let steps = self
             .plan

@@ -50,7 +50,7 @@ pub struct WatchdogStatus {
     pub near_misses: u64,
     /// Longest interval between two keepalives.
     pub longest_gap_ms: u64,
-    /// Why the watchdog is not armed.
+    /// The reason why the watchdog is not armed, if it is not.
     pub why: Option<String>,
     /// A regular file stands in for the device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -61,7 +61,7 @@ pub struct WatchdogStatus {
 }
 
 impl WatchdogStatus {
-    /// Returns the disks through which this node can be fenced.
+    /// Returns the shared disks through which this node can be fenced with a poison pill.
     ///
     /// # Errors
     /// The reason why it cannot be fenced through them.
@@ -245,7 +245,7 @@ impl Watchdog {
             _ => {}
         }
         if let Some(sysrq) = self.sysrq.take() {
-            // No later than the watchdog would fire.
+            // A power-off that hangs is followed by a reset, no later than the watchdog would fire.
             let grace_ms = self.keepalive_at.plus(self.status.timeout_ms).since(now);
             let grace_ms = if self.device.is_some() {
                 grace_ms
@@ -452,7 +452,8 @@ impl CachedWatchdogStatus {
         }
     }
 
-    /// Polls the guard if that is due. Returns true if the status changed.
+    /// Polls the guard for the watchdog status, if the poll interval has elapsed. Returns true if
+    /// the status changed.
     pub fn look(&mut self, now: Mono, guard_client: &Mutex<GuardClient>) -> bool {
         let due = self
             .polled_at

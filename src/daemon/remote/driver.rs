@@ -117,7 +117,7 @@ impl RemoteConnections {
     }
 }
 
-/// One connection.
+/// The state of the connection to one remote node.
 #[derive(Default)]
 struct RemoteConnection {
     machine: Machine,
@@ -219,7 +219,7 @@ impl Driver {
                     }
                 }
                 let sent = self.send_message(&node, ToRemote::Execute(command)).await;
-                // The caller is gone; retrying is its responsibility.
+                // Sending fails only if the caller is gone. Retrying a command is the caller's job.
                 let _ = reply.send(sent);
             }
             Input::Write(batch) => {
@@ -570,8 +570,8 @@ impl Driver {
         });
     }
 
-    /// Sends the final message. The connection closes once the remote node has received it or is
-    /// gone.
+    /// Sends `Bye` and drops the connection's sender. The connection closes once the remote node
+    /// has received it or is gone.
     fn disconnect(&mut self, rsc: &RscId, attempt: AttemptId) {
         let Some(remote) = self.connections.get_mut(rsc) else {
             return;

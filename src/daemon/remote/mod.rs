@@ -12,8 +12,8 @@
 //!         CIB ◄──results────────┘      └──results, client requests
 //! ```
 //!
-//! The remote node accepts commands only from the connection with the highest stamp (`session.rs`). A
-//! host's writes on its behalf apply only while the CIB records that host's stamp (`write.rs`).
+//! The remote node accepts commands only from the connection with the highest stamp (`session.rs`).
+//! A host's writes on its behalf apply only while the CIB records that host's stamp (`write.rs`).
 
 mod driver;
 mod machine;

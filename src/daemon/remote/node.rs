@@ -44,8 +44,8 @@ pub struct RemoteArgs {
     /// Port to listen on
     #[arg(long, env = "PCMK_remote_port", default_value_t = rpc::REMOTE_PORT)]
     pub port: u16,
-    /// Whether it was invoked as in a bundle container, where the cluster assigns its identity if
-    /// it has none.
+    /// Whether the binary was invoked as `pacemaker-remoted`, as in a bundle container. The cluster
+    /// then assigns the node an identity if it has none.
     #[arg(skip)]
     pub called_by_container: bool,
     /// Exit when the parent process exits (for test clusters)

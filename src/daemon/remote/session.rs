@@ -58,7 +58,8 @@ pub(super) enum Effect {
     Exit,
 }
 
-/// Maximum number of report batches buffered while disconnected. Dropped state is resent on `Tell`.
+/// Maximum number of report batches buffered while disconnected. The state in dropped batches is
+/// reported again when the member sends [`ToRemote::Tell`].
 const MAX_BUFFERED_BATCHES: usize = 4096;
 
 /// The connection state machine of a remote node.

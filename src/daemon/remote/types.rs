@@ -97,7 +97,7 @@ pub(super) enum Event {
 /// An output of the connection state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Connect.
+    /// Open a connection to the remote node.
     Connect(AttemptId, RemoteEndpoint),
     /// Send the hello with this member's name and the connection's stamp.
     SendHello(AttemptId, CommandStamp),
@@ -109,7 +109,7 @@ pub(super) enum Effect {
     RecordDisconnect(CommandStamp),
     /// Ping the remote node.
     Ping(AttemptId, u64),
-    /// An operation completed.
+    /// Report an operation's outcome to the executor.
     Complete(RunId, Outcome),
     /// Run the connection's recurring monitor immediately.
     MonitorNow,

@@ -143,7 +143,8 @@ pub(super) fn pending_confirmations(
         })
 }
 
-/// Returns a remote node's place in the status section. Its name is its ID. // rules/cluster §8.3
+/// Returns the identity of a remote node's entry in the status section. Its name is its ID.
+/// // rules/cluster §8.3
 pub(crate) fn status_location(node: &NodeName) -> NodeIdentity {
     NodeIdentity {
         id: node.to_string(),

@@ -67,7 +67,7 @@ fn check_dependency_chains(
             _ => command.input.as_ref().map_or(0, chains::count_resources),
         }
     }
-    // Most configurations are too small to be worth a dry run.
+    // Skip the dry run if there are too few resources for any chain to exceed the limit.
     let existing = || cib.section("resources").map_or(0, chains::count_resources);
     if command.is_status_only() || existing() + added(command) <= chains::LIMIT {
         return Ok(());

@@ -81,7 +81,7 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
     let Some(input) = effective_input(command) else {
         return Ok(());
     };
-    // It is rejected for its digest when it is applied.
+    // A write with a wrong digest is rejected when it is applied.
     if command.op == Op::Replace && input.is("cib") && has_wrong_digest(command) {
         return Ok(());
     }
@@ -111,7 +111,8 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
     }
 }
 
-/// Returns the part of the input that is used: of a whole CIB, the section that the target names.
+/// Returns the part of the input that the command uses. If the input is a whole CIB and the target
+/// is a section, that is only this section.
 fn effective_input(command: &Command) -> Option<Element> {
     let input = command.input.as_ref()?;
     let section = match &command.target {

@@ -186,7 +186,8 @@ impl World {
         }
     }
 
-    /// S3, S7 and S8, at the moment a start or promotion begins.
+    /// Checks a start or promotion as it begins. S3: the loss of the previous owner is proven. S7:
+    /// the node's term is not outdated. S8: the node has had a majority within its lease.
     fn check_may_begin(&mut self, n: usize, rsc: &str, task: &str) {
         let now = self.now;
         if let Some((of, until)) = self.checks.unproven_losses.get(rsc).copied()
@@ -323,7 +324,8 @@ impl World {
         self.checks.unproven_losses.retain(|_, (of, _)| *of != n);
     }
 
-    /// S1 and S2.
+    /// S1 and S2: a single-instance resource is active on at most one node, and at most one
+    /// instance of a clone is promoted.
     fn check_active(&mut self, rsc: &str) {
         let nodes = self.checks.active_nodes(rsc);
         if self.scenario.is_singleton(rsc) && nodes.len() > 1 {
@@ -349,7 +351,8 @@ impl World {
     pub(super) fn check_stop_deadlines(&mut self) {
         for n in 0..self.nodes.len() {
             self.update_majority_contact(n);
-            // The group has two members, and with a fence device nothing is killed before its timeouts.
+            // The limits cover the sequential stops of the group's two members. With a fence
+            // device, each may use its whole stop timeout before it is killed.
             let stop_ms = match (self.has_takeover(), self.scenario.fencing) {
                 (false, _) => LEASE_TIMING.stop_deadline_ms,
                 (true, false) => 4_200,

@@ -85,7 +85,8 @@ impl World {
         None
     }
 
-    /// Checks S5, S6 and L2 once the cluster has settled.
+    /// Checks the settled cluster: no acknowledged write is lost (S5), all nodes have the same CIB
+    /// (S6), and no actions remain (L2).
     pub(super) fn check_final_state(&mut self) -> Option<String> {
         let any = self.surviving_nodes().next()?;
         let longest = self.surviving_nodes().map(|n| n.applied).max()?;

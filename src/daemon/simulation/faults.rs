@@ -1,5 +1,5 @@
-//! Fault injection. Faults come in bursts separated by quiet periods. Each burst has a theme,
-//! because combined faults find bugs that single faults do not.
+//! Fault injection. Faults come in bursts separated by quiet periods. Each burst has its own mix of
+//! faults, because combined faults find bugs that single faults do not.
 
 use std::collections::BTreeMap;
 

@@ -39,7 +39,7 @@ pub struct SeedReport {
     pub scenario: &'static str,
     /// Bursts of faults start during this many simulated minutes.
     pub minutes: u64,
-    /// The first violated invariant, and how it was violated.
+    /// The first invariant violation, or `None` if the run passed.
     pub wrong: Option<String>,
     /// Digest of the trace.
     pub digest: u64,

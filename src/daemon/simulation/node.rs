@@ -56,14 +56,17 @@ pub(super) struct Node {
     pub(super) name: NodeName,
     pub(super) powered: bool,
     pub(super) up: bool,
+    /// Incremented whenever the daemon starts or exits.
     pub(super) incarnation: u64,
     pub(super) paused_until: u64,
+    /// The offset of the node's clock in milliseconds, and its drift in parts per million.
     pub(super) offset: u64,
     pub(super) ppm: i64,
     /// Since when the daemon has been running without a pause.
     pub(super) healthy_since: Option<u64>,
     /// When the node last became isolated.
     pub(super) isolated_since: u64,
+    /// The executor's last call ID.
     pub(super) calls: i64,
     pub(super) raft: Raft,
     /// State of two-node mode (no witness).

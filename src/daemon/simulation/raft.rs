@@ -4,10 +4,9 @@
 //! response is sent.
 //!
 //! Membership changes are single-step, and take effect as soon as the entry is in the log.
-//!
-//! Gap: this is not openraft, and it has no joint consensus. In the openraft release that we use,
-//! the clock and random numbers cannot be replaced without replacing the runtime. The simulation
-//! checks everything built on top of Raft.
+//! Limitation: this is not openraft, and it has no joint consensus. In the openraft release that we
+//! use, the clock and random numbers cannot be replaced without replacing the runtime. The
+//! simulation checks everything built on top of Raft.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -85,7 +84,7 @@ enum Role {
     Leader,
 }
 
-/// One voter.
+/// The Raft state of one node.
 #[derive(Debug)]
 pub(super) struct Raft {
     me: NodeId,
@@ -114,10 +113,12 @@ pub(super) struct Raft {
     votes: BTreeSet<NodeId>,
     next: BTreeMap<NodeId, usize>,
     matched: BTreeMap<NodeId, usize>,
+    /// The log length up to this leader's first entry of its term.
     term_start: usize,
     heard_at: u64,
     elect_at: u64,
     heartbeat_at: u64,
+    /// The leader and log length to acknowledge once the log is persisted that far.
     pending_ack: Option<(NodeId, usize)>,
     /// Whether a proposal is waiting to be sent.
     flush_pending: bool,
@@ -129,7 +130,7 @@ pub(super) enum RaftOutput {
     Send(NodeId, Msg),
     /// Persist the log up to this length.
     Sync(usize),
-    /// Something was proposed: flush in a moment.
+    /// An entry was proposed: schedule a flush.
     ScheduleFlush,
 }
 

@@ -23,7 +23,8 @@ pub struct Scenario {
     pub stateful: bool,
     /// Whether an isolated node keeps its resources running (`no-quorum-policy=freeze`).
     pub freeze: bool,
-    /// Number of additional resources. If there are any, the only fault is the loss of one node.
+    /// Number of additional primitives, for scale tests. If there are any, the only fault is the
+    /// loss of one node.
     pub more: u32,
     /// Whether the cluster level is raised during the run, switching from leader-granted to
     /// voter-granted leases.

@@ -1,5 +1,5 @@
 //! Cluster level 3 in the simulated world: the guard's stop plan, slow stops, and the rule that a
-//! short interruption costs nothing.
+//! short network interruption stops no resource.
 
 use std::sync::Arc;
 
@@ -112,7 +112,7 @@ impl World {
     pub(super) fn stop_delay(&mut self, n: usize, rsc: &str) -> u64 {
         self.check_unmanaged(n, rsc);
         if rsc == EXTERNAL_SERVICE {
-            // It goes on stopping even if its agent is killed.
+            // The external service keeps shutting down even if its agent is killed.
             let stopped = SimEvent::GuardStopped(n, self.nodes[n].boot, rsc.to_owned());
             self.schedule_at(self.now + SLOWEST_STOP_MS, stopped);
             return SLOWEST_STOP_MS;
@@ -127,7 +127,8 @@ impl World {
         }
     }
 
-    /// The guard stops each resource cleanly or kills it at its deadline. Returns when the last one ends.
+    /// The guard stops each resource cleanly or kills it at its deadline. Returns when the last one
+    /// ends.
     pub(super) fn run_guard_stops(&mut self, n: usize) -> u64 {
         let mut last = self.now;
         for task in self.nodes[n]
@@ -162,7 +163,7 @@ impl World {
         }
     }
 
-    /// What the operator of [`Takeover::Mixed`] writes to the status section, through node `n`.
+    /// Returns a status write that the operator of [`Takeover::Mixed`] submits through node `n`.
     pub(super) fn status_write(&mut self, n: usize) -> Option<Command> {
         let target = self.random_below(self.nodes.len() as u64) as usize;
         let (id, boot) = (self.nodes[target].id, self.nodes[target].boot.to_string());
@@ -213,7 +214,7 @@ impl World {
         }
     }
 
-    /// S16: an interruption shorter than the loss timeout stops nothing and fences nobody.
+    /// S16: an interruption shorter than the loss timeout stops no resource and fences no node.
     pub(super) fn check_needless_disruption(&mut self, n: usize, what: &str) {
         let is_calm = self.scenario.takeover == Takeover::Interruptions && self.lost_node.is_none();
         if is_calm && self.now >= self.faults.from {

@@ -65,7 +65,8 @@ impl World {
         }
     }
 
-    /// S7: a term has one leader. L1: a leader that a majority hears is not deposed. S5: what is committed stays in the log.
+    /// S7: a term has one leader. L1: a leader that a majority hears is not deposed. S5: committed
+    /// entries stay in the log.
     pub(super) fn check_leader(&mut self, n: usize) {
         let raft = &self.nodes[n].raft;
         if raft.log.len() < raft.commit {
@@ -277,7 +278,9 @@ impl World {
     /// S4: a fence device acts only for the current coordinator.
     pub(super) fn check_fencing_attempt(&mut self, n: usize, victim: usize) {
         if self.scenario.two_node {
-            return; // Two-node mode: having met the peer authorizes fencing, not a term; see `check_single_sole_voter`.
+            // In two-node mode, fencing is authorized by earlier contact with the peer, not by a
+            // term; see `check_single_sole_voter`.
+            return;
         }
         let newest = self.checks.terms.newest_start;
         let known_term = self.nodes[n].raft.term;

@@ -117,7 +117,7 @@ pub(super) enum SimEvent {
     Lost(usize),
     /// A voter loses power right after voting.
     CrashAfterVote(usize),
-    /// A lasting fault ends.
+    /// An ongoing fault ends.
     Heals(u64),
 }
 
@@ -162,6 +162,7 @@ pub(super) struct World {
     queue: BTreeMap<(u64, u64), Box<SimEvent>>,
     pub(super) nodes: Vec<Node>,
     pub(super) scenario: Scenario,
+    /// The initial CIB.
     pub(super) first: Cib,
     /// When the cluster level is raised, in scenarios that raise it.
     pub(super) raised_at: u64,
@@ -330,7 +331,7 @@ impl World {
         let copies = 1 + u64::from(self.faults.loss > 0 && self.random_below(20) == 0);
         let id = self.nodes[from].id;
         for _ in 0..copies {
-            // Some messages are delayed for long and arrive unexpectedly.
+            // A few messages are delayed by seconds, and arrive when they are no longer expected.
             let held_up = match self.faults.delay > 0 && self.random_below(25) == 0 {
                 true => 500 + self.random_below(4_000),
                 false => 0,
