@@ -44,7 +44,7 @@ pub(super) fn check_can_accept(
     }
     if !lease.held {
         // This node's resources are being stopped; it will rejoin as a new incarnation.
-        return Err("it holds no run lease");
+        return Err("the target node holds no run lease");
     }
     if lease.incarnation != incarnation {
         return Err("the command is for an earlier incarnation of this node");
@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(check_can_accept(&lease, 7), Ok(()));
         assert!(
             check_can_accept(&lease, 6).is_err(),
-            "it acted alone since, or was restarted"
+            "a command from before an isolation or a restart is rejected"
         );
         let isolated = presence::LeaseSnapshot {
             held: false,

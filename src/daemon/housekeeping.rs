@@ -81,10 +81,14 @@ pub(super) async fn run_loop(raft: Raft, name: NodeName) {
                         }
                         tracing::info!("{description}");
                     }
-                    Some(why) => tracing::warn!("{description}: {why}"),
+                    Some(why) => tracing::warn!(
+                        "the cluster rejected a housekeeping task ({description}): {why}"
+                    ),
                 },
                 // The task is still due and will be retried.
-                Err(e) => tracing::warn!("{description}: {e}"),
+                Err(e) => {
+                    tracing::warn!("a housekeeping task failed ({description}); retrying: {e}")
+                }
             }
         }
     }
@@ -222,7 +226,11 @@ mod tests {
             let next = unconfirmed(9, since_s);
             assert_eq!(timer.expired_change(&next, at(61)), None, "another change");
             assert_eq!(timer.expired_change(&state(""), at(70)), None);
-            assert_eq!(timer.expired_change(&next, at(130)), None, "it is new");
+            assert_eq!(
+                timer.expired_change(&next, at(130)),
+                None,
+                "the timer restarts for a new change"
+            );
         }
     }
 
@@ -237,10 +245,13 @@ mod tests {
         assert_eq!(ids, &["cli-ban-d-on-n1"]);
         let command = Command::new(cib::Op::Patch, cib::Target::Whole, Some(patch.to_element()));
         let applied = cib::apply(&now.cib, &command);
-        applied.answer.expect("it fits");
+        applied.answer.expect("the patch applies");
         assert!(applied.cib.root().find_id("cli-ban-d-on-n1").is_none());
         assert_eq!(applied.cib.version().to_string(), "0.4.0");
         let again = cib::apply(&applied.cib, &command);
-        assert!(again.answer.is_err(), "it was made for another version");
+        assert!(
+            again.answer.is_err(),
+            "the patch is for an older CIB version"
+        );
     }
 }

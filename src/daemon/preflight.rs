@@ -164,21 +164,21 @@ mod tests {
         assert_eq!(
             without_virtual_addresses(&all, |_| None),
             all,
-            "without a way there, nobody can tell"
+            "without a route, no address can be identified as virtual"
         );
     }
 
     #[test]
     fn reports_all_problems_at_once() {
         let busy = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let taken = busy.local_addr().expect("it has one");
+        let taken = busy.local_addr().expect("the socket is bound");
         let elsewhere: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
         let (exit, text) = check(
             &"localhost.localdomain".into(),
             &[taken, elsewhere],
             Some(wall_s() - 60),
         )
-        .expect_err("nothing of it can work");
+        .expect_err("every check fails");
         assert_eq!(exit, CrmExit::CONFIG);
         for part in [
             "hostnamectl",
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn rejects_clock_set_to_1970() {
-        let problem = check_clock(3600, None).expect("wrong");
+        let problem = check_clock(3600, None).expect("the clock is rejected");
         assert!(
             problem.contains("1970") && problem.contains("timedatectl"),
             "{problem}"

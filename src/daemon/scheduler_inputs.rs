@@ -205,13 +205,13 @@ mod tests {
 
     fn names(data: &Path) -> Vec<String> {
         let mut names: Vec<String> = std::fs::read_dir(scheduler_inputs::folder(data))
-            .expect("the folder is there")
+            .expect("the directory exists")
             .map(|entry| {
                 entry
                     .expect("an entry")
                     .file_name()
                     .into_string()
-                    .expect("text")
+                    .expect("the file name is UTF-8")
             })
             .collect();
         names.sort();
@@ -227,12 +227,14 @@ mod tests {
         };
         let mut one = archive();
         for epoch in 1..=2 {
-            one.save(scheduler_run(epoch, 3)).expect("it is written");
+            one.save(scheduler_run(epoch, 3))
+                .expect("the write succeeds");
         }
         // A restarted daemon continues the sequence.
         let mut two = archive();
         for epoch in 3..=4 {
-            two.save(scheduler_run(epoch, 3)).expect("it is written");
+            two.save(scheduler_run(epoch, 3))
+                .expect("the write succeeds");
         }
         let all = [
             "pe-input-0.bz2",
@@ -246,7 +248,8 @@ mod tests {
                 series: Series::Input,
                 number,
             };
-            let saved = scheduler_inputs::read(data.path(), name).expect("it is readable");
+            let saved =
+                scheduler_inputs::read(data.path(), name).expect("the saved input is readable");
             (saved.cib.get("epoch").map(str::to_owned), saved.transition)
         });
         let of = |epoch: i64| (Some(epoch.to_string()), Some(epoch));
@@ -254,7 +257,7 @@ mod tests {
         for name in all {
             let file = scheduler_inputs::folder(data.path()).join(name);
             let mode = std::fs::metadata(file)
-                .expect("it is there")
+                .expect("the file exists")
                 .permissions()
                 .mode();
             assert_eq!(mode & 0o777, 0o600, "{name}");
@@ -270,20 +273,24 @@ mod tests {
             last: None,
         };
         assert_eq!(
-            archive.save(scheduler_run(1, 0)).expect("nothing fails"),
+            archive.save(scheduler_run(1, 0)).expect("saving succeeds"),
             None
         );
         assert!(!scheduler_inputs::folder(data.path()).exists());
-        let first = archive.save(scheduler_run(1, -1)).expect("it is written");
-        let again = archive.save(scheduler_run(1, -1)).expect("nothing fails");
+        let first = archive
+            .save(scheduler_run(1, -1))
+            .expect("the write succeeds");
+        let again = archive.save(scheduler_run(1, -1)).expect("saving succeeds");
         assert_eq!(first, again);
         assert_eq!(names(data.path()), ["pe-input-0.bz2", "pe-input.last"]);
-        let other = archive.save(scheduler_run(2, -1)).expect("it is written");
+        let other = archive
+            .save(scheduler_run(2, -1))
+            .expect("the write succeeds");
         assert_ne!(first, other);
         // The same CIB may give a different outcome at another time.
         let mut later = scheduler_run(2, -1);
         later.outcome = 1;
-        assert_ne!(archive.save(later).expect("it is written"), other);
+        assert_ne!(archive.save(later).expect("the write succeeds"), other);
     }
 
     #[test]
@@ -296,9 +303,11 @@ mod tests {
         for epoch in 1..=5 {
             archive
                 .save(scheduler_run(epoch, -1))
-                .expect("it is written");
+                .expect("the write succeeds");
         }
-        let name = archive.save(scheduler_run(6, 2)).expect("it is written");
+        let name = archive
+            .save(scheduler_run(6, 2))
+            .expect("the write succeeds");
         assert_eq!(name.map(|name| name.number), Some(0));
     }
 
@@ -320,7 +329,7 @@ mod tests {
 
     #[test]
     fn saved_input_replays_to_the_same_graph() {
-        let cib = Cib::parse(CIB, &crate::xml::Limits::CIB).expect("it is XML");
+        let cib = Cib::parse(CIB, &crate::xml::Limits::CIB).expect("well-formed");
         for now_s in [1_000, 1_000_000] {
             let data = tempfile::tempdir().expect("a temporary folder");
             let outcome = crate::policy::schedule(cib.root(), &crate::policy::Input::at(now_s));
@@ -334,8 +343,8 @@ mod tests {
             scheduler_run.now_s = now_s;
             let name = archive
                 .save(scheduler_run)
-                .expect("it is written")
-                .expect("and kept");
+                .expect("the write succeeds")
+                .expect("the input is saved");
             let graph = data.path().join("graph.xml");
             let file = scheduler_inputs::file(data.path(), name);
             let args = [

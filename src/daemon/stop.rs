@@ -444,7 +444,7 @@ mod tests {
         assert_eq!(
             node.next_step(Mono(5_000), &isolated),
             ShutdownStep::Wait,
-            "a moment without"
+            "a brief gap between leases is tolerated"
         );
         assert_eq!(
             node.next_step(Mono(10_000), &isolated),

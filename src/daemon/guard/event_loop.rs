@@ -406,7 +406,7 @@ mod tests {
             let guard = scope.spawn(|| {
                 run(&socket, None, |calls| {
                     let names = calls.iter().map(|call| call.rsc.to_string());
-                    stopped.lock().expect("no panic while held").extend(names);
+                    stopped.lock().expect("lock is not poisoned").extend(names);
                     true
                 })
             });
@@ -414,19 +414,19 @@ mod tests {
             guard
                 .join()
                 .expect("no panic")
-                .expect("the directory is ours");
+                .expect("the guard can use the temporary directory");
         });
-        stopped.into_inner().expect("no panic while held")
+        stopped.into_inner().expect("lock is not poisoned")
     }
 
     #[test]
     fn stops_resources_registered_just_before_the_daemon_froze() {
         let stopped = run_guard(|dir| {
             let mut guard_client = GuardClient::for_process(0, dir);
-            until("the guard's answer", || guard_client.connect());
+            until("a connection to the guard", || guard_client.connect());
             guard_client
                 .lease(lease(Mono::now().plus(50).0))
-                .expect("it listens");
+                .expect("the guard is listening");
             assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
             assert!(guard_client.resource(&"db".into(), Some(&stop_invocation("db"))));
             assert!(guard_client.resource(&"db".into(), None));
@@ -443,7 +443,7 @@ mod tests {
         let mut guard_client = GuardClient::for_process(0, dir.path());
         assert!(
             !guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))),
-            "nobody is there yet"
+            "no guard is running yet"
         );
         let socket = super::super::socket_of(dir.path());
         let stopped = Mutex::new(0);
@@ -454,14 +454,14 @@ mod tests {
                     true
                 })
             });
-            until("the guard's answer", || guard_client.connect());
+            until("a connection to the guard", || guard_client.connect());
             guard_client
                 .lease(lease(Mono::now().plus(20).0))
-                .expect("it listens");
+                .expect("the guard is listening");
             guard
                 .join()
                 .expect("no panic")
-                .expect("the directory is ours");
+                .expect("the guard can use the temporary directory");
         });
         assert_eq!(stopped.into_inner().unwrap(), 1);
     }
@@ -471,16 +471,20 @@ mod tests {
         let stopped = run_guard(|dir| {
             let socket = super::super::socket_of(dir);
             until("the guard", || UnixStream::connect(&socket).is_ok());
-            let mut daemon = UnixStream::connect(&socket).expect("it listens");
+            let mut daemon = UnixStream::connect(&socket).expect("the guard is listening");
             let limit = Some(Duration::from_secs(10));
             daemon.set_read_timeout(limit).expect("a socket");
             let messages = "{\"Sing\":\"loud\"}\n?{\"Sing\":\"loud\"}\n?\"Health\"\n\"Bye\"\n";
-            daemon.write_all(messages.as_bytes()).expect("it reads");
+            daemon
+                .write_all(messages.as_bytes())
+                .expect("the guard reads the messages");
             let mut responses = String::new();
-            daemon.read_to_string(&mut responses).expect("it answers");
+            daemon
+                .read_to_string(&mut responses)
+                .expect("the guard responds");
             assert_eq!(
                 responses, "\nnull\n",
-                "one to each question, none to the rest"
+                "each request gets one response, and other messages get none"
             );
         });
         assert_eq!(stopped, [""; 0]);
@@ -490,7 +494,8 @@ mod tests {
     fn nowayout_watchdog_gets_keepalives_after_the_daemon_exits() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let device = dir.path().join("dog");
-        std::fs::write(device.with_extension("nowayout"), "").expect("ours");
+        std::fs::write(device.with_extension("nowayout"), "")
+            .expect("the temporary file is writable");
         let settings = WatchdogSettings {
             device: device.clone(),
             timeout_ms: 400,
@@ -500,14 +505,14 @@ mod tests {
         // This guard never exits.
         std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
         let mut guard_client = GuardClient::for_process(0, dir.path());
-        until("the guard's answer", || guard_client.connect());
+        until("a connection to the guard", || guard_client.connect());
         guard_client.bye();
-        let read_device = || std::fs::read_to_string(&device).expect("it is there");
+        let read_device = || std::fs::read_to_string(&device).expect("the file exists");
         let left = read_device();
-        until("food", || read_device() != left);
+        until("a keepalive", || read_device() != left);
         assert!(!read_device().contains("closed"));
         let mut next = GuardClient::for_process(0, dir.path());
-        until("an answer for the next daemon", || next.connect());
+        until("a connection from the next daemon", || next.connect());
     }
 
     /// Leases keep arriving during shutdown. An error would make the daemon start another, useless
@@ -516,10 +521,12 @@ mod tests {
     fn missing_guard_is_not_an_error_after_sign_off() {
         let stopped = run_guard(|dir| {
             let mut guard_client = GuardClient::for_process(0, dir);
-            until("the guard's answer", || guard_client.connect());
+            until("a connection to the guard", || guard_client.connect());
             guard_client.bye();
-            until("the guard's end", || !super::super::is_alive(dir));
-            guard_client.lease(lease(1)).expect("nobody is missed");
+            until("the guard's exit", || !super::super::is_alive(dir));
+            guard_client
+                .lease(lease(1))
+                .expect("a missing guard is not an error");
             assert!(!guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
         });
         assert_eq!(stopped, [""; 0]);
@@ -528,9 +535,10 @@ mod tests {
     #[test]
     fn unread_socket_does_not_count_as_a_guard() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let _ended = UnixListener::bind(super::super::socket_of(dir.path())).expect("ours");
+        let _ended = UnixListener::bind(super::super::socket_of(dir.path()))
+            .expect("the temporary file is writable");
         let mut guard_client = GuardClient::for_process(0, dir.path());
-        assert!(!guard_client.connect(), "nobody has answered");
+        assert!(!guard_client.connect(), "no guard acknowledged the hello");
         assert!(!guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
     }
 
@@ -541,7 +549,7 @@ mod tests {
         let order = Mutex::new(Vec::new());
         let record = |what: &'static str| order.lock().unwrap().push(what);
         let is_guard_alive = || super::super::is_alive(dir.path());
-        assert!(!is_guard_alive(), "none was started yet");
+        assert!(!is_guard_alive(), "no guard was started yet");
         std::thread::scope(|scope| {
             let first = scope.spawn(|| {
                 run(&socket, None, |_| {
@@ -551,13 +559,18 @@ mod tests {
                 })
             });
             let mut guard_client = GuardClient::for_process(0, dir.path());
-            until("the first guard's answer", || guard_client.connect());
-            guard_client.lease(lease(1)).expect("it listens");
+            until("a connection to the first guard", || guard_client.connect());
+            guard_client
+                .lease(lease(1))
+                .expect("the guard is listening");
             guard_client.resource(&"vip".into(), Some(&stop_invocation("vip")));
-            until("the first guard's end of listening", || {
+            until("the closing of the first guard's socket", || {
                 !UnixStream::connect(&socket).is_ok()
             });
-            assert!(is_guard_alive(), "it does not listen, and is at work");
+            assert!(
+                is_guard_alive(),
+                "a guard that is stopping resources counts as alive"
+            );
             let second = scope.spawn(|| {
                 run(&socket, None, |_| {
                     record("stopped again");
@@ -565,11 +578,17 @@ mod tests {
                 })
             });
             let mut new_client = GuardClient::for_process(0, dir.path());
-            until("the second guard's answer", || new_client.connect());
+            until("a connection to the second guard", || new_client.connect());
             record("connected");
             new_client.bye();
-            first.join().unwrap().expect("the directory is ours");
-            second.join().unwrap().expect("the directory is ours");
+            first
+                .join()
+                .unwrap()
+                .expect("the guard can use the temporary directory");
+            second
+                .join()
+                .unwrap()
+                .expect("the guard can use the temporary directory");
         });
         assert_eq!(order.into_inner().unwrap(), ["stopped", "connected"]);
     }
@@ -599,21 +618,26 @@ mod tests {
         std::thread::scope(|scope| {
             let guard = scope.spawn(|| run(&socket, Some(&settings), |_| true));
             let mut guard_client = GuardClient::for_process(0, dir.path());
-            until("the guard's answer", || guard_client.connect());
-            let status = guard_client.watchdog().expect("this node has one");
+            until("a connection to the guard", || guard_client.connect());
+            let status = guard_client.watchdog().expect("the node has a watchdog");
             assert_eq!((status.timeout_ms, status.why), (1_000, None));
             assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
             for _ in 0..15 {
                 let until = Mono::now().plus(600);
-                guard_client.lease(lease(until.0)).expect("it listens");
+                guard_client
+                    .lease(lease(until.0))
+                    .expect("the guard is listening");
                 std::thread::sleep(Duration::from_millis(100));
                 assert!(!is_reset(&settings.device));
             }
             assert!(guard_client.resource(&"vip".into(), None));
             guard_client.bye();
-            guard.join().unwrap().expect("the directory is ours");
+            guard
+                .join()
+                .unwrap()
+                .expect("the guard can use the temporary directory");
         });
-        let text = std::fs::read_to_string(&settings.device).expect("it is there");
+        let text = std::fs::read_to_string(&settings.device).expect("the file exists");
         assert_eq!(text, "closed\n");
     }
 
@@ -630,10 +654,10 @@ mod tests {
         let (socket_path, device) = (socket.clone(), settings.device.clone());
         std::thread::spawn(move || run(&socket_path, Some(&settings), |_| false));
         let mut guard_client = GuardClient::for_process(0, dir.path());
-        until("the guard's answer", || guard_client.connect());
+        until("a connection to the guard", || guard_client.connect());
         guard_client
             .lease(lease(Mono::now().plus(300).0))
-            .expect("it listens");
+            .expect("the guard is listening");
         assert!(guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))));
         assert!(!is_reset(&device));
         until("the reset", || is_reset(&device));

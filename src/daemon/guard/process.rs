@@ -84,7 +84,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let config = match NodeConfig::load(&paths) {
         Ok(config) => config,
         Err(e) => {
-            tracing::error!("{e}");
+            tracing::error!("the guard failed to load the node configuration: {e}");
             return ExitCode::from(CrmExit::CONFIG.0.try_into().unwrap_or(1));
         }
     };

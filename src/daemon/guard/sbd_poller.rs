@@ -165,7 +165,10 @@ impl SlotPoller {
                 let marked =
                     std::fs::read(BOOT_ID_PATH).and_then(|boot| files::replace(&marker, &boot));
                 if let Err(e) = marked {
-                    tracing::warn!("{}: {e}", marker.display());
+                    tracing::warn!(
+                        "failed to write the SBD marker file {}: {e}",
+                        marker.display()
+                    );
                 }
             }
             let reading = SlotReading {
@@ -218,7 +221,7 @@ mod tests {
     /// thread is leaked.
     fn set_up_node(dir: &Path) -> (WatchdogSettings, Disk) {
         let path = dir.join("disk");
-        std::fs::write(&path, vec![0; 1 << 20]).expect("ours");
+        std::fs::write(&path, vec![0; 1 << 20]).expect("the temporary file is writable");
         let header = Header {
             uuid: Some(uuid::Uuid::from_u128(7)),
             slots: 3,
@@ -227,8 +230,8 @@ mod tests {
             msgwait_s: 2,
             ..Header::default()
         };
-        Disk::create(&path, header).expect("ours");
-        let disk = Disk::open(&path, true).expect("it was made");
+        Disk::create(&path, header).expect("the temporary file is writable");
+        let disk = Disk::open(&path, true).expect("the disk was initialized");
         let settings = WatchdogSettings {
             device: dir.join("dog"),
             timeout_ms: 1_000,
@@ -245,7 +248,7 @@ mod tests {
         let (socket, settings) = (socket_of(dir), settings.clone());
         std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
         let mut guard_client = GuardClient::for_process(0, dir);
-        until("the guard's answer", || guard_client.connect());
+        until("a connection to the guard", || guard_client.connect());
         guard_client
     }
 
@@ -259,26 +262,34 @@ mod tests {
     fn poison_pill_fences_the_node_unless_it_predates_the_boot() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (settings, mut disk) = set_up_node(dir.path());
-        let slot = disk.slot_of("h1").expect("there is room");
-        disk.order(slot, Message::Reset, "h2").expect("ours");
+        let slot = disk.slot_of("h1").expect("a slot is free");
+        disk.order(slot, Message::Reset, "h2")
+            .expect("the temporary file is writable");
         let guard_client = start(dir.path(), &settings);
         until("an empty slot", || {
-            disk.orders(slot, "h1").expect("it is there").message == Ok(Message::Clear)
+            disk.orders(slot, "h1").expect("the file exists").message == Ok(Message::Clear)
         });
-        until("its word that it obeys", || is_fenceable(&guard_client));
-        let read_device = || std::fs::read_to_string(&settings.device).expect("it is there");
+        until("the guard's report that the node is fenceable", || {
+            is_fenceable(&guard_client)
+        });
+        let read_device = || std::fs::read_to_string(&settings.device).expect("the file exists");
         assert!(
             read_device().starts_with("timeout_ms=1000 "),
             "{}",
             read_device()
         );
-        disk.order(slot, Message::Off, "h2").expect("ours");
-        until("the end", || {
+        disk.order(slot, Message::Off, "h2")
+            .expect("the temporary file is writable");
+        until("the power-off", || {
             read_device().starts_with("timeout_ms=0 ") && read_device().contains("Off")
         });
         let last_keepalive = read_device();
         std::thread::sleep(Duration::from_millis(600));
-        assert_eq!(read_device(), last_keepalive, "nobody feeds it any more");
+        assert_eq!(
+            read_device(),
+            last_keepalive,
+            "the watchdog gets no more keepalives"
+        );
     }
 
     #[test]
@@ -286,9 +297,12 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (settings, _) = set_up_node(dir.path());
         let mut guard_client = start(dir.path(), &settings);
-        until("its word that it obeys", || is_fenceable(&guard_client));
-        std::fs::write(&settings.slots.devices[0], vec![0; 1 << 20]).expect("ours");
-        let read_device = || std::fs::read_to_string(&settings.device).expect("it is there");
+        until("the guard's report that the node is fenceable", || {
+            is_fenceable(&guard_client)
+        });
+        std::fs::write(&settings.slots.devices[0], vec![0; 1 << 20])
+            .expect("the temporary file is writable");
+        let read_device = || std::fs::read_to_string(&settings.device).expect("the file exists");
         let gets_keepalives = || {
             let before = read_device();
             std::thread::sleep(Duration::from_millis(600));
@@ -302,19 +316,19 @@ mod tests {
                 keep: false,
                 heard: now.0,
             };
-            guard_client.lease(lease).expect("it listens");
+            guard_client.lease(lease).expect("the guard is listening");
             std::thread::sleep(Duration::from_millis(100));
         }
         assert!(
             !is_fenceable(&guard_client),
-            "its peers know that it reads nothing"
+            "a node that cannot read its disk reports that it is not fenceable"
         );
         let before = read_device();
-        until("food", || {
+        until("a keepalive", || {
             read_device() != before || guard_client.watchdog().is_none()
         });
         // The lease is still valid, but no majority hears from the node.
-        until("the end of food", || !gets_keepalives());
+        until("the end of the keepalives", || !gets_keepalives());
         assert!(!read_device().contains("closed"), "{}", read_device());
     }
 

@@ -257,7 +257,8 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             let agent = root.join("ocf/resource.d/test/service");
             std::fs::create_dir_all(agent.parent().expect("a path")).expect("writable");
             std::fs::write(&agent, AGENT).expect("writable");
-            std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).expect("ours");
+            std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755))
+                .expect("the temporary file is writable");
             let name = NodeName::from(format!("guard-{}", root.display()));
             let agent_env = AgentEnvironment {
                 ocf_root: root.join("ocf"),

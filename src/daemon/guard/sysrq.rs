@@ -74,10 +74,10 @@ mod tests {
     /// The keys that a temporary file receives in place of the trigger.
     fn keys(how: SelfFenceAction, count: usize) -> String {
         let file = tempfile::NamedTempFile::new().expect("a temporary file");
-        let sysrq = Sysrq(file.reopen().expect("it exists"));
+        let sysrq = Sysrq(file.reopen().expect("the file exists"));
         sysrq.self_fence(how, Duration::from_millis(10));
         for _ in 0..10_000 {
-            let keys = std::fs::read_to_string(file.path()).expect("it exists");
+            let keys = std::fs::read_to_string(file.path()).expect("the file exists");
             if keys.len() >= count {
                 return keys;
             }

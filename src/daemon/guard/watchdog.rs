@@ -539,7 +539,7 @@ mod tests {
             timeout_ms: 2_000,
             ..WatchdogSettings::default()
         };
-        let text = || std::fs::read_to_string(&settings.device).expect("it is there");
+        let text = || std::fs::read_to_string(&settings.device).expect("the file exists");
         let mut watchdog = Watchdog::arm(&settings, Mono(1_000));
         assert_eq!(text(), "timeout_ms=2000 fed_at=1000\n");
         watchdog.feed_if_due(Mono(1_499));

@@ -404,7 +404,7 @@ mod tests {
             task: name.into(),
             recurring,
             stamp: CommandStamp {
-                action: i64::try_from(run).expect("small"),
+                action: i64::try_from(run).expect("the run ID fits in i64"),
                 ..CommandStamp::default()
             },
             target: Ok(target()),

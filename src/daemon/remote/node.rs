@@ -376,7 +376,7 @@ impl Driver {
             Effect::Authkey(text) => {
                 // Without the file the start fails with an error that names it.
                 if let Err(e) = rpc::keep_authkey(Path::new(AUTHKEY), &text) {
-                    tracing::error!("{e}");
+                    tracing::error!("failed to update the authkey for containers: {e}");
                 }
             }
             Effect::Trust(pems) => {

@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(
             effects[0],
             Effect::PersistStamp(stamp(1)),
-            "before it is obeyed"
+            "the stamp is persisted before the connection is accepted"
         );
         let pending = samples::pending(42);
         step(&mut session, Event::Reported(vec![pending]));
@@ -327,7 +327,11 @@ mod tests {
             reports.collect()
         };
         let first = step(&mut session, hello(1, 1));
-        assert_eq!(sent_batches(first), [(3, 3)], "all in one word");
+        assert_eq!(
+            sent_batches(first),
+            [(3, 3)],
+            "the backlog is sent as one message"
+        );
         step(
             &mut session,
             Event::Message(ConnectionId(1), ToRemote::Taken(1)),
@@ -343,7 +347,7 @@ mod tests {
         assert_eq!(
             step(&mut session, Event::Stop),
             [Effect::Exit],
-            "nobody to ask"
+            "without a connection the node exits immediately"
         );
         step(&mut session, hello(1, 1));
         let expected = [Effect::Send(ConnectionId(1), FromRemote::Leaving)];

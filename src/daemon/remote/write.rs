@@ -308,18 +308,20 @@ mod tests {
 
     fn connect(cib: &Cib, transition: i64, incarnation: u64) -> Cib {
         let host = NodeName::from("h");
-        let commands =
-            connect_commands(cib, &node(), &host, stamp(transition), incarnation).expect("newer");
+        let commands = connect_commands(cib, &node(), &host, stamp(transition), incarnation)
+            .expect("the stamp is the newest");
         let applied = apply(cib, &Command::transaction(commands));
-        applied.answer.expect("taken");
+        applied.answer.expect("the CIB accepts the write");
         applied.cib
     }
 
     fn result(cib: &Cib, transition: i64, report: Report) -> (Cib, bool) {
         let mut waiting = VecDeque::from([report]);
-        let batch =
-            ReportBatch::take_next_for(&mut waiting, &status_location(&node())).expect("one");
-        let command = batch.command(cib, None).expect("for the CIB");
+        let batch = ReportBatch::take_next_for(&mut waiting, &status_location(&node()))
+            .expect("one batch is queued");
+        let command = batch
+            .command(cib, None)
+            .expect("the batch needs a CIB write");
         let parts = vec![
             require_current_connection(&node(), stamp(transition)),
             command,
@@ -341,7 +343,10 @@ mod tests {
         let second = connect(&first, 2, 7);
         let history =
             |cib: &Cib| find_node_state(cib, &node()).and_then(|s| s.child("lrm").cloned());
-        assert!(history(&second).is_some(), "the same life: it still counts");
+        assert!(
+            history(&second).is_some(),
+            "the history of the same incarnation is kept"
+        );
         let (same, accepted) = result(&second, 1, samples::result("a_stop_0", 0));
         assert!(!accepted);
         assert_eq!(same.root(), second.root());
@@ -366,12 +371,16 @@ mod tests {
         let first = connect(&Cib::empty(), 1, 7);
         let (first, _) = result(&first, 1, samples::result("a_start_0", 0));
         let second = connect(&first, 2, 8);
-        let state = find_node_state(&second, &node()).expect("there");
+        let state = find_node_state(&second, &node()).expect("the entry exists");
         assert!(state.child("lrm").is_none());
         assert_eq!(state.get("remote_node"), Some("true"));
         assert_eq!(state.get(PROBE_ALL), Some("true"));
-        let first = find_node_state(&first, &node()).expect("there");
-        assert_eq!(first.get(PROBE_ALL), None, "its first life");
+        let first = find_node_state(&first, &node()).expect("the entry exists");
+        assert_eq!(
+            first.get(PROBE_ALL),
+            None,
+            "the first incarnation needs no forced probe"
+        );
     }
 
     #[test]
@@ -387,7 +396,7 @@ mod tests {
     fn closed_connection_has_no_host() {
         let cib = connect(&Cib::empty(), 1, 7);
         let left = apply(&cib, &disconnect_command(&node(), stamp(1)));
-        left.answer.expect("taken");
+        left.answer.expect("the CIB accepts the write");
         assert_eq!(host_of(&left.cib, &node()), None);
     }
 }

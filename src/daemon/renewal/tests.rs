@@ -94,7 +94,11 @@ impl World {
     }
 
     fn write(&mut self, change: KeyChange) {
-        let mut state = self.states.last().expect("the beginning").clone();
+        let mut state = self
+            .states
+            .last()
+            .expect("the initial state exists")
+            .clone();
         // The entry is in the log even if it is rejected.
         let _ = state.apply_cluster_change(&ClusterChange::Keys(change.clone()));
         self.log.push(change);
@@ -105,7 +109,7 @@ impl World {
     fn step(&mut self, id: NodeId) {
         let behind = self.states.len() - 1 - self.nodes[&id].applied;
         let steps = self.random_below(behind as u64 + 1) as usize;
-        self.nodes.get_mut(&id).expect("there").applied += steps;
+        self.nodes.get_mut(&id).expect("the entry exists").applied += steps;
         let node = &self.nodes[&id];
         let state = self.states[node.applied].clone();
         let is_leader = id == NodeId(1);
@@ -126,7 +130,7 @@ impl World {
         let chosen = self.random_below(count) as usize;
         match due[chosen].clone() {
             RenewalStep::Trust(all) => {
-                let disk = &mut self.nodes.get_mut(&id).expect("there").disk;
+                let disk = &mut self.nodes.get_mut(&id).expect("the entry exists").disk;
                 disk.trusted = all.iter().map(|it| it.fingerprint.clone()).collect();
                 disk.keys.retain(|key| disk.trusted.contains(key));
                 let trusted = disk.trusted.clone();
@@ -141,7 +145,7 @@ impl World {
                 if holder {
                     let mut disk = self.nodes[&id].disk.clone();
                     self.sign(id, &mut disk, &authority);
-                    let node = self.nodes.get_mut(&id).expect("there");
+                    let node = self.nodes.get_mut(&id).expect("the entry exists");
                     node.presented.push(disk.certificate.clone());
                     node.disk = disk;
                     node.is_requested = false;
@@ -160,7 +164,7 @@ impl World {
                     .values()
                     .any(|it| it.disk.keys.contains(&authority));
                 if holder {
-                    let disk = &mut self.nodes.get_mut(&id).expect("there").disk;
+                    let disk = &mut self.nodes.get_mut(&id).expect("the entry exists").disk;
                     disk.keys.insert(authority);
                 }
             }
@@ -168,7 +172,7 @@ impl World {
     }
 
     fn settle(&mut self, id: NodeId) {
-        let node = self.nodes.get_mut(&id).expect("there");
+        let node = self.nodes.get_mut(&id).expect("the entry exists");
         node.presented = vec![node.disk.certificate.clone()];
     }
 
@@ -182,12 +186,12 @@ impl World {
                     let issuer = &self.issuers[&certificate.key];
                     assert!(
                         other.disk.trusted.contains(issuer),
-                        "seed {seed}: {to} does not believe {issuer}, which signed what {from} shows"
+                        "seed {seed}: {to} does not trust CA {issuer}, which signed a certificate of {from}"
                     );
                     let floor = credentials.get(from).map_or(0, |it| it.generation);
                     assert!(
                         certificate.generation >= floor,
-                        "seed {seed}: {to} refuses generation {} of {from}",
+                        "seed {seed}: {to} rejects certificate generation {} of {from}",
                         certificate.generation
                     );
                 }
@@ -208,7 +212,7 @@ impl World {
 
     fn is_settled(&self) -> bool {
         self.nodes.iter().all(|(id, node)| {
-            let newest = self.states.last().expect("the beginning");
+            let newest = self.states.last().expect("the initial state exists");
             let due = due_steps(
                 *id,
                 &node.disk,
@@ -229,7 +233,7 @@ impl World {
             }
             self.run(seed, 10);
         }
-        panic!("seed {seed}: it never settles");
+        panic!("seed {seed}: renewal did not converge");
     }
 }
 
@@ -242,7 +246,7 @@ fn ca_rotation_keeps_nodes_connected_and_completes_despite_crashes() {
             world
                 .nodes
                 .get_mut(&NodeId(1))
-                .expect("there")
+                .expect("the entry exists")
                 .disk
                 .keys
                 .insert(authority.into());
@@ -254,7 +258,11 @@ fn ca_rotation_keeps_nodes_connected_and_completes_despite_crashes() {
                 present: record(before),
                 new: record(authority),
             });
-            world.nodes.get_mut(&NodeId(2)).expect("there").is_requested = true;
+            world
+                .nodes
+                .get_mut(&NodeId(2))
+                .expect("the entry exists")
+                .is_requested = true;
             world.run_until_settled(seed);
             for (id, node) in &world.nodes {
                 assert_eq!(node.disk.issuer.as_deref(), Some(authority), "{id}");
@@ -286,12 +294,16 @@ fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
             .zip(&before)
             .all(|(after, before)| *after == before + 1)
     );
-    let credentials = &world.states.last().expect("the beginning").credentials;
+    let credentials = &world
+        .states
+        .last()
+        .expect("the initial state exists")
+        .credentials;
     let credentials: Vec<u64> = credentials.values().map(|it| it.generation).collect();
-    assert_eq!(credentials, after, "the ones before are refused");
+    assert_eq!(credentials, after, "earlier certificates are rejected");
     // Certificates are not renewed if the lifetime is unlimited.
     let own = world.nodes[&NodeId(1)].disk.clone();
-    let state = world.states.last().expect("the beginning");
+    let state = world.states.last().expect("the initial state exists");
     assert_eq!(
         due_steps(NodeId(1), &own, state, true, false, i64::MAX / 2, 0),
         []
@@ -305,15 +317,25 @@ fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
         until_s,
     };
     let mut world = World::new(1);
-    let state = world.states.last().expect("the beginning").clone();
+    let state = world
+        .states
+        .last()
+        .expect("the initial state exists")
+        .clone();
     let due = |certificate: &RemoteCertificateInfo, state: &State| {
         remote_is_due(certificate, state, 0, 90)
     };
-    assert!(!due(&certificate("a", 31 * DAY_S), &state), "one authority");
-    assert!(due(&certificate("a", 29 * DAY_S), &state), "it ends");
+    assert!(
+        !due(&certificate("a", 31 * DAY_S), &state),
+        "the CA is unchanged and expiry is far off"
+    );
+    assert!(
+        due(&certificate("a", 29 * DAY_S), &state),
+        "the certificate expires soon"
+    );
     assert!(
         !remote_is_due(&certificate("a", DAY_S), &state, 0, 0),
-        "certificates that do not end are wanted"
+        "an unlimited lifetime disables renewal"
     );
     let record = |name: &str| AuthorityRecord {
         fingerprint: name.to_owned(),
@@ -323,20 +345,28 @@ fn remote_certificate_is_renewed_before_expiry_and_after_ca_change() {
         present: record("a"),
         new: record("b"),
     });
-    let adding = world.states.last().expect("written").clone();
+    let adding = world
+        .states
+        .last()
+        .expect("the change is in the log")
+        .clone();
     assert!(
         !due(&certificate("a", 90 * DAY_S), &adding),
-        "not all trust it"
+        "not all members trust the new CA yet"
     );
     assert!(
         !due(&certificate("b", 90 * DAY_S), &adding),
-        "it is the newest"
+        "the newest CA signed it"
     );
     for id in (1..=3).map(NodeId) {
         let authorities = ["a".to_owned(), "b".to_owned()].into();
         world.write(KeyChange::Trusts { id, authorities });
     }
-    let all_trust = world.states.last().expect("written").clone();
+    let all_trust = world
+        .states
+        .last()
+        .expect("the change is in the log")
+        .clone();
     assert!(due(&certificate("a", 90 * DAY_S), &all_trust));
     assert!(!due(&certificate("b", 90 * DAY_S), &all_trust));
 }

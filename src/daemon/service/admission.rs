@@ -290,8 +290,12 @@ mod tests {
         let other = rewrite_for_admission(&cib, &running, command, SchemaStrictness::Lenient)
             .map_err(|(_, why)| why)?;
         let applied = cib::apply(&cib, other.as_ref().unwrap_or(command));
-        applied.answer.expect("it may be written");
-        Ok(applied.cib.section("nodes").expect("there").to_string())
+        applied.answer.expect("the admitted write applies");
+        Ok(applied
+            .cib
+            .section("nodes")
+            .expect("the entry exists")
+            .to_string())
     }
 
     fn whole(nodes: &str) -> Element {
@@ -304,30 +308,35 @@ mod tests {
     fn only_a_cleanly_stopped_member_may_lose_its_node_entry() {
         let delete = |id: &str| Command::delete("nodes", Element::new("node").with("id", id));
         for (id, name) in [("1", "a"), ("2", "b")] {
-            let why = after(&delete(id)).expect_err("it is a member");
+            let why = after(&delete(id)).expect_err("a member's entry cannot be deleted");
             assert!(why.contains(&format!("`{name}` is a member")), "{why}");
             assert!(why.contains(&format!("crm cluster remove {name}")), "{why}");
         }
-        assert!(!after(&delete("3")).expect("it has left").contains("\"c\""));
+        assert!(
+            !after(&delete("3"))
+                .expect("a cleanly stopped member's entry can be deleted")
+                .contains("\"c\"")
+        );
         let all = Command::delete_xpath("//nodes/node[@uname='a']");
-        after(&all).expect_err("by a path, too");
+        after(&all).expect_err("deletion by XPath is rejected too");
         let renamed = Element::new("node").with("id", "1").with("uname", "z");
-        let why = after(&Command::modify("nodes", renamed)).expect_err("it is called a");
+        let why =
+            after(&Command::modify("nodes", renamed)).expect_err("a member cannot be renamed");
         assert!(why.contains("would be called `z`"), "{why}");
         let twice = Element::new("node").with("id", "1084").with("uname", "a");
-        after(&Command::create("nodes", twice)).expect_err("there is an a");
+        after(&Command::create("nodes", twice)).expect_err("a member's name cannot be used twice");
         let attribute = Element::new("node")
             .with("id", "1")
             .with_child(Element::new("instance_attributes").with("id", "nodes-1"));
-        after(&Command::modify("nodes", attribute)).expect("it stays what it is");
+        after(&Command::modify("nodes", attribute)).expect("adding attributes is allowed");
         let new = Element::new("node").with("id", "d").with("uname", "d");
-        after(&Command::create("nodes", new)).expect("it may join later");
+        after(&Command::create("nodes", new)).expect("an entry for a future member is allowed");
     }
 
     #[test]
     fn foreign_configuration_gets_the_nodes_of_this_cluster() {
         let (cib, _) = cluster();
-        let own = cib.section("nodes").expect("there").to_string();
+        let own = cib.section("nodes").expect("the entry exists").to_string();
         for nodes in [
             "<nodes/>",
             r#"<nodes><node id="1" uname="a" type="normal"/><node id="2" uname="b" type="normal"/></nodes>"#,
@@ -358,12 +367,15 @@ mod tests {
         command.flags.digest = Some("another".into());
         let sent = command.clone();
         upgrade_schema(&mut command);
-        assert_eq!(command, sent, "who applies it refuses it");
+        assert_eq!(
+            command, sent,
+            "input with a wrong digest is left unchanged, to be rejected when applied"
+        );
         command.flags.digest = sent.input.as_ref().map(xml::digest::v2);
         let mut whole = Command::transaction(vec![command]);
         upgrade_schema(&mut whole);
         let Op::CommitTransaction(parts) = whole.op else {
-            unreachable!("it was one");
+            unreachable!("the command is a transaction");
         };
         let text = parts[0].input.as_ref().expect("a CIB").to_string();
         assert!(
@@ -413,15 +425,16 @@ mod tests {
         let late = db(r#"<op id="o" name="monitor" interval="10s" timeout="bad"/>"#);
         assert_eq!(validate_whole_cib(&late, SchemaStrictness::Lenient), Ok(()));
         let why = validate_whole_cib(&late, SchemaStrictness::Exact)
-            .expect_err("older members refuse it");
+            .expect_err("members of an earlier release reject it");
         assert!(
             why.0 == CrmExit::CONFIG && why.1.contains("timeout is `bad`"),
             "{why:?}"
         );
         let nameless = db(r#"<op id="o" interval="10s"/>"#);
-        validate_whole_cib(&nameless, SchemaStrictness::Lenient).expect_err("it has no name");
+        validate_whole_cib(&nameless, SchemaStrictness::Lenient)
+            .expect_err("the operation has no name");
         let all = Command::transaction(vec![late, nameless]);
-        validate_whole_cib(&all, SchemaStrictness::Lenient).expect_err("it ends with a wrong one");
+        validate_whole_cib(&all, SchemaStrictness::Lenient).expect_err("the last part is invalid");
         // Obsolete syntax from shells older than the schema is converted.
         let master = with(
             r#"<master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master>"#,
@@ -435,7 +448,7 @@ mod tests {
     #[test]
     fn write_that_excludes_no_member_is_unchanged() {
         let (cib, running) = cluster();
-        let nodes = cib.section("nodes").expect("there").to_string();
+        let nodes = cib.section("nodes").expect("the entry exists").to_string();
         let mut command = Command::new(Op::Replace, Target::Whole, Some(whole(&nodes)));
         assert_eq!(
             rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient),
@@ -445,8 +458,8 @@ mod tests {
         command.input = Some(whole("<nodes/>"));
         command.flags.dry_run = true;
         let other = rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient)
-            .expect("it may")
-            .expect("another one");
+            .expect("the write is admitted")
+            .expect("the write is rewritten");
         assert!(other.flags.dry_run);
         assert!(cib::apply(&cib, &other).preview.is_some());
         assert!(!may_touch_nodes(&Command::modify(

@@ -138,15 +138,15 @@ mod tests {
         assert_eq!(
             none,
             NodeInputsResponse::Listed(Vec::new()),
-            "never a coordinator"
+            "a node that was never the coordinator has no inputs"
         );
         std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
-        let packed =
-            scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000)
+            .expect("compressing in memory succeeds");
         for name in ["pe-input-1", "pe-input-2"] {
             let name = scheduler_inputs::InputName::parse(name).expect("a name");
             std::fs::write(scheduler_inputs::file(data.path(), name), &packed)
-                .expect("it is written");
+                .expect("the write succeeds");
         }
         let NodeInputsResponse::Listed(found) = handle_request(data.path(), list(1)).await else {
             panic!("a list")

@@ -144,7 +144,7 @@ impl World {
         if alone && !self.checks.agents_failed {
             let now = self.now;
             self.checks.record_violation(format!(
-                "S9: vip is started on h{} at {now}, and web does not run there",
+                "S9: vip was started on h{} at {now}, but web is not running there",
                 n + 1
             ));
         }
@@ -168,7 +168,7 @@ impl World {
             .insert((n, done.call_id), what.clone());
         if let Some(before) = before.filter(|before| *before != what) {
             self.checks.record_violation(format!(
-                "S10: h{} reports {what} as number {}, which was {before}",
+                "S10: h{} reports {what} with call ID {}, which already belongs to {before}",
                 n + 1,
                 done.call_id
             ));
@@ -179,7 +179,7 @@ impl World {
             .insert((n, incarnation, what.clone()), done.call_id);
         if let Some(before) = before.filter(|before| *before != done.call_id) {
             self.checks.record_violation(format!(
-                "S10: h{} has carried out {what} twice, as {before} and {}",
+                "S10: h{} executed {what} twice, with call IDs {before} and {}",
                 n + 1,
                 done.call_id
             ));
@@ -198,7 +198,7 @@ impl World {
             && (rsc != super::scenario::INDEPENDENT_ADDRESS || self.scenario.fencing)
         {
             self.checks.record_violation(format!(
-                "S3: {rsc} is started on h{} at {now}, but h{} lost power with it and its loss is not proven",
+                "S3: {rsc} is started on h{} at {now}, but it was active on h{}, whose loss is not proven",
                 n + 1,
                 of + 1
             ));
@@ -225,7 +225,7 @@ impl World {
         };
         if now > self.lease_expiry(majority_at) + SLACK_MS {
             self.checks.record_violation(format!(
-                "S8: h{} begins {task} {rsc} at {now}, but is without a majority since {majority_at}",
+                "S8: h{} begins {task} {rsc} at {now}, but has had no majority since {majority_at}",
                 n + 1
             ));
         }
@@ -285,7 +285,7 @@ impl World {
             let took = self.now - *since;
             self.counters.recovery_ms = Some(took);
             if self.scenario.more > 0 && took > LARGE_RECOVERY_LIMIT_MS {
-                let what = format!("L3: what a lost node ran runs elsewhere only after {took} ms");
+                let what = format!("L3: recovering the resources of a lost node took {took} ms");
                 self.checks.record_violation(what);
             }
         }
@@ -371,7 +371,7 @@ impl World {
                 && let Some(rsc) = self.checks.active_resources(n).into_iter().find(is_overdue)
             {
                 self.checks.record_violation(format!(
-                    "S12: h{} still runs {rsc} at {}, but is without a majority since {}",
+                    "S12: h{} still runs {rsc} at {}, but has had no majority since {}",
                     n + 1,
                     self.now,
                     self.nodes[n].majority_at
@@ -477,7 +477,7 @@ impl World {
         let same = first.0 == have.0 && first.1.root() == have.1.root();
         if !same {
             let what = format!(
-                "S6: h{} has another document than others at index {at}: {} of term {term}, not {} of term {}",
+                "S6: h{} has a different CIB than other nodes at index {at}: {} of term {term}, not {} of term {}",
                 n + 1,
                 have.1.version(),
                 first.1.version(),
@@ -509,14 +509,15 @@ impl World {
     pub(super) fn check_graph(&mut self, cib: &Cib, input: &policy::Input, graph: &Graph) {
         let violation = graph::check(graph, cib.configuration());
         if let Some(violation) = violation.iter().find(|w| !w.rule.only_blocks()) {
-            self.checks
-                .record_violation(format!("S9: a graph breaks a rule: {violation}"));
+            self.checks.record_violation(format!(
+                "S9: a transition graph violates an invariant: {violation}"
+            ));
         }
         if self.counters.plans.is_multiple_of(UNCACHED_RUN_EVERY)
             && policy::schedule(cib.root(), input).graph != *graph
         {
             self.checks.record_violation(
-                "S11: the policy decides differently when it keeps something".into(),
+                "S11: the policy engine produces a different graph without its cache".into(),
             );
         }
     }
@@ -539,7 +540,7 @@ impl World {
         let excused = self.checks.agents_failed || self.checks.agents_slow || too_late;
         if let (true, false, Some(rsc)) = (is_healthy, excused, left) {
             self.checks.record_violation(format!(
-                "S12: the guard of h{} has to stop {rsc} at {}, and its daemon is well",
+                "S12: the guard of h{} had to stop {rsc} at {}, although its daemon is healthy",
                 n + 1,
                 self.now
             ));

@@ -31,7 +31,7 @@ impl World {
             })
             .collect();
         let [leader] = leaders[..] else {
-            return Some(format!("L1: {} nodes coordinate", leaders.len()));
+            return Some(format!("L1: there are {} coordinators", leaders.len()));
         };
         for node in self.surviving_nodes() {
             if !node.up || node.machine.held() != Some(true) {
@@ -47,12 +47,12 @@ impl World {
             }
         }
         if !self.operator_changes_reverted(leader) {
-            return Some("L4: what the operator takes back is not taken back".into());
+            return Some("L4: the operator's changes have not been reverted".into());
         }
         if self.nodes[leader].coordinator.picture().busy {
             let flight = self.nodes[leader].coordinator.picture().in_flight;
             return Some(format!(
-                "L2: {} is not done: {flight:?}",
+                "L2: {} still has actions in progress: {flight:?}",
                 self.nodes[leader].name
             ));
         }
@@ -92,17 +92,20 @@ impl World {
         let longest = self.surviving_nodes().map(|n| n.applied).max()?;
         if let Some(node) = self.surviving_nodes().find(|n| n.applied != longest) {
             return Some(format!(
-                "L2: {} has not applied what others have",
+                "L2: {} has applied fewer log entries than other nodes",
                 node.name
             ));
         }
         for node in self.surviving_nodes() {
             if let Some((id, _)) = node.open.iter().next() {
-                return Some(format!("L4: {} waits for the answer to {id:?}", node.name));
+                return Some(format!(
+                    "L4: {} is still waiting for the result of write {id:?}",
+                    node.name
+                ));
             }
             if !node.deliveries.is_empty() || !node.unwritten.is_empty() {
                 return Some(format!(
-                    "L5: {} keeps orders or reports for ever",
+                    "L5: {} still has undelivered commands or unwritten reports",
                     node.name
                 ));
             }
@@ -138,13 +141,16 @@ impl World {
         let value = value.and_then(|pair| pair.get("value")).unwrap_or("0");
         if value != counted.len().to_string() {
             return Some(format!(
-                "S5: {} writes that add one are in the log, and they came to {value}",
+                "S5: the log has {} increments, but the counter is {value}",
                 counted.len()
             ));
         }
         let digest = any.state.digest();
         if let Some(node) = self.surviving_nodes().find(|n| n.state.digest() != digest) {
-            return Some(format!("S6: {} has another document in the end", node.name));
+            return Some(format!(
+                "S6: {} has a different final CIB than other nodes",
+                node.name
+            ));
         }
         let input = policy::Input {
             causes: false,
@@ -155,13 +161,15 @@ impl World {
             policy::schedule(any.state.root(), &input),
         );
         if one.graph != two.graph {
-            return Some("S11: the policy answers the same question differently".into());
+            return Some(
+                "S11: the policy engine produces different graphs for the same input".into(),
+            );
         }
         if !one.graph.is_empty() {
             let actions = one.graph.synapses.iter().map(|s| s.action.told());
             let actions: Vec<String> = actions.collect();
             return Some(format!(
-                "L2: at rest, but the policy still wants {}",
+                "L2: the cluster has settled, but the policy engine still schedules {}",
                 actions.join(", ")
             ));
         }

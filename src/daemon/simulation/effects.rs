@@ -77,7 +77,7 @@ impl World {
             Effect::PeerFenced(number, result, human) => {
                 self.on_peer_fenced(n, number, result, human);
             }
-            Effect::Say(_, text) => self.trace(format_args!("{} says {text}", n + 1)),
+            Effect::Say(_, text) => self.trace(format_args!("{} logs: {text}", n + 1)),
             Effect::MayLeave => {
                 self.schedule_daemon_event(n, 0, DaemonEvent::Exit(DaemonExit::Clean))
             }

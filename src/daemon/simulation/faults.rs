@@ -310,7 +310,7 @@ impl World {
                 // A whole rack: logs that were acknowledged too early are lost together.
                 for n in 0..self.nodes.len() {
                     if self.random_below(3) > 0 {
-                        self.power_off(n, "fault of many");
+                        self.power_off(n, "fault on several nodes");
                     }
                 }
                 "node: power-off of many"
@@ -437,7 +437,7 @@ impl World {
     pub(super) fn stop_and_restart_daemon(&mut self, n: usize, how: DaemonExit) {
         self.faults.changed_at = self.now;
         if how == DaemonExit::Clean {
-            self.trace(format_args!("{} has left", n + 1));
+            self.trace(format_args!("{} has shut down", n + 1));
             // Its guard exits too.
             let mono = self.nodes[n].local_time(self.now);
             self.nodes[n].guard = GuardState::new(mono);

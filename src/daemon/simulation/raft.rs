@@ -650,7 +650,10 @@ mod tests {
         assert!(!campaigns(&mut raft, 100_000));
         let again = membership_append((1, 1), &both, 1);
         raft.step(100_000, 0, LEADER, again, &mut out);
-        assert!(!campaigns(&mut raft, 100_001), "it hears its leader");
+        assert!(
+            !campaigns(&mut raft, 100_001),
+            "a follower that hears its leader does not campaign"
+        );
         assert!(campaigns(&mut raft, 200_000));
     }
 

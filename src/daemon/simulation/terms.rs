@@ -58,7 +58,7 @@ impl World {
         *sent_terms = before.max(now);
         if now < before {
             self.checks.record_violation(format!(
-                "S7: h{} speaks in term {now} at {}, and has spoken in term {before}",
+                "S7: h{} sent a message in term {now} at {}, after one in term {before}",
                 n + 1,
                 self.now
             ));
@@ -113,7 +113,7 @@ impl World {
             && self.reaches_majority(before)
         {
             self.checks.record_violation(format!(
-                "L1: h{} leads in term {term} at {now}, but nothing was wrong with h{}",
+                "L1: h{} leads in term {term} at {now}, but the previous leader h{} was healthy",
                 n + 1,
                 before + 1
             ));
@@ -197,14 +197,14 @@ impl World {
         // An isolated node follows its own commands.
         if term < newest && !self.nodes[n].machine.is_alone() {
             self.checks.record_violation(format!(
-                "S7: h{} begins {task} {rsc} at {now} on an order of term {}, after a node did so in term {newest}",
+                "S7: h{} begins {task} {rsc} at {now} on a command from term {}, after a node did so in term {newest}",
                 n + 1,
                 term
             ));
         }
         if incarnation < self.nodes[n].incarnation {
             self.checks.record_violation(format!(
-                "S10: h{} begins {task} {rsc} at {now}, which an earlier life of it was told",
+                "S10: h{} begins {task} {rsc} at {now}, on a command for its earlier incarnation",
                 n + 1
             ));
         }
@@ -228,7 +228,7 @@ impl World {
         let reported = self.checks.terms.reported_dead.get(&(n, victim)).copied();
         if reported == Some(self.nodes[victim].incarnation) && !self.nodes[victim].powered {
             self.checks.record_violation(format!(
-                "S4: h{} has {target} fenced at {}, and was told of its death before",
+                "S4: h{} requested fencing of {target} at {}, which it already knew to be dead",
                 n + 1,
                 self.now
             ));
@@ -288,7 +288,7 @@ impl World {
         let term = known_term.min(requested_term.unwrap_or(0));
         if term < newest {
             self.checks.record_violation(format!(
-                "S4: h{} fences h{} at {} in term {term}, after something was started in term {newest}",
+                "S4: h{} fences h{} at {} in term {term}, after a resource was started in term {newest}",
                 n + 1,
                 victim + 1,
                 self.now

@@ -133,7 +133,7 @@ impl World {
         }
         for effect in effects {
             match effect {
-                Effect::Say(text) => self.trace(format_args!("{} says {text}", n + 1)),
+                Effect::Say(text) => self.trace(format_args!("{} logs: {text}", n + 1)),
                 Effect::Fence(number) => {
                     self.schedule_daemon_event(n, 1, DaemonEvent::FencePeer(number))
                 }
@@ -153,7 +153,10 @@ impl World {
     pub(super) fn fence_peer(&mut self, n: usize, number: u64) {
         let (peer, two) = (self.nodes[1 - n].id, self.nodes[n].two_node.as_ref());
         let led = two.is_some_and(|two| two.led);
-        self.trace(format_args!("{} has its peer fenced: shot {number}", n + 1));
+        self.trace(format_args!(
+            "{} requests fencing of its peer, attempt {number}",
+            n + 1
+        ));
         let request = TwoNodeRequest::Fence { number, peer, led };
         self.step_node(n, node::Event::Want(request));
     }
@@ -193,7 +196,7 @@ impl World {
         };
         let peer_term = two.peer_term;
         self.nodes[n].raft.become_sole_voter(now, jitter, peer_term);
-        self.trace(format_args!("{} votes alone", n + 1));
+        self.trace(format_args!("{} is the sole voter", n + 1));
         self.check_single_sole_voter(n);
         self.update_voter_role(n);
     }
@@ -321,7 +324,7 @@ impl World {
         if peer.raft.voters_on_disk() == [peer.id] {
             let (at, other) = (self.now, peer.name.clone());
             self.checks.record_violation(format!(
-                "S7: h{} votes alone from {at} on, and so does {other}",
+                "S7: h{} became the sole voter at {at}, but so did {other}",
                 n + 1
             ));
         }

@@ -365,7 +365,9 @@ impl World {
             };
             let large = 1 + u64::from(self.scenario.nodes / 10);
             if at_once > MAX_EVENTS_PER_MS * large || in_second > MAX_EVENTS_PER_SECOND * large {
-                return Some(format!("L2: what happens at {at} has no end"));
+                return Some(format!(
+                    "L2: livelock: the event limit was exceeded at {at}"
+                ));
             }
             self.now = at;
             self.counters.events += 1;
@@ -421,7 +423,7 @@ impl World {
                     .status()
                     .map(ToString::to_string);
                 self.trace(format_args!(
-                    "{} knows {}",
+                    "{} has the status section {}",
                     n + 1,
                     status.unwrap_or_default()
                 ));
@@ -437,7 +439,7 @@ impl World {
 
     fn describe_settle_timeout(&mut self) -> String {
         let why = self.unsettled_reason().or_else(|| self.check_final_state());
-        let why = why.unwrap_or_else(|| "it changes all the time".into());
+        let why = why.unwrap_or_else(|| "the state keeps changing".into());
         self.show_status();
         match self.lost_node {
             None => format!(
@@ -510,12 +512,12 @@ impl World {
             SimEvent::Lost(n) => {
                 self.start_recovery_timer(n);
                 self.work = (self.scenario.more > 0).then(LeaderCpuTime::default);
-                self.power_off(n, "for good");
+                self.power_off(n, "permanently");
             }
             SimEvent::CrashAfterVote(n) => {
                 let class = "node: power-off after a vote";
                 *self.counters.faults.entry(class.into()).or_default() += 1;
-                self.power_off(n, "it has voted");
+                self.power_off(n, "right after voting");
             }
         }
     }

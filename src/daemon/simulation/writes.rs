@@ -39,7 +39,7 @@ impl World {
             if !node.results.contains_key(&id) || seeded(Bug::ApplyTwice) {
                 let late = write.term.is_some_and(|term| term != entry.term);
                 let (state, error) = match late && !seeded(Bug::OldTermWrites) {
-                    true => (before.clone(), Some("of another term".into())),
+                    true => (before.clone(), Some("the write is for another term".into())),
                     false => self.apply_write(at, &before, write),
                 };
                 let node = &mut self.nodes[n];
@@ -113,11 +113,15 @@ impl World {
         self.record_command_issued(to, command);
         let (what, op) = match command {
             executor::Command::Execute(operation) => ("", operation.op.to_string()),
-            executor::Command::Cancel { op, .. } => ("the end of ", op.to_string()),
-            executor::Command::Account { op, .. } => ("an account of ", op.to_string()),
-            executor::Command::Forget { rsc, .. } => ("to forget ", rsc.to_string()),
+            executor::Command::Cancel { op, .. } => ("cancel ", op.to_string()),
+            executor::Command::Account { op, .. } => ("report on ", op.to_string()),
+            executor::Command::Forget { rsc, .. } => ("forget ", rsc.to_string()),
         };
-        self.trace(format_args!("{} orders {what}{op} on {}", n + 1, to + 1));
+        self.trace(format_args!(
+            "{} sends the command {what}{op} to {}",
+            n + 1,
+            to + 1
+        ));
     }
 
     pub(super) fn send_command(
@@ -140,7 +144,7 @@ impl World {
             self.nodes[n].deliveries.insert(id, delivery);
             self.retry(n);
         } else {
-            let (key, why) = (command.key().clone(), "not there".to_owned());
+            let (key, why) = (command.key().clone(), "the node is offline".to_owned());
             let event = coordinator::Event::NotDone { key, why };
             self.schedule_daemon_event(n, RETRY_INTERVAL_MS, DaemonEvent::Coordinator(event));
         }

@@ -105,7 +105,7 @@ impl<'a> DaemonProcess<'a> {
             std::thread::sleep(limit);
             return UnixStream::connect(self.socket).is_err();
         };
-        let limit = Timespec::try_from(limit).expect("a second fits");
+        let limit = Timespec::try_from(limit).expect("the interval fits in a Timespec");
         let mut ended = [PollFd::new(pidfd, PollFlags::IN)];
         // EINTR only causes another check.
         poll(&mut ended, Some(&limit)).is_ok_and(|ready| ready > 0)

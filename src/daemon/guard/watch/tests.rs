@@ -49,7 +49,7 @@ fn keepalives_pause_from_lease_expiry_until_everything_is_stopped() {
     state.handle_message(Mono(2_050), lease(2_000));
     assert!(
         !state.may_feed(Mono(2_050)),
-        "that it is at it is not enough"
+        "a responsive daemon that is still stopping resources is not enough"
     );
     state.handle_message(Mono(2_300), GuardMessage::Gone("vip".into()));
     assert!(state.may_feed(Mono(2_300)));
