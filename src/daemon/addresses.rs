@@ -109,6 +109,7 @@ impl ListenAddresses {
                     let written = NodeConfig::move_to(&desired, &self.paths);
                     if let Err(e) = written {
                         tracing::error!(
+                            error = %e,
                             "failed to save the new listen addresses; a restart would use the old \
                              ones: {e}"
                         );

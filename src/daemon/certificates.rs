@@ -124,7 +124,7 @@ impl CertificateManager {
             if let Err(why) = &result
                 && *why != last_error
             {
-                tracing::warn!("certificate maintenance failed: {why}");
+                tracing::warn!(error = %why, "certificate maintenance failed: {why}");
             }
             last_error = result.as_ref().err().cloned().unwrap_or_default();
             for reply in waiting {

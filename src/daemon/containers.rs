@@ -80,7 +80,7 @@ impl ContainerEnrollment {
         let enrolled = rpc::introduce(&self.keys, server, params, sign).await;
         let enrolled = enrolled.map_err(|e| e.to_string())?;
         if enrolled {
-            tracing::info!("issued a certificate to container {name}");
+            tracing::info!(node = %name, "issued a certificate to container {name}");
         }
         Ok(enrolled)
     }

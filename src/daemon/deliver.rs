@@ -141,7 +141,11 @@ pub(super) fn deliver_command(
                     Ok(PeerResponse::Refused(why)) => {
                         rejections += 1;
                         if rejections == MAX_REJECTIONS {
-                            tracing::warn!("node {to} rejected a command: {why}");
+                            tracing::warn!(
+                                peer = %to,
+                                error = %why,
+                                "node {to} rejected a command: {why}"
+                            );
                             let PeerRequest::Execute { command, .. } = &request else {
                                 return;
                             };
@@ -152,7 +156,11 @@ pub(super) fn deliver_command(
                     Ok(_) => return,
                     // The coordinator gives up when the failure detector does; until then the node
                     // may respond.
-                    Err(e) => tracing::debug!("failed to send a command to node {to}: {e}"),
+                    Err(e) => tracing::debug!(
+                        peer = %to,
+                        error = %e,
+                        "failed to send a command to node {to}: {e}"
+                    ),
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
@@ -160,7 +168,10 @@ pub(super) fn deliver_command(
         tokio::select! {
             () = delivery => {}
             _ = incarnations.wait_for(|now| now.get(&to) != Some(&incarnation)) => {
-                tracing::debug!("dropped a command for node {to}: its incarnation has ended");
+                tracing::debug!(
+                    peer = %to,
+                    "dropped a command for node {to}: its incarnation has ended"
+                );
             }
         }
     });
@@ -171,7 +182,7 @@ pub(super) fn send_once(peers: &Peers, to: NodeId, request: PeerRequest) {
     let peers = peers.clone();
     tokio::spawn(async move {
         if let Err(e) = peers.call(to, &request).await {
-            tracing::debug!("failed to send a message to node {to}: {e}");
+            tracing::debug!(peer = %to, error = %e, "failed to send a message to node {to}: {e}");
         }
     });
 }

@@ -82,12 +82,16 @@ pub(super) async fn run_loop(raft: Raft, name: NodeName) {
                         tracing::info!("{description}");
                     }
                     Some(why) => tracing::warn!(
+                        error = %why,
                         "the cluster rejected a housekeeping task ({description}): {why}"
                     ),
                 },
                 // The task is still due and will be retried.
                 Err(e) => {
-                    tracing::warn!("a housekeeping task failed ({description}); retrying: {e}")
+                    tracing::warn!(
+                        error = %e,
+                        "a housekeeping task failed ({description}); retrying: {e}"
+                    )
                 }
             }
         }

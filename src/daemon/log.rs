@@ -59,7 +59,7 @@ pub fn init() {
     // Tests start several daemons in one process; they share the first subscriber.
     let _ = done;
     if let Some(e) = failed {
-        tracing::warn!("failed to open the log file set in {LOG_FILE_VARIABLE}: {e}");
+        tracing::warn!(error = %e, "failed to open the log file set in {LOG_FILE_VARIABLE}: {e}");
     }
 }
 

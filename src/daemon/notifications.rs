@@ -47,6 +47,8 @@ pub(super) fn corosync_conf_writer(data: &Path, config: &NodeConfig) -> MemberLi
         let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &path));
         if let Err(error) = written {
             tracing::warn!(
+                path = %path.display(),
+                %error,
                 "failed to write the member list to {}: {error}",
                 path.display()
             );
@@ -96,7 +98,7 @@ impl Router {
                 Err(e) => Err(e.to_string()),
             };
             if let Err(why) = &result {
-                tracing::warn!("failed to write transient attributes: {why}");
+                tracing::warn!(error = %why, "failed to write transient attributes: {why}");
             }
             attributes.send(Event::Written(id, result)).await;
         });

@@ -45,7 +45,7 @@ pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
     if let Some(raft) = &raft
         && let Err(error) = raft.snapshot_now().await
     {
-        tracing::warn!("failed to write a snapshot before the restart: {error}");
+        tracing::warn!(%error, "failed to write a snapshot before the restart: {error}");
     }
     if let Some(raft) = raft
         && raft.leadership().borrow().mine

@@ -188,14 +188,17 @@ pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteRe
         match raft.write(write.clone()).await {
             Ok(response) => {
                 if let Some(message) = response.outcome.message() {
-                    tracing::error!("the CIB rejected an operation result: {message}");
+                    tracing::error!(
+                        error = %message,
+                        "the CIB rejected an operation result: {message}"
+                    );
                     return WriteResult::Rejected;
                 }
                 return WriteResult::Committed;
             }
             Err(crate::raft::Error::Stopped(_)) => return WriteResult::Abandoned,
             Err(e) => {
-                tracing::warn!("failed to write an operation result; retrying: {e}");
+                tracing::warn!(error = %e, "failed to write an operation result; retrying: {e}");
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }

@@ -298,7 +298,11 @@ impl Router {
             FencerOutput::Ended(record) => {
                 self.alert_fencing(&record);
                 let (target, how) = (&record.target, record.state.as_str());
-                tracing::info!("fencing of {target} ({}): {how}", record.action);
+                tracing::info!(
+                    node = %target,
+                    operation = %record.action,
+                    "fencing of {target} ({}): {how}", record.action
+                );
                 self.step(Event::FencingEnded(record)).await;
             }
             FencerOutput::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,

@@ -23,7 +23,13 @@ fn create_subdirectory(paths: &Paths, name: &str) -> Option<PathBuf> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(&dir);
     let dir = dir.join(name);
     made.and_then(|()| DirBuilder::new().recursive(true).mode(0o700).create(&dir))
-        .inspect_err(|e| tracing::warn!("failed to create {}: {e}", dir.display()))
+        .inspect_err(|e| {
+            tracing::warn!(
+                path = %dir.display(),
+                error = %e,
+                "failed to create {}: {e}", dir.display()
+            )
+        })
         .ok()?;
     Some(dir)
 }

@@ -63,11 +63,14 @@ impl InputArchiver {
                     match archive.save(scheduler_run) {
                         Ok(Some(name)) => {
                             tracing::info!(
+                                transition = number,
                                 "transition {number}: saved scheduler input as {name}.bz2"
                             );
                         }
                         Ok(None) => {}
                         Err(error) => tracing::warn!(
+                            transition = number,
+                            %error,
                             "failed to save the scheduler input of transition {number}, so it \
                              cannot be explained later: {error}"
                         ),
@@ -82,6 +85,7 @@ impl InputArchiver {
         let number = scheduler_run.transition;
         if self.queue.try_send(scheduler_run).is_err() {
             tracing::warn!(
+                transition = number,
                 "dropped the scheduler input of transition {number}: the disk cannot keep up"
             );
         }
@@ -101,7 +105,11 @@ fn log_transition(scheduler_run: &SchedulerRun) {
         clock::input_at(scheduler_run.now_s),
     );
     for sentence in explain::summarize_changes(&context.outcome, MAX_EXPLAINED_RESOURCES) {
-        tracing::info!("transition {}: {sentence}", scheduler_run.transition);
+        tracing::info!(
+            transition = scheduler_run.transition,
+            "transition {}: {sentence}",
+            scheduler_run.transition
+        );
     }
 }
 

@@ -241,10 +241,17 @@ pub(super) async fn fetch_from_peers(
             .any(|it| (&it.rsc, &it.param) == (&key.0, &key.1));
         let description = format!("the secret {} of {}", key.1, key.0);
         match handle_request(dir.to_owned(), SecretRequest::Keep(secret)).await {
-            PeerResponse::Refused(why) => tracing::warn!("failed to store {description}: {why}"),
-            _ if key.0 == OWNER => tracing::debug!("received {description} from another node"),
+            PeerResponse::Refused(why) => tracing::warn!(
+                resource = %key.0,
+                error = %why,
+                "failed to store {description}: {why}"
+            ),
+            _ if key.0 == OWNER => tracing::debug!(
+                resource = %key.0,
+                "received {description} from another node"
+            ),
             _ => {
-                tracing::info!("received {description} from another node");
+                tracing::info!(resource = %key.0, "received {description} from another node");
                 missing -= usize::from(was_missing);
             }
         }

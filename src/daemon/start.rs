@@ -119,7 +119,7 @@ async fn ignore_sighup() {
 pub(super) fn die_with_parent() {
     let kill = Some(rustix::process::Signal::KILL);
     if let Err(e) = rustix::process::set_parent_process_death_signal(kill) {
-        tracing::warn!("failed to set the parent-death signal: {e}");
+        tracing::warn!(error = %e, "failed to set the parent-death signal: {e}");
     }
 }
 
@@ -384,7 +384,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     }
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    tracing::info!("{name} (node {me}) is up");
+    tracing::info!(node = %name, "{name} (node {me}) is up");
 
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -403,7 +403,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
     let mut outcome = stop::ShutdownOutcome::Clean;
     if role == MemberRole::Witness {
-        tracing::info!("{name} is shutting down");
+        tracing::info!(node = %name, "{name} is shutting down");
     } else {
         let shutdown = stop::GracefulShutdown {
             raft: &raft,
@@ -422,7 +422,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         && raft.local().members.len() > 1
         && let Err(e) = raft.step_down(None).await
     {
-        tracing::info!("no other node took over leadership: {e}");
+        tracing::info!(error = %e, "no other node took over leadership: {e}");
     }
     if executor.picture().active.is_empty() {
         raft.leave().await;
@@ -432,7 +432,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         guard_client.lock().expect("lock is not poisoned").bye();
     }
     alerts.finish().await;
-    tracing::info!("cluster services stopped on {name}");
+    tracing::info!(node = %name, "cluster services stopped on {name}");
     Ok(())
 }
 
@@ -535,6 +535,7 @@ pub(super) fn prepare_directories(paths: &Paths, program: &Path) -> anyhow::Resu
     let report = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
     for (path, description) in &report.left {
         tracing::warn!(
+            path = %path.display(),
             "failed to create the tool link {} for agents: the existing entry is {description}",
             path.display()
         );

@@ -68,13 +68,14 @@ impl Router {
         };
         let name = super::route::member_name(&state.members, id);
         tracing::warn!(
+            node = %name,
             "a voter has been offline for longer than {DELAY_OPTION}: changing the role of {name} to \
              {role}"
         );
         let raft = self.raft.clone();
         tokio::spawn(async move {
             if let Err(e) = raft.change(ClusterChange::SetRole { id, role }).await {
-                tracing::warn!("failed to make {name} a {role}: {e}");
+                tracing::warn!(node = %name, error = %e, "failed to make {name} a {role}: {e}");
             }
         });
     }

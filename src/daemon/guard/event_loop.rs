@@ -72,6 +72,8 @@ pub(super) fn serve(
         opened
             .inspect_err(|e| {
                 tracing::warn!(
+                    path = %dir.display(),
+                    error = %e,
                     "failed to open the guard's journal in {}; continuing without it: {e}",
                     dir.display()
                 )
@@ -192,13 +194,14 @@ fn disarm_or_hang(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<
     } = watchdog.status(Mono::now());
     if !watchdog.is_self_fencing() {
         tracing::error!(
+            %device,
             "failed to stop all resources: watchdog {device} resets this machine within \
              {timeout_ms} ms"
         );
     }
     loop {
         std::thread::sleep(std::time::Duration::from_secs(60));
-        tracing::error!("the watchdog {device} did not reset this machine");
+        tracing::error!(%device, "the watchdog {device} did not reset this machine");
     }
 }
 
@@ -210,6 +213,7 @@ fn lock_memory() {
     let locked = locked.map_err(std::io::Error::from);
     if let Err(e) = locked.and_then(|()| prefault_pages()) {
         tracing::info!(
+            error = %e,
             "failed to lock the guard in memory, so it may block on disk I/O: {e}; run the daemon \
              as root, or raise its LimitMEMLOCK"
         );
@@ -305,7 +309,7 @@ fn process_messages(
                     }
                 }
                 Err(e) => {
-                    tracing::warn!("the guard ignored an unrecognized message: {e}");
+                    tracing::warn!(error = %e, "the guard ignored an unrecognized message: {e}");
                     // An empty line cannot be mistaken for a real response.
                     if expects_response && daemon.stream.write_all(b"\n").is_err() {
                         daemon.open = false;

@@ -115,6 +115,8 @@ impl Journal {
             && self.journal.take().is_some()
         {
             tracing::warn!(
+                path = %self.dir.display(),
+                error = %e,
                 "failed to write the guard's journal in {}: {e}",
                 self.dir.display()
             );

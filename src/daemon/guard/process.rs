@@ -72,6 +72,7 @@ pub(crate) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {
         tracing::error!(
+            error = %e,
             "failed to start the guard, so no resources can be started on this node: {e}"
         );
     }
@@ -84,7 +85,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let config = match NodeConfig::load(&paths) {
         Ok(config) => config,
         Err(e) => {
-            tracing::error!("the guard failed to load the node configuration: {e}");
+            tracing::error!(error = %e, "the guard failed to load the node configuration: {e}");
             return ExitCode::from(CrmExit::CONFIG.0.try_into().unwrap_or(1));
         }
     };
@@ -99,7 +100,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let node = config.name.clone();
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::favour_this_thread() {
-            tracing::debug!("the guard runs without real-time scheduling: {e}");
+            tracing::debug!(error = %e, "the guard runs without real-time scheduling: {e}");
         }
         event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
             // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
@@ -117,7 +118,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     match watcher.join() {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(e)) => {
-            tracing::error!("the guard failed to listen on its socket: {e}");
+            tracing::error!(error = %e, "the guard failed to listen on its socket: {e}");
             ExitCode::FAILURE
         }
         Err(_) => ExitCode::FAILURE,
@@ -127,7 +128,7 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
 fn watchdog_settings(paths: &Paths, config: &NodeConfig) -> Option<WatchdogSettings> {
     let watchdog = config.watchdog.as_ref()?;
     let timeout_ms = watchdog.timeout_ms().unwrap_or_else(|e| {
-        tracing::error!("invalid watchdog timeout; using 5s: {e}");
+        tracing::error!(error = %e, "invalid watchdog timeout; using 5s: {e}");
         5_000
     });
     Some(WatchdogSettings {

@@ -121,7 +121,7 @@ impl SlotPoller {
             let Err(e) = self.poll_slot(&mut last_error);
             let why = e.to_string();
             if last_error.as_ref() != Some(&why) {
-                tracing::error!("failed to read this node's SBD slot: {why}");
+                tracing::error!(error = %why, "failed to read this node's SBD slot: {why}");
                 last_error = Some(why.clone());
             }
             self.send_result(Mono::now(), Err(why));
@@ -145,6 +145,8 @@ impl SlotPoller {
         let mut has_marker = is_from_current_boot(&marker);
         let interval_ms = u64::from(disk.header.loop_s.max(1)) * 500;
         tracing::info!(
+            device = %self.path.display(),
+            %node,
             "watching SBD slot {slot} of {} for node {node}",
             self.path.display()
         );
@@ -154,7 +156,10 @@ impl SlotPoller {
             let action = match decide_reaction(&disk.orders(slot, &node)?, !has_marker) {
                 SlotReaction::Nothing => None,
                 SlotReaction::Clear(why) => {
-                    tracing::warn!("SBD slot on {}: {why}", self.path.display());
+                    tracing::warn!(
+                        device = %self.path.display(),
+                        "SBD slot on {}: {why}", self.path.display()
+                    );
                     disk.order(slot, Message::Clear, &node)?;
                     None
                 }
@@ -166,6 +171,8 @@ impl SlotPoller {
                     std::fs::read(BOOT_ID_PATH).and_then(|boot| files::replace(&marker, &boot));
                 if let Err(e) = marked {
                     tracing::warn!(
+                        path = %marker.display(),
+                        error = %e,
                         "failed to write the SBD marker file {}: {e}",
                         marker.display()
                     );

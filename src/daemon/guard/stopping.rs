@@ -216,8 +216,12 @@ impl ResourceStopper<'_> {
             executor::driver::run_agent(self.agent_env, invocation, None, None, end).await;
         let (rsc, result) = (&call.rsc, outcome.rc.text());
         match verb {
-            Verb::Stop => tracing::warn!("{rsc}: stopped by the guard: {result}"),
-            verb => tracing::warn!("{rsc}: {verb} by the guard: {result}"),
+            Verb::Stop => tracing::warn!(resource = %rsc, "{rsc}: stopped by the guard: {result}"),
+            verb => tracing::warn!(
+                resource = %rsc,
+                operation = %verb,
+                "{rsc}: {verb} by the guard: {result}"
+            ),
         }
         outcome.rc == OcfExit::OK
     }

@@ -62,7 +62,11 @@ impl Sysrq {
 
     fn send(&self, key: u8) {
         if let Err(e) = (&self.0).write_all(&[key]) {
-            tracing::error!("failed to write to {TRIGGER_PATH}: {e}; waiting for the watchdog");
+            tracing::error!(
+                path = TRIGGER_PATH,
+                error = %e,
+                "failed to write to {TRIGGER_PATH}: {e}; waiting for the watchdog"
+            );
         }
     }
 }

@@ -112,7 +112,10 @@ impl Watchdog {
         let sysrq = match kind {
             Ok(DeviceKind::Kernel(_)) => Sysrq::open()
                 .inspect_err(|e| {
-                    tracing::warn!("sysrq is unavailable: {e}; only the watchdog resets this node");
+                    tracing::warn!(
+                        error = %e,
+                        "sysrq is unavailable: {e}; only the watchdog resets this node"
+                    );
                 })
                 .ok(),
             Ok(DeviceKind::TestFile) | Err(_) => None,
@@ -121,7 +124,11 @@ impl Watchdog {
         let device = match kind.and_then(|kind| open_device(kind, settings, &mut status)) {
             Ok(device) => Some(device),
             Err(why) => {
-                tracing::error!("the watchdog {} is not armed: {why}", status.device);
+                tracing::error!(
+                    device = %status.device,
+                    error = %why,
+                    "the watchdog {} is not armed: {why}", status.device
+                );
                 status.timeout_ms = 0;
                 status.why = Some(why);
                 None
@@ -143,7 +150,10 @@ impl Watchdog {
         if !devices.is_empty() {
             match SlotPollers::start(&settings.slots) {
                 Ok(pollers) => watchdog.pollers = Some(pollers),
-                Err(e) => tracing::error!("failed to start polling this node's SBD slots: {e}"),
+                Err(e) => tracing::error!(
+                    error = %e,
+                    "failed to start polling this node's SBD slots: {e}"
+                ),
             }
         }
         if watchdog.device.is_some() {
@@ -153,9 +163,13 @@ impl Watchdog {
                 timeout_ms,
                 ..
             } = &watchdog.status;
-            tracing::info!("the watchdog {device} ({identity}) is armed: {timeout_ms} ms");
+            tracing::info!(
+                %device,
+                "the watchdog {device} ({identity}) is armed: {timeout_ms} ms"
+            );
             if watchdog.is_nowayout {
                 tracing::warn!(
+                    %device,
                     "{device} cannot be disarmed (nowayout), so the guard sends keepalives for as \
                      long as the machine is up, even without a daemon"
                 );
@@ -163,6 +177,7 @@ impl Watchdog {
             // The software watchdog is a timer in the same kernel that it has to reset.
             if identity.to_ascii_lowercase().contains("software watchdog") {
                 tracing::warn!(
+                    %device,
                     "{device} is a software watchdog: it does not help when the kernel hangs"
                 );
             }
@@ -229,6 +244,8 @@ impl Watchdog {
                 let text = format!("timeout_ms=0 fed_at={} {how:?}\n", now.0);
                 if let Err(e) = overwrite_file(file, &text) {
                     tracing::error!(
+                        device = %self.status.device,
+                        error = %e,
                         "failed to write the reset request to {}: {e}",
                         self.status.device
                     );
@@ -294,6 +311,8 @@ impl Watchdog {
         };
         if let Err(e) = sent {
             tracing::error!(
+                device = %self.status.device,
+                error = %e,
                 "failed to send keepalive to watchdog {}: {e}",
                 self.status.device
             );
@@ -304,6 +323,7 @@ impl Watchdog {
         if gap_ms * 2 > self.status.timeout_ms {
             self.status.near_misses += 1;
             tracing::warn!(
+                device = %self.status.device,
                 "keepalive for watchdog {} was sent after {gap_ms} ms; its timeout is {} ms",
                 self.status.device,
                 self.status.timeout_ms
@@ -319,7 +339,11 @@ impl Watchdog {
             Some(Device::File(file)) => overwrite_file(file, "closed\n"),
         };
         if let Err(e) = closed {
-            tracing::error!("failed to disarm watchdog {}: {e}", self.status.device);
+            tracing::error!(
+                device = %self.status.device,
+                error = %e,
+                "failed to disarm watchdog {}: {e}", self.status.device
+            );
         }
     }
 }
@@ -359,6 +383,7 @@ fn open_device(
     }
     if !supports(OptionFlags::MagicClose) {
         tracing::warn!(
+            device = %settings.device.display(),
             "watchdog {} is disarmed whenever the guard exits, so the node is unprotected if the \
              guard is killed",
             settings.device.display()
@@ -509,7 +534,7 @@ impl CachedWatchdogStatus {
         };
         if warning != self.warned {
             if let Some(warning) = &warning {
-                tracing::warn!("{warning}");
+                tracing::warn!(node = %name, "{warning}");
             }
             self.warned = warning;
         }

@@ -214,6 +214,8 @@ impl Driver {
                     match self.settings.containers.authkey() {
                         Ok(text) => drop(self.send_message(&node, ToRemote::Authkey(text)).await),
                         Err(why) => tracing::warn!(
+                            %node,
+                            error = %why,
                             "failed to create the container authkey for {node}: {why}"
                         ),
                     }
@@ -296,7 +298,11 @@ impl Driver {
                 let _ = sender.try_send(ToRemote::Certificate(pem));
             }
             Err(why) => {
-                tracing::warn!("failed to sign a new certificate for remote node {node}: {why}")
+                tracing::warn!(
+                    %node,
+                    error = %why,
+                    "failed to sign a new certificate for remote node {node}: {why}"
+                )
             }
         }
     }
@@ -426,7 +432,7 @@ impl Driver {
             }
             FromRemote::Leaving => {
                 connection.is_leaving = true;
-                tracing::info!("remote node {node} requested a graceful shutdown");
+                tracing::info!(%node, "remote node {node} requested a graceful shutdown");
                 self.request_shutdown(node);
             }
         }
@@ -604,7 +610,11 @@ impl Driver {
             // Best effort, for status and alerts. A member that has taken over has already written
             // newer state.
             if let Err(e) = raft.propose(command).await {
-                tracing::debug!("failed to record the end of the connection to {node}: {e}");
+                tracing::debug!(
+                    %node,
+                    error = %e,
+                    "failed to record the end of the connection to {node}: {e}"
+                );
             }
         });
     }

@@ -186,7 +186,10 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
     tokio::spawn(reload::exit_on_signal(executor.clone(), None));
     // Without systemd there is nothing to notify.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    tracing::info!("remote node {name} is up and waiting for the cluster on {address}");
+    tracing::info!(
+        node = %name,
+        "remote node {name} is up and waiting for the cluster on {address}"
+    );
 
     let (events, inbox) = mpsc::unbounded_channel();
     let driver = Driver {
@@ -296,7 +299,7 @@ impl Driver {
                 },
                 Some((host, connection)) = incoming.recv() => {
                     last += 1;
-                    tracing::info!("cluster node {host} connected");
+                    tracing::info!(peer = %host, "cluster node {host} connected");
                     self.on_opened(ConnectionId(last), connection, events.clone());
                     continue;
                 }
@@ -376,19 +379,26 @@ impl Driver {
             Effect::Authkey(text) => {
                 // Without the file the start fails with an error that names it.
                 if let Err(e) = rpc::keep_authkey(Path::new(AUTHKEY), &text) {
-                    tracing::error!("failed to update the authkey for containers: {e}");
+                    tracing::error!(
+                        error = %e,
+                        "failed to update the authkey for containers: {e}"
+                    );
                 }
             }
             Effect::Trust(pems) => {
                 if let Err(e) = self.keys.trust(&pems) {
                     tracing::warn!(
+                        error = %e,
                         "failed to update the trusted CAs; keeping the previous set: {e}"
                     );
                 }
             }
             Effect::Renew(connection) => match self.keys.draw() {
                 Ok(request) => self.send(connection, FromRemote::Sign(request)),
-                Err(e) => tracing::warn!("failed to generate a key for a new certificate: {e}"),
+                Err(e) => tracing::warn!(
+                    error = %e,
+                    "failed to generate a key for a new certificate: {e}"
+                ),
             },
             Effect::Certificate(connection, pem) => match self.keys.replace(&pem) {
                 Ok(()) => {
@@ -396,6 +406,7 @@ impl Driver {
                     self.report_certificate(connection);
                 }
                 Err(e) => tracing::warn!(
+                    error = %e,
                     "failed to install the new certificate; keeping the previous one: {e}"
                 ),
             },
@@ -409,7 +420,10 @@ impl Driver {
     fn report_certificate(&mut self, connection: ConnectionId) {
         match self.keys.shows() {
             Ok(certificate) => self.send(connection, FromRemote::Shows(certificate)),
-            Err(e) => tracing::warn!("failed to read this remote node's certificate: {e}"),
+            Err(e) => tracing::warn!(
+                error = %e,
+                "failed to read this remote node's certificate: {e}"
+            ),
         }
     }
 

@@ -48,6 +48,7 @@ pub(super) fn supervise_if_pid1() -> Option<u8> {
         Err(e) => {
             crate::log::init();
             tracing::warn!(
+                error = %e,
                 "failed to run as the container's init; orphaned processes will not be reaped: {e}"
             );
             None

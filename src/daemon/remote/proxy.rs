@@ -59,7 +59,7 @@ async fn handle_request(
     let grant = match service.grant(&caller, admin_group, &request) {
         Ok(grant) => grant,
         Err(denied) => {
-            tracing::warn!("{denied}");
+            tracing::warn!(error = %denied, "{denied}");
             return AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string());
         }
     };
@@ -167,7 +167,7 @@ impl Router {
             self.coordinator.tell(done);
         }
         for (key, why) in reports::rejected_actions(batch) {
-            tracing::info!("action was not executed on {node}: {why}");
+            tracing::info!(%node, error = %why, "action was not executed on {node}: {why}");
             self.notifier
                 .notify_not_executed(key.clone(), format!("{why} on {node}"));
         }

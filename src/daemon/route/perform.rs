@@ -50,7 +50,7 @@ impl Router {
                 let raft = self.raft.clone();
                 tokio::spawn(async move {
                     if let Err(e) = raft.step_down(None).await {
-                        tracing::warn!("failed to hand over leadership: {e}");
+                        tracing::warn!(error = %e, "failed to hand over leadership: {e}");
                     }
                 });
             }
@@ -155,7 +155,10 @@ impl Router {
         if let Err(e) = sent
             && now.since(self.new_guard_at) > GUARD_RESPAWN_INTERVAL_MS
         {
-            tracing::warn!("lost the connection to this node's guard; starting a new guard: {e}");
+            tracing::warn!(
+                error = %e,
+                "lost the connection to this node's guard; starting a new guard: {e}"
+            );
             self.new_guard_at = now;
             (self.new_guard)();
         }
@@ -176,6 +179,7 @@ impl Router {
                 match raft.barrier().await {
                     Ok(_) => return drop(router_requests.send(RouterRequest::CaughtUp(term))),
                     Err(e) => tracing::warn!(
+                        error = %e,
                         "this node is the leader, but failed to catch up with its log; retrying: \
                          {e}"
                     ),

@@ -40,6 +40,8 @@ impl Service {
         match checked {
             Ok(()) => {}
             Err(why) if force => tracing::warn!(
+                node = %name,
+                error = %why,
                 "setting the addresses of {name} despite a failed check (--force): {why}"
             ),
             Err(why) => {

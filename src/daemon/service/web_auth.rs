@@ -293,7 +293,7 @@ impl Service {
         let claims = AccessTokenClaims::session(&caller, wall_ms());
         let signed = TokenSigner::new(&self.web_ca_key().await?).seal(&claims);
         let signed = signed.map_err(|why| (CrmExit::ERROR, why))?;
-        tracing::info!("user {} logged in to the web UI", caller.user);
+        tracing::info!(user = %caller.user, "user {} logged in to the web UI", caller.user);
         Ok(WebAuthResponse::Guest(
             self.web_client(&claims, Some(signed)),
         ))
@@ -490,6 +490,8 @@ impl Service {
             let text = certificate.key.0.clone() + &certificate.chain;
             if let Err(e) = files::replace(&file, text.as_bytes()) {
                 tracing::warn!(
+                    path = %file.display(),
+                    error = %e,
                     "failed to write {}, so browsers will warn about the certificate again: {e}",
                     file.display()
                 );
