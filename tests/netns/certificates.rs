@@ -135,7 +135,7 @@ fn rotation_does_not_interrupt_writes() {
         let away = disk.join("away");
         std::fs::rename(disk.join("ca.key"), &away).unwrap();
         restarted(stage, victim);
-        // Its loss is proven once its last lease, which was a long one, has expired.
+        // The host's loss is proven only after its last lease, a long one, has expired.
         let refused = || !stage.cluster.online(&leader).contains(victim);
         stage
             .cluster

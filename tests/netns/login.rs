@@ -1,5 +1,5 @@
-//! Remote access to the web UI as described in `docs/web-ui.md`: by login link, by one-time code and
-//! by API token, including on a node that is partitioned from the others.
+//! Remote access to the web UI as described in `docs/web-ui.md`: by login link, by one-time code
+//! and by API token, including on a node that is partitioned from the others.
 
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Lab};

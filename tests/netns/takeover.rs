@@ -84,8 +84,8 @@ const DELEGATED: &str = "primitive slow ocf:vendor:delegating params log=LOG tic
                          op monitor interval=2s op stop timeout=8s\n\
                          location at slow 100: host2\n";
 
-/// Leaves a helper in the resource's cgroup. The service runs in the daemon's cgroup and without the
-/// agent's environment, as if another daemon had started it.
+/// Leaves a helper in the resource's cgroup. The service runs in the daemon's cgroup and without
+/// the agent's environment, as if another daemon had started it.
 const DELEGATING_AGENT: &str = r#"#!/bin/sh
 agent="$(dirname "$0")/../systole/logged"
 [ "$1" = start ] || exec "$agent" "$1"

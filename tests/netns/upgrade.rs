@@ -129,7 +129,7 @@ fn check(stage: &Stage<'_>, written: usize) {
     assert_eq!(stage.lab.switch_log(), [], "a host was fenced");
     for host in stage.lab.names() {
         let log = std::fs::read_to_string(stage.lab.log(&host, "daemon")).unwrap();
-        // The first wording is that of the releases.
+        // The released versions log the first of these messages.
         let lost = ["lease has run out", "lease has expired"];
         assert!(!lost.iter().any(|it| log.contains(it)), "{host}\n{log}");
     }

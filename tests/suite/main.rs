@@ -1,5 +1,5 @@
-//! What people see and rely on, tried with the program itself: one test program, since each one more is linked with all of
-//! the library.
+//! End-to-end tests of user-facing behaviour, run against the binary. They share one test program,
+//! because each additional one would have to link the whole library.
 
 #[path = "../support/fixtures.rs"]
 mod fixtures;

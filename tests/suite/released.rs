@@ -1,4 +1,4 @@
-//! The released programs that lie in `shared/released` beside the project.
+//! Locates and unpacks the released binaries in `shared/released` next to the project.
 
 #![expect(
     clippy::disallowed_methods,
@@ -9,10 +9,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folder of the first release.
+/// The directory name of the first release.
 const FIRST: &str = "d1bc13c";
 
-/// The released programs, one folder each, with the first release last; none, said aloud, where they are missing.
+/// Returns the directory of each release, with the first release last. If they are missing, reports
+/// that and returns none.
 pub(crate) fn released() -> Vec<PathBuf> {
     let Some(folder) = crate::fixtures::shared("released") else {
         return Vec::new();
@@ -25,7 +26,7 @@ pub(crate) fn released() -> Vec<PathBuf> {
     found
 }
 
-/// Puts the program of a release there.
+/// Unpacks a release's binary to `to`.
 pub(crate) fn unpack_program(release: &Path, to: &Path) {
     let program = Command::new("xz")
         .arg("-dc")

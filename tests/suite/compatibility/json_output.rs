@@ -1,9 +1,10 @@
 //! The keys and types that commands print with `--json`.
 //!
-//! `json_output.txt` is a scenario that was run twice with the binary of e8396a7. Below each command
-//! are the fields that both runs printed, as `PARENT KEY:TYPE ...`, where `[]` stands for any array
-//! element. The type `null` only requires the key. Omitted are actions in progress, generated node
-//! attributes, and fields that an earlier status command lists. A command starts with a mode:
+//! `json_output.txt` is a scenario that was run twice with the binary of e8396a7. Below each
+//! command are the fields that both runs printed, as `PARENT KEY:TYPE ...`, where `[]` stands for
+//! any array element. The type `null` only requires the key. Omitted are actions in progress,
+//! generated node attributes, and fields that an earlier status command lists. A command starts
+//! with a mode:
 //!
 //! - `setup` must succeed, and its output is ignored;
 //! - `once` runs exactly once;
@@ -102,7 +103,7 @@ fn json_output_has_every_released_field() {
     let mut missing = Vec::new();
     for step in parse_scenario() {
         let deadline = Instant::now() + Duration::from_secs(30);
-        // After the first failure the test is lost, so later steps do not wait.
+        // After the first failure the test fails anyway, so later steps do not wait.
         let polls = step.mode == "poll" && missing.is_empty();
         let mut failure = run_step(&node, &step);
         while failure.is_some() && polls && Instant::now() < deadline {
