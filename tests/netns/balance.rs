@@ -239,7 +239,7 @@ fn connections_survive_a_balancer_process_failure() {
         shell(&lab, "host1", &format!("kill -{signal} $(cat {PROCESS})"));
         assert!(
             !answers(&lab, 10).contains(&"nobody".to_owned()),
-            "the table is still there"
+            "the nftables table must outlive the balancer process"
         );
         let noticed = agent(&lab, "web", "monitor", WEB);
         assert_eq!(noticed.code, 190, "{noticed:?}");

@@ -493,7 +493,7 @@ fn acknowledged_writes_survive_a_leader_change() {
         let tally: u64 = tally.split('"').next().unwrap().parse().unwrap();
         assert!(
             (counted..=counted + unknown).contains(&tally),
-            "{counted} steps were acknowledged and {unknown} have no answer, but {tally} were applied"
+            "{counted} increments were acknowledged and {unknown} got no response, but {tally} were applied"
         );
     });
 }

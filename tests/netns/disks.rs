@@ -185,7 +185,11 @@ fn killed_lab_leaves_no_loop_devices() {
     demo.kill().unwrap();
     demo.wait().unwrap();
     while ours() > 0 {
-        assert!(Instant::now() < until, "{} devices are left", ours());
+        assert!(
+            Instant::now() < until,
+            "{} loop devices were not removed",
+            ours()
+        );
         thread::sleep(Duration::from_millis(50));
     }
 }

@@ -58,7 +58,7 @@ fn outage_metric_matches_the_client() {
         println!("counted {counted_ms:.0} ms");
         assert!(
             (counted_ms - silence_ms).abs() < 250.0,
-            "the client saw {silence_ms} ms, and {counted_ms} ms were counted"
+            "the client saw {silence_ms} ms, but the metric reports {counted_ms} ms"
         );
         for text in &pages {
             let lost = format!("systole_node_losses_total{{node=\"{old}\",proof=\"fenced\"}}");
@@ -104,6 +104,10 @@ fn as_the_exporter_says(stage: &Stage<'_>, host: &str) {
     };
     if cluster.wait("matching metrics", 30_000, same).is_err() {
         let told = told.borrow();
-        panic!("{} lines, and these differ:\n{}", told.0, told.1.join("\n"));
+        panic!(
+            "{} samples were compared, and these differ:\n{}",
+            told.0,
+            told.1.join("\n")
+        );
     }
 }

@@ -160,7 +160,7 @@ fn any_node_answers_for_all() {
             asked.is_ok_and(|it| it.code == 0)
         };
         let all = || lab.names().iter().all(answers);
-        cluster.wait("the interface", 20_000, all).unwrap();
+        cluster.wait("the REST API", 20_000, all).unwrap();
         events(stage);
         transitions(stage);
     });
@@ -198,7 +198,7 @@ fn events(stage: &Stage<'_>) {
     second.wait(stage, "the events to add up to the status", |text| {
         let mut status = status.clone();
         let (_, kinds) = fold(&mut status, text);
-        assert_eq!(kinds.get("reset"), None, "nothing was missed");
+        assert_eq!(kinds.get("reset"), None, "no event may be missed");
         is_same(&status, &get(stage, "host2", "/status"))
     });
 }
@@ -222,7 +222,7 @@ fn transitions(stage: &Stage<'_>) {
     for node in [&first, &second] {
         let mut all = told["transitions"].as_array().unwrap().iter();
         let one = all.find(|it| it["coordinator"] == **node);
-        let one = one.unwrap_or_else(|| panic!("none of {node}: {told}"));
+        let one = one.unwrap_or_else(|| panic!("no transition of {node}: {told}"));
         let at = format!("/transitions/{node}/{}", one["input"].as_str().unwrap());
         assert_eq!(get(stage, third, &at)["summary"], one["summary"]);
         assert!(get(stage, third, &format!("{at}/explain"))["actions"].is_array());
@@ -246,14 +246,16 @@ fn transitions(stage: &Stage<'_>) {
 
     stage.lab.crash(&first).unwrap();
     let missing = || get(stage, third, "/transitions")["missing"][0]["node"] == *first;
-    cluster.wait("it to be missed", 20_000, missing).unwrap();
+    cluster
+        .wait("the node to be reported as unreachable", 20_000, missing)
+        .unwrap();
     // With one of three nodes down, a drill reports that losing another would lose quorum.
     let gone = || {
         get(stage, third, "/status")["nodes"]
             .to_string()
             .contains("\"online\":false")
     };
-    cluster.wait("the loss", 20_000, gone).unwrap();
+    cluster.wait("the loss of the node", 20_000, gone).unwrap();
     let lost = cluster.crm(third, &["drill", "--node", &second]);
     let lost = lost.unwrap_err().to_string();
     assert!(lost.contains("no quorum is left"), "{lost}");

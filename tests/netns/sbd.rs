@@ -82,7 +82,7 @@ fn play_watchdog(lab: &Lab, host: &str, dog: &Path) -> Mono {
         }
         assert!(
             Mono::now() < until,
-            "{host} still feeds its watchdog: {text}"
+            "{host} still sends watchdog keepalives: {text}"
         );
         thread::sleep(Duration::from_millis(20));
     }

@@ -174,7 +174,7 @@ fn fails_over_to_and_from_keepalived() {
     let silence = answered_by(&lab, &record, "host2", before, "our priority-0 advert");
     assert!(
         (300.0..1500.0).contains(&silence),
-        "the skew is 609 ms, not {silence}"
+        "expected an outage of about the skew time, 609 ms; got {silence} ms"
     );
     assert_eq!(
         agent(&lab, "host1", "monitor", "gw", &ours(150, "")).code,
@@ -212,7 +212,7 @@ fn fails_over_to_and_from_keepalived() {
     );
     assert!(
         (200.0..1000.0).contains(&silence),
-        "the skew is 414 ms, not {silence}"
+        "expected an outage of about the skew time, 414 ms; got {silence} ms"
     );
 
     // Both hosts briefly hold the address in each preemption, because VRRP takes it before the old
@@ -395,7 +395,7 @@ fn recovers_from_a_link_failure() {
     let silence = answered_by(&lab, &record, "host1", before, "a master is lost");
     assert!(
         (2000.0..5000.0).contains(&silence),
-        "down is 3414 ms, not {silence}"
+        "expected an outage of about the master down interval, 3414 ms; got {silence} ms"
     );
 }
 
@@ -536,7 +536,7 @@ fn is_moved_by_a_cluster() {
     cluster
         .anywhere(&["resource", "move", "gw", second])
         .unwrap();
-    until("it has moved", 20 * SECOND, || {
+    until("the speaker has moved", 20 * SECOND, || {
         prober.active().as_deref() == Some(second) && lab.holders(VIP) == [second]
     });
     let silence = prober.record().silence(before, systole::clock::boot_us());

@@ -180,7 +180,7 @@ fn cluster_moves_the_whole_group() {
     // An external router with a higher priority takes both addresses. When it stops, the cluster
     // takes them back.
     let outsider = keepalived(&lab, CLIENT, &router(200));
-    until("the cluster has none", 15 * SECOND, || {
+    until("the cluster holds no address", 15 * SECOND, || {
         lab.holders(IN).is_empty() && lab.holders(OUT).is_empty()
     });
     lab.signal(&outsider, rustix::process::Signal::TERM)

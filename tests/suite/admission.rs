@@ -32,8 +32,10 @@ fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
 }
 
 fn kill(cluster: &mut Cluster, n: usize) {
-    cluster.daemons[n - 1].kill().expect("it is ours");
-    cluster.daemons[n - 1].wait().expect("it is ours");
+    cluster.daemons[n - 1].kill().expect("the signal is sent");
+    cluster.daemons[n - 1]
+        .wait()
+        .expect("waiting for the process succeeds");
 }
 
 #[test]

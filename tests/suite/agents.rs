@@ -248,7 +248,7 @@ async fn own_counter() {
     };
     let before = count();
     lab.expect(agent, "start", &params, 0).await;
-    until("it goes on where it was", async || {
+    until("the counter resumes from its previous value", async || {
         count() > Some(before.unwrap_or(0) + 3)
     })
     .await;
@@ -263,7 +263,11 @@ async fn own_counter() {
     })
     .await;
     let conflict = std::fs::read_to_string(format!("{file}.conflict"));
-    assert!(conflict.expect("it says so").contains("somebody/1"));
+    assert!(
+        conflict
+            .expect("the monitor reports the conflict")
+            .contains("somebody/1")
+    );
 }
 
 /// Waits for a condition. The timeout is meant to catch hangs, not slow machines.
@@ -274,7 +278,7 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("waited in vain: {what}");
+    panic!("timed out waiting for: {what}");
 }
 
 /// A failed start must not leave a process that the following stop cannot find.
@@ -289,7 +293,7 @@ async fn own_counter_does_not_run_when_its_pid_file_cannot_be_written() {
     let mut files = entries.flatten().map(|entry| entry.path());
     let pid_file = files
         .find(|path| path.extension().is_some_and(|end| end == "pid"))
-        .expect("its name is written down");
+        .expect("the PID file is written");
     lab.expect(agent, "stop", &params, 0).await;
     // If it was stopped right after starting, it may not have counted yet.
     let before = std::fs::read_to_string(&file).unwrap_or_default();
@@ -324,7 +328,7 @@ async fn own_portcheck() {
     assert!(
         outcome
             .reason
-            .expect("it says why")
+            .expect("the agent gives an exit reason")
             .contains("2 consecutive checks failed")
     );
     lab.expect(agent, "stop", &params, 0).await;
@@ -340,8 +344,9 @@ async fn own_fence_agents() {
         &hook,
         "#!/bin/sh\necho \"$@\" >> \"$0.log\"\n[ \"$2\" = good ]\n",
     )
-    .expect("ours");
-    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    .expect("writable");
+    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
     let off = |node: &str| format!("action=off\nnodename={node}\nhook={hook}\n");
     assert_eq!(lab.fence("fence_hook", &off("good")).await, 0);
     assert_eq!(lab.fence("fence_hook", &off("bad")).await, 1);
@@ -351,7 +356,7 @@ async fn own_fence_agents() {
         2
     );
     assert_eq!(lab.fence("fence_hook", "action=metadata\n").await, 0);
-    let log = std::fs::read_to_string(format!("{hook}.log")).expect("called");
+    let log = std::fs::read_to_string(format!("{hook}.log")).expect("the hook was called");
     assert_eq!(log, "off good\noff bad\n");
 
     let dir = lab.path("");
@@ -484,7 +489,7 @@ fn debian_pgsql() {
             "unix_socket_directories = '{}'\n",
             lab.path("").trim_end_matches('/')
         );
-        std::fs::write(&config, text + &sockets).expect("ours");
+        std::fs::write(&config, text + &sockets).expect("writable");
         let (ctl, psql) = (format!("{bin}/pg_ctl"), format!("{bin}/psql"));
         let (log, socket) = (lab.path("pg.log"), lab.path(""));
         let params = [
@@ -529,7 +534,7 @@ fn written_down(path: &Path, log: &Path) {
     use std::os::unix::fs::PermissionsExt;
     let script = format!("#!/bin/sh\necho \"$*\" >> {}\n", log.display());
     std::fs::write(path, script).expect("writable");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
 }
 
 fn lines(log: &Path) -> Vec<String> {
@@ -555,7 +560,7 @@ async fn own_check_maintains_a_node_attribute() {
     ];
     lab.expect(agent, "monitor", &params, 7).await;
     lab.expect(agent, "start", &params, 0).await;
-    std::fs::remove_file(&file).expect("it is there");
+    std::fs::remove_file(&file).expect("the file exists");
     for _ in 0..3 {
         // A failing check is not a failure of the resource itself.
         lab.expect(agent, "monitor", &params, 0).await;
@@ -615,7 +620,7 @@ async fn own_notify_calls_scripts_like_keepalived() {
     call(&elsewhere).await;
     assert!(
         lines(&log).is_empty(),
-        "it is not there before its last resource is"
+        "no notification may be sent before the last resource has started"
     );
     call(&[("rsc", "ip-2"), ("task", "start"), ("rc", "0")]).await;
     call(&[("rsc", "ip-1"), ("task", "monitor"), ("rc", "1")]).await;

@@ -59,7 +59,10 @@ fn attributes_support_dampening_private_increments_and_patterns() {
         assert_eq!(early, None);
     }
     while in_cib("damp").is_none() {
-        assert!(begun.elapsed() < Duration::from_secs(20), "never written");
+        assert!(
+            begun.elapsed() < Duration::from_secs(20),
+            "the dampened value was never written"
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
     assert!(begun.elapsed() >= Duration::from_secs(3));
@@ -122,7 +125,7 @@ fn attributes_support_dampening_private_increments_and_patterns() {
 fn eventually(true_at_last: impl Fn() -> bool) {
     let end = Instant::now() + Duration::from_secs(20);
     while !true_at_last() {
-        assert!(Instant::now() < end, "not within 20 s");
+        assert!(Instant::now() < end, "timed out after 20 s");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -176,7 +179,7 @@ fn alert_script_receives_start_and_selected_attribute() {
     eventually(|| says("resource n1 d start 0 0 OK red"));
     eventually(|| says("attribute n1 ping    5 "));
     // No alert for the probe with the expected result, or for the attribute that was not selected.
-    let text = std::fs::read_to_string(&heard).expect("it was written");
+    let text = std::fs::read_to_string(&heard).expect("the alert agent wrote its file");
     assert!(!text.contains(" d monitor 7"), "{text}");
     assert!(!text.contains("pong"), "{text}");
     eventually(|| {
@@ -190,7 +193,7 @@ fn alert_script_receives_start_and_selected_attribute() {
 fn mode_of(path: &std::path::Path, mode: u32) {
     use std::os::unix::fs::PermissionsExt;
     let mode = std::fs::Permissions::from_mode(mode);
-    std::fs::set_permissions(path, mode).expect("it is ours");
+    std::fs::set_permissions(path, mode).expect("chmod succeeds");
 }
 
 #[test]

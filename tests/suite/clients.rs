@@ -29,7 +29,7 @@ impl Machine {
         };
         let mut links = Command::new(SYSTOLE);
         links.arg("links").arg(machine.at("tools"));
-        assert!(links.output().expect("it runs").status.success());
+        assert!(links.output().expect("the program starts").status.success());
         fs::write(machine.at("cib.xml"), CIB).expect("a file");
         machine
     }
@@ -43,7 +43,7 @@ impl Machine {
         let path = self.at(name);
         fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
         fs::write(&path, text).expect("a file");
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("it is ours");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
     }
 
     /// Runs a tool. Leading `NAME=VALUE` arguments set environment variables.
@@ -63,7 +63,7 @@ impl Machine {
             .env("SYSTOLE_AGENTS", self.at("own"))
             .env_remove("CIB_shadow")
             .envs(environment);
-        command.output().expect("it runs")
+        command.output().expect("the program starts")
     }
 
     fn said(&self, line: &str) -> String {
@@ -79,11 +79,17 @@ fn shadow_cib_is_selected_by_name() {
     machine.said("crm -c trial configure rename a b");
     let show = |which: &str| machine.said(&format!("crm {which}configure show"));
     assert!(show("-c trial ").contains("primitive b "));
-    assert!(show("").contains("primitive a "), "the other is as it was");
+    assert!(
+        show("").contains("primitive a "),
+        "the live CIB is unchanged"
+    );
     assert!(machine.said("crm -c trial cib list").contains("trial *"));
     let path = machine.at("cib.xml");
     let file = format!("CIB_file= crm -c {} configure show", path.display());
-    assert!(machine.said(&file).contains("primitive a "), "so is a file");
+    assert!(
+        machine.said(&file).contains("primitive a "),
+        "the CIB file is unchanged"
+    );
 }
 
 #[test]
@@ -133,7 +139,7 @@ fn short_agent_name_resolves_to_the_third_party_agent() {
         |provider: &str| machine.said(&format!("crm_resource --list-agents ocf:{provider}"));
     assert!(
         agents("systole").contains("IPaddr2"),
-        "where there is no other"
+        "our agent is listed if no other provider has one of that name"
     );
     machine.agent("ocf/resource.d/heartbeat/IPaddr2", "#!/bin/sh\n");
     assert!(!agents("systole").contains("IPaddr2") && agents("systole").contains("check"));
@@ -142,7 +148,10 @@ fn short_agent_name_resolves_to_the_third_party_agent() {
     assert_eq!(providers, "heartbeat\n");
     systole::agents::install(&machine.at("own"), Path::new(SYSTOLE)).expect("agents are written");
     let own = machine.call("crm_resource --show-metadata ocf:systole:IPaddr2");
-    assert!(own.status.success(), "by its full name it is there");
+    assert!(
+        own.status.success(),
+        "our agent is still available under its full name"
+    );
 }
 
 #[test]
@@ -205,7 +214,7 @@ fn xml_output_includes_the_request() {
     let monitor = metadata.lines().find(|line| line.contains("\"monitor\""));
     assert!(
         monitor.is_some_and(|line| !line.contains("interval")),
-        "clients choose their own"
+        "the metadata must leave the monitor interval to the client"
     );
     assert!(Path::new(&program).exists());
 }

@@ -46,7 +46,7 @@ impl Cluster {
     fn ok(&self, line: &str) -> String {
         let ended = self.run(line);
         assert!(ended.status.success(), "{line}: {ended:?}");
-        String::from_utf8(ended.stdout).expect("text")
+        String::from_utf8(ended.stdout).expect("valid UTF-8")
     }
 
     fn level(&self) -> u64 {
@@ -67,7 +67,7 @@ fn every_entry_point_upgrades_and_validates() {
     // From cluster level 2 on, all members accept the same documents.
     let end = Instant::now() + Duration::from_secs(30);
     while cluster.level() < 2 {
-        assert!(Instant::now() < end, "the level does not rise");
+        assert!(Instant::now() < end, "the cluster level was not upgraded");
         std::thread::sleep(Duration::from_millis(200));
     }
     let write = |name: &str, text: &str| {

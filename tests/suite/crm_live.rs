@@ -227,7 +227,7 @@ fn daemonized_crm_mon_detaches_and_updates_its_output_file() {
     let line = format!("crm_mon -d -i 1 --output-as=xml --output-to={page} -p {pid}");
     assert_eq!(node.ok(&line), "");
     let pid: i32 = std::fs::read_to_string(pid)
-        .expect("it is there at once")
+        .expect("the file exists when the command returns")
         .trim()
         .parse()
         .expect("a number");
@@ -236,11 +236,11 @@ fn daemonized_crm_mon_detaches_and_updates_its_output_file() {
     node.ok("crm -F configure primitive late ocf:systole:Dummy");
     let end = Instant::now() + Duration::from_secs(20);
     while !shows("id=\"late\"") {
-        assert!(Instant::now() < end, "the page is not painted again");
+        assert!(Instant::now() < end, "the output file was not updated");
         std::thread::sleep(Duration::from_millis(50));
     }
     let pid = rustix::process::Pid::from_raw(pid).expect("a process");
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it still runs");
+    rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("the signal is sent");
     let (code, told) = node.refused("crm_mon -d --output-to=/nothing/there/page");
     assert!(
         code == 66 && told.contains("/nothing/there/page"),
@@ -267,7 +267,10 @@ fn transitions_are_archived_explained_and_replayed() {
         {
             break line;
         }
-        assert!(Instant::now() < end, "the start of d is not kept");
+        assert!(
+            Instant::now() < end,
+            "the scheduler input that started d was not archived"
+        );
         std::thread::sleep(Duration::from_millis(50));
     };
     let name = line["input"].as_str().expect("a name");
@@ -312,7 +315,7 @@ fn transitions_are_archived_explained_and_replayed() {
 /// Returns a memory field from `/proc/PID/status`, in KiB.
 fn memory_kib(pid: rustix::process::Pid, what: &str) -> u64 {
     let path = format!("/proc/{}/status", pid.as_raw_nonzero());
-    let status = std::fs::read_to_string(path).expect("it lives");
+    let status = std::fs::read_to_string(path).expect("the process exists");
     let line = status.lines().find_map(|line| line.strip_prefix(what));
     let number = line.and_then(|rest| rest.strip_prefix(':')?.trim().strip_suffix(" kB"));
     number.expect("a size in kB").parse().expect("a number")
@@ -330,19 +333,28 @@ fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
     let node = Node::start_with(&format!("\n[watchdog]\ndevice = {dog:?}\n"));
     let guards = one_node::guards_of(&node.home());
     let [guard] = guards[..] else {
-        panic!("one guard, not {guards:?}")
+        panic!("expected one guard, found {guards:?}")
     };
     let program = memory_kib(guard, "VmExe");
-    assert!(memory_kib(guard, "VmLck") >= program, "it is locked");
+    assert!(
+        memory_kib(guard, "VmLck") >= program,
+        "the guard's binary must be locked in memory"
+    );
     let end = Instant::now() + Duration::from_secs(10);
     while memory_kib(guard, "VmRSS") < program && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(100));
     }
     let resident = memory_kib(guard, "VmRSS");
-    assert!(resident >= program, "{resident} KiB of {program} are there");
+    assert!(
+        resident >= program,
+        "only {resident} KiB of {program} KiB are resident"
+    );
     // Constants and libraries take about as much again.
     let most = 2 * program + 64 * 1024;
-    assert!(resident < most, "{resident} KiB for a program of {program}");
+    assert!(
+        resident < most,
+        "{resident} KiB are resident for a binary of {program} KiB"
+    );
 }
 
 /// An agent whose error message contains terminal colour codes, which XML cannot represent.
@@ -362,18 +374,21 @@ fn exit_reason_with_colour_codes_is_recorded_and_daemon_restarts() {
     std::fs::create_dir_all(&agents).expect("writable");
     let agent = agents.join("colours");
     std::fs::write(&agent, COLOURS).expect("writable");
-    std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    std::fs::set_permissions(&agent, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
 
     node.ok("crm configure property stonith-enabled=false");
     node.ok("crm configure primitive c ocf:test:colours");
     let end = Instant::now() + Duration::from_secs(60);
     while !node.ok("crm_mon -1").contains("connection refused") {
-        assert!(Instant::now() < end, "the failure is never known");
+        assert!(Instant::now() < end, "the failure was never recorded");
         std::thread::sleep(Duration::from_millis(100));
     }
 
-    node.daemon.kill().expect("it runs");
-    node.daemon.wait().expect("it ends");
+    node.daemon.kill().expect("the signal is sent");
+    node.daemon
+        .wait()
+        .expect("waiting for the process succeeds");
     node.daemon = one_node::spawn(&node.home());
     node.wait_until_ready();
     assert!(node.ok("crm configure show").contains("primitive c "));

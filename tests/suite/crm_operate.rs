@@ -14,16 +14,21 @@ use crate::one_node::{self, Node, SYSTOLE};
 impl Node {
     /// Kills the daemon, simulating a machine crash.
     fn kill(&mut self) {
-        self.daemon.kill().expect("it runs");
-        self.daemon.wait().expect("it ends");
+        self.daemon.kill().expect("the signal is sent");
+        self.daemon
+            .wait()
+            .expect("waiting for the process succeeds");
     }
 
     /// Stops the daemon gracefully if it is still running, and starts it again.
     fn restart(&mut self) {
         if self.daemon.try_wait().expect("a child").is_none() {
             let pid = rustix::process::Pid::from_child(&self.daemon);
-            rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it runs");
-            self.daemon.wait().expect("it ends");
+            rustix::process::kill_process(pid, rustix::process::Signal::TERM)
+                .expect("the signal is sent");
+            self.daemon
+                .wait()
+                .expect("waiting for the process succeeds");
         }
         self.daemon = one_node::spawn(&self.home());
         self.wait_until_ready();
@@ -70,9 +75,14 @@ impl Asked {
 
     fn answer(mut self, answer: &str) -> (i32, String) {
         let mut input = self.child.stdin.take().expect("piped");
-        input.write_all(answer.as_bytes()).expect("it listens");
+        input
+            .write_all(answer.as_bytes())
+            .expect("the command reads its input");
         drop(input);
-        let ended = self.child.wait_with_output().expect("it ends");
+        let ended = self
+            .child
+            .wait_with_output()
+            .expect("waiting for the process succeeds");
         let mut said = self.said;
         said.push_str(&String::from_utf8_lossy(&ended.stdout));
         said.push_str(&String::from_utf8_lossy(&ended.stderr));
@@ -84,7 +94,10 @@ impl Asked {
 fn until(what: &str, mut so: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(20);
     while !so() {
-        assert!(Instant::now() < end, "{what}: not within 20 s");
+        assert!(
+            Instant::now() < end,
+            "timed out after 20 s waiting for: {what}"
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -308,7 +321,7 @@ fn unconfirmed_change_is_rolled_back_even_after_daemon_restart() {
     node.restart();
     assert!(node.ok("crm configure show").contains("primitive e"));
     assert!(node.ok("crm status").contains("UNCONFIRMED"));
-    until("it is taken back", || {
+    until("the change is rolled back", || {
         !node.ok("crm configure show").contains("primitive e")
     });
     assert!(node.ok("crm configure show").contains("primitive d"));
@@ -329,10 +342,10 @@ fn timed_ban_expires_and_shows_its_author() {
         status.contains(told) && status.contains(", ends in "),
         "{status}"
     );
-    until("the ban is over", || {
+    until("the ban has expired", || {
         node.ok("crm resource status d").contains("running on: n1")
     });
-    until("it is removed", || {
+    until("the constraint is removed", || {
         !node.ok("crm configure show").contains("cli-ban")
     });
     assert!(!node.ok("crm status").contains("Temporary Placement"));
@@ -401,7 +414,7 @@ fn doctor_finds_missing_agent_and_monitor() {
         of.first()
             .map(|it| (it["object"].clone(), it["command"].clone()))
     };
-    let (object, _) = found("no-monitor").expect("d has none");
+    let (object, _) = found("no-monitor").expect("d has no monitor");
     assert_eq!(object, "d");
     let (object, command) = found("agent-missing").expect("there is no such agent");
     assert_eq!(object, "ocf:nobody:Nothing");

@@ -56,7 +56,11 @@ impl Example {
             known.extend(hosts.trim_matches('"').split(',').map(str::to_owned));
         }
         if self.has_fence_devices() {
-            assert!(known.len() > 1, "{}: whom can it fence?", self.name);
+            assert!(
+                known.len() > 1,
+                "{}: its fence devices list fewer than two hosts",
+                self.name
+            );
             return vec![known];
         }
         let hosts = |count: usize| (1..=count).map(|at| format!("host{at}")).collect();
@@ -334,7 +338,7 @@ fn undone(action: &str) -> &str {
         "stop" => "start",
         "promote" => "demote",
         "demote" => "promote",
-        other => panic!("what undoes {other}?"),
+        other => panic!("no inverse is known for the action {other}"),
     }
 }
 
@@ -374,7 +378,10 @@ fn check_promoted_are_followed(name: &str, cib: &Element) {
                 && it.get("with-rsc-role") == Some("Promoted")
         });
         let waits = order.get("first-action") == Some("promote");
-        assert!(!waits || followed, "{name}: {order:?} and no colocation");
+        assert!(
+            !waits || followed,
+            "{name}: {order:?} has no matching colocation"
+        );
     }
 }
 
@@ -540,7 +547,10 @@ fn each_example_has_a_description_and_is_listed_in_the_docs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let list = fs::read_to_string(root.join("docs/examples.md")).unwrap();
     for Example { name, text, .. } in examples() {
-        assert!(text.starts_with("# "), "{name} begins with what it is for");
+        assert!(
+            text.starts_with("# "),
+            "{name} must begin with a comment that states its purpose"
+        );
         assert!(list.contains(&format!("`{name}`")), "{name} is not listed");
     }
 }

@@ -50,7 +50,7 @@ impl Cluster {
             let join = ["join", "--name", &name, "--address", &address, token.trim()];
             cluster.ok(n, &join);
             cluster.daemon(n);
-            cluster.eventually("the node is there", |c| {
+            cluster.eventually("the node has joined", |c| {
                 let text = c.run(1, &["crm", "status"]).1;
                 text.lines()
                     .any(|line| line.contains("Online:") && line.contains(&name))
@@ -115,7 +115,7 @@ impl Cluster {
         while !true_at_last(self) {
             assert!(
                 Instant::now() < end,
-                "not within 60 s: {what}\n{}",
+                "timed out after 60 s waiting for: {what}\n{}",
                 self.logs()
             );
             std::thread::sleep(Duration::from_millis(200));
@@ -180,7 +180,7 @@ fn guards_of(homes: &[String]) -> Vec<rustix::process::Pid> {
 
 fn mode(path: &Path, mode: u32) {
     let mode = std::fs::Permissions::from_mode(mode);
-    std::fs::set_permissions(path, mode).expect("it is ours");
+    std::fs::set_permissions(path, mode).expect("chmod succeeds");
 }
 
 /// Returns unused addresses.
@@ -226,8 +226,10 @@ fn fencing_history_is_replicated_and_alerts_are_sent() {
     assert_eq!(cluster.say(2, "stonith_admin -H *"), "0 events found\n");
 
     // The node crashes and is fenced.
-    cluster.daemons[2].kill().expect("it is ours");
-    cluster.daemons[2].wait().expect("it is ours");
+    cluster.daemons[2].kill().expect("the signal is sent");
+    cluster.daemons[2]
+        .wait()
+        .expect("waiting for the process succeeds");
     for n in 1..=2 {
         cluster.eventually("the history has the fencing", |c| {
             let text = c.say(n, "stonith_admin -H n3");
@@ -236,7 +238,7 @@ fn fencing_history_is_replicated_and_alerts_are_sent() {
                 && text.contains(" last successful at ")
                 && text.ends_with("\n1 event found\n")
         });
-        cluster.eventually("alerts were told", |c| {
+        cluster.eventually("the alerts are sent", |c| {
             let text = on(heard, n, c);
             let fenced = text
                 .lines()
@@ -260,12 +262,12 @@ fn fencing_history_is_replicated_and_alerts_are_sent() {
 
     // The node rejoins and receives the fencing history, and the others send membership alerts.
     cluster.daemon(3);
-    cluster.eventually("the node is told of its fencing", |c| {
+    cluster.eventually("the node receives its fencing record", |c| {
         let text = c.run(3, &["stonith_admin", "-H", "*", "-V"]).1;
         text.contains("reboot of n3 by n")
     });
     for n in 1..=2 {
-        cluster.eventually("alerts were told", |c| {
+        cluster.eventually("the alerts are sent", |c| {
             on(heard, n, c).contains("node n3   member\n")
         });
     }
@@ -283,15 +285,15 @@ fn fencing_history_is_replicated_and_alerts_are_sent() {
                 .say(1, "crm status")
                 .contains(&format!("Current DC: n{n} "))
         })
-        .expect("somebody leads");
+        .expect("there is a leader");
     let (follower, target) = ((leader % 3) + 1, ((leader + 1) % 3) + 1);
     let (ok, said) = cluster.run(follower, &["stonith_admin", "-U", &format!("n{target}")]);
     assert!(ok, "{said}\n{}", cluster.logs());
-    cluster.eventually("the history has it everywhere", |c| {
+    cluster.eventually("all nodes have the fencing in their history", |c| {
         (1..=3).all(|n| c.say(n, "stonith_admin -H * -V").contains("unfencing of n"))
     });
     cluster.say(follower, "stonith_admin -H * --cleanup");
-    cluster.eventually("nobody remembers", |c| {
+    cluster.eventually("the fencing history is empty on all nodes", |c| {
         (1..=3).all(|n| c.say(n, "stonith_admin -H * -V") == "0 events found\n")
     });
 }

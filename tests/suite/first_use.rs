@@ -105,7 +105,11 @@ fn erase_prompts_on_a_terminal_but_not_in_a_script() {
         person.leaves();
         assert!(node.ok("crm configure show vip").contains("primitive vip"));
     }
-    assert_eq!(node.ok("crm -w configure erase"), "", "as ever");
+    assert_eq!(
+        node.ok("crm -w configure erase"),
+        "",
+        "without a terminal, erase does not prompt"
+    );
     node.refused("crm configure show vip");
 }
 
@@ -139,17 +143,19 @@ fn newly_joined_node_is_not_fenced() {
     // After its first start, it is treated like any other node.
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
-    cluster.eventually("n4 is there", online);
+    cluster.eventually("n4 is online", online);
     assert_eq!(cluster.file("asked"), "");
-    cluster.daemons[3].kill().expect("it is ours");
-    cluster.daemons[3].wait().expect("it is ours");
+    cluster.daemons[3].kill().expect("the signal is sent");
+    cluster.daemons[3]
+        .wait()
+        .expect("waiting for the process succeeds");
     cluster.eventually("n4 is fenced", |c| c.file("asked").contains(" n4\n"));
 }
 
 #[test]
 fn joining_learner_causes_no_lease_loss() {
     let mut cluster = Cluster::start();
-    cluster.eventually("the voters promise leases", |c| {
+    cluster.eventually("the voters grant the leases", |c| {
         let raised = format!("the cluster's level is {}", systole::raft::Level::OURS);
         c.file("log1").contains(&raised)
     });
@@ -159,7 +165,7 @@ fn joining_learner_causes_no_lease_loss() {
     cluster.ok(4, &join);
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
-    cluster.eventually("n4 is there", online);
+    cluster.eventually("n4 is online", online);
     // A lease that is not renewed would expire within this time.
     std::thread::sleep(Duration::from_secs(3));
     for n in 1..=4 {
@@ -178,8 +184,10 @@ fn failed_fencing_shows_how_to_confirm_manually() {
     cluster.say(1, "crm -w configure primitive vip ocf:systole:Dummy");
     cluster.say(1, "crm -w resource move vip n3");
     assert_eq!(cluster.say(1, "crm_resource -W -r vip -Q"), "n3\n");
-    cluster.daemons[2].kill().expect("it is ours");
-    cluster.daemons[2].wait().expect("it is ours");
+    cluster.daemons[2].kill().expect("the signal is sent");
+    cluster.daemons[2]
+        .wait()
+        .expect("waiting for the process succeeds");
     let failed = |text: &str| {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         text.contains("encing")
@@ -231,8 +239,10 @@ fn isolated_node_can_be_stopped() {
     cluster.say(1, "crm -w configure primitive vip ocf:systole:Dummy");
     cluster.say(1, "crm -w resource move vip n3");
     for n in [0, 1] {
-        cluster.daemons[n].kill().expect("it is ours");
-        cluster.daemons[n].wait().expect("it is ours");
+        cluster.daemons[n].kill().expect("the signal is sent");
+        cluster.daemons[n]
+            .wait()
+            .expect("waiting for the process succeeds");
     }
     cluster.eventually("n3 knows that it is cut off", |c| {
         c.file("log3").contains("applying no-quorum-policy locally")
@@ -253,17 +263,22 @@ fn isolated_node_can_be_stopped() {
         "{}",
         cluster.logs()
     );
-    cluster.daemons[2].wait().expect("it has ended");
+    cluster.daemons[2]
+        .wait()
+        .expect("waiting for the process succeeds");
 }
 
 #[test]
 fn stop_kills_a_hung_daemon_after_the_timeout() {
     let mut node = Node::start();
     let pid = rustix::process::Pid::from_child(&node.daemon);
-    rustix::process::kill_process(pid, rustix::process::Signal::STOP).expect("it is ours");
+    rustix::process::kill_process(pid, rustix::process::Signal::STOP).expect("the signal is sent");
     let (code, told) = node.refused("stop --within 3s");
     assert!(code == 124 && told.contains("was killed"), "{code} {told}");
-    let ended = node.daemon.wait().expect("it is ours");
+    let ended = node
+        .daemon
+        .wait()
+        .expect("waiting for the process succeeds");
     assert!(!ended.success());
 }
 
@@ -276,13 +291,14 @@ fn failed_agent_output_is_shown_on_every_node() {
         esac\n";
     for n in 1..=3 {
         let folder = cluster.home(n).join("agents/ocf/test");
-        std::fs::create_dir_all(&folder).expect("ours");
+        std::fs::create_dir_all(&folder).expect("writable");
         let name = format!("speaks{n}");
-        std::fs::rename(cluster.script(&name, agent), folder.join("speaks")).expect("one disk");
+        std::fs::rename(cluster.script(&name, agent), folder.join("speaks"))
+            .expect("both paths are on one file system");
     }
     cluster.say(1, "crm -F configure primitive s ocf:test:speaks");
     for n in 1..=3 {
-        cluster.eventually("it is explained", |c| {
+        cluster.eventually("crm explain shows the agent's output", |c| {
             let told = c.say(n, "crm explain s");
             told.contains("Its agent printed:")
                 && told.contains("  | connection to 10.0.0.5 refused\n")

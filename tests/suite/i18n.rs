@@ -111,7 +111,7 @@ fn every_view_is_translated_into_every_language() {
             .into_iter()
             .map(|lang| {
                 let accept = format!("*/*\r\nAccept-Language: fr, {lang};q=0.9, en;q=0.1");
-                let (_, body) = get(web.at, path, &accept).expect("it answers");
+                let (_, body) = get(web.at, path, &accept).expect("the server responds");
                 assert!(
                     body.contains(&format!("<html lang=\"{lang}\"")),
                     "{path}: {body}"
@@ -125,16 +125,16 @@ fn every_view_is_translated_into_every_language() {
             .iter()
             .filter(|it| german.contains(*it) && chinese.contains(*it));
         let left: Vec<&String> = in_all.filter(|it| !is_typed(it)).collect();
-        assert!(left.is_empty(), "{path} says in all languages: {left:?}");
+        assert!(left.is_empty(), "{path} has untranslated text: {left:?}");
     }
 
     // Switching the language works without JavaScript and returns to the same page.
-    let (_, page) = get(web.at, "/nodes?x=1", "*/*").expect("it answers");
+    let (_, page) = get(web.at, "/nodes?x=1", "*/*").expect("the server responds");
     let link = page
         .split('"')
         .find(|it| it.starts_with("/language?speak=de"));
     let link = link.expect("a link").replace("&amp;", "&");
-    let (head, _) = get(web.at, &link, "*/*").expect("it answers");
+    let (head, _) = get(web.at, &link, "*/*").expect("the server responds");
     assert!(
         head.contains(" 303 ") && head.contains("location: /nodes?x=1"),
         "{head}"
@@ -147,7 +147,7 @@ fn every_view_is_translated_into_every_language() {
         "*/*\r\nAccept-Language: zh\r\nCookie: {}",
         cookie.expect("a cookie")
     );
-    let (_, page) = get(web.at, "/nodes", &shown).expect("it answers");
+    let (_, page) = get(web.at, "/nodes", &shown).expect("the server responds");
     assert!(
         page.contains("<html lang=\"de\"") && page.contains("Alle Knoten sind da."),
         "{page}"

@@ -33,7 +33,7 @@ fn ok(folder: &Path, line: &str) -> String {
         "{line}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("valid UTF-8")
 }
 
 const CIB: &str = r#"<cib validate-with="pacemaker-4.0" admin_epoch="0" epoch="1" num_updates="0" have-quorum="1">
@@ -99,7 +99,7 @@ fn apply_previews_and_commits_the_plan() {
     let shown = ok(folder, "crm import lb1.conf lb2.conf --apply --dry-run");
     assert!(shown.contains("VI_1") && shown.contains("lb2"), "{shown}");
     assert_eq!(
-        std::fs::read_to_string(folder.join("cib.xml")).expect("there"),
+        std::fs::read_to_string(folder.join("cib.xml")).expect("the file exists"),
         CIB
     );
     ok(folder, "crm import lb1.conf lb2.conf --apply --quiet");
@@ -126,7 +126,10 @@ fn imports_several_file_types_in_one_call() {
     );
     let notes = read["notes"].as_array().expect("notes");
     let line = |note: &&serde_json::Value| note["what"] == "priority 100";
-    let note = notes.iter().find(line).expect("each line is told");
+    let note = notes
+        .iter()
+        .find(line)
+        .expect("the line has an import note");
     assert_eq!(
         (&note["file"], &note["line"]),
         (&"lb1.conf".into(), &17.into())
@@ -160,7 +163,7 @@ fn parse_errors_report_file_line_and_hint() {
     let says = |line: &str| {
         let output = run(folder, &line.split(' ').collect::<Vec<_>>());
         assert!(!output.status.success(), "{line}");
-        String::from_utf8(output.stderr).expect("text")
+        String::from_utf8(output.stderr).expect("valid UTF-8")
     };
     std::fs::write(
         folder.join("bad.conf"),

@@ -19,7 +19,7 @@ fn pages(dir: &Path) -> BTreeMap<String, String> {
     let entries = std::fs::read_dir(dir).expect("a folder").flatten();
     let page = |entry: std::fs::DirEntry| {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let text = std::fs::read_to_string(entry.path()).expect("text");
+        let text = std::fs::read_to_string(entry.path()).expect("valid UTF-8");
         (name.trim_end_matches(".8").to_owned(), text)
     };
     entries.map(page).collect()
@@ -28,7 +28,7 @@ fn pages(dir: &Path) -> BTreeMap<String, String> {
 fn help(words: &[&str]) -> String {
     let said = Command::new(SYSTOLE).args(words).arg("--help").output();
     let said = said.expect("the program starts");
-    String::from_utf8(said.stdout).expect("text")
+    String::from_utf8(said.stdout).expect("valid UTF-8")
 }
 
 /// Returns the long options in a help text, escaped as in a man page.

@@ -91,18 +91,18 @@ impl Web {
         // The node's agents are located through the same directory.
         command.arg(node.home()).env("SYSTOLE_DIR", node.home());
         let process = Running::start(&mut command);
-        until("an answer", 10, || get(at, "/", "*/*"));
+        until("a response", 10, || get(at, "/", "*/*"));
         Self { at, process }
     }
 
     /// Sends SIGTERM, as systemd does.
     pub(crate) fn end(&self) {
         let pid = Pid::from_child(&self.process.0);
-        kill_process(pid, Signal::TERM).expect("it runs");
+        kill_process(pid, Signal::TERM).expect("the signal is sent");
     }
 
     fn text(&self) -> String {
-        let (head, body) = get(self.at, "/metrics", "*/*").expect("it answers");
+        let (head, body) = get(self.at, "/metrics", "*/*").expect("the server responds");
         assert!(head.contains(" 200 ok"), "{head}");
         assert!(head.contains("text/plain; version=0.0.4"), "{head}");
         body
@@ -189,7 +189,10 @@ fn metrics_match_ha_cluster_exporter() {
             }
         }
         assert!(missing.is_empty(), "{step}:\n{}", missing.join("\n"));
-        assert!(compared > 60, "{step}: it said little: {compared} lines");
+        assert!(
+            compared > 60,
+            "{step}: only {compared} samples were compared"
+        );
     }
 }
 
@@ -201,13 +204,17 @@ fn promtool(words: &[&str], input: &str) -> Option<(bool, String)> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("it starts");
+        .expect("the program starts");
     let mut stdin = child.stdin.take().expect("piped");
-    stdin.write_all(input.as_bytes()).expect("it reads");
+    stdin
+        .write_all(input.as_bytes())
+        .expect("promtool reads its input");
     drop(stdin);
-    let output = child.wait_with_output().expect("it ends");
+    let output = child
+        .wait_with_output()
+        .expect("waiting for the process succeeds");
     let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8(text).expect("text");
+    let text = String::from_utf8(text).expect("valid UTF-8");
     Some((output.status.success(), text))
 }
 
@@ -235,7 +242,8 @@ fn promtool_reports_only_the_legacy_metric_name() {
         assert_eq!(told.len(), 1, "{told:#?}");
         assert!(told[0].starts_with("ha_cluster_pacemaker_fail_count"));
     }
-    let (head, text) = get(web.at, "/metrics", "application/openmetrics-text").expect("it answers");
+    let (head, text) =
+        get(web.at, "/metrics", "application/openmetrics-text").expect("the server responds");
     assert!(head.contains("application/openmetrics-text; version=1.0.0"));
     assert!(text.ends_with("\n# EOF\n"), "{text}");
 }
@@ -260,16 +268,19 @@ fn every_exported_metric_is_documented() {
 fn each_alert_rule_fires_only_when_it_should() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let rules = Command::new(SYSTOLE).args(["web", "rules"]).output();
-    let rules = rules.expect("it starts").stdout;
+    let rules = rules.expect("the program starts").stdout;
     std::fs::write(dir.path().join("rules.yml"), &rules).expect("a file");
     let cases = include_str!("metrics/rules.yml");
-    let names = String::from_utf8(rules).expect("text");
+    let names = String::from_utf8(rules).expect("valid UTF-8");
     let names = names.lines().filter_map(|line| line.split_once("alert: "));
     for (_, name) in names {
         let (fires, silent) = (format!("alertname: {name}\n"), "exp_alerts: []");
         let case = cases.split("- interval").find(|case| case.contains(&fires));
         let case = case.unwrap_or_else(|| panic!("{name} has no case"));
-        assert!(case.contains(silent), "{name} has no case without it");
+        assert!(
+            case.contains(silent),
+            "{name} has no test case in which it does not fire"
+        );
     }
     let file = dir.path().join("cases.yml");
     std::fs::write(&file, cases).expect("a file");
@@ -290,7 +301,7 @@ fn prometheus_scrapes_metrics_and_evaluates_every_dashboard_panel() {
     let rules = Command::new(SYSTOLE).args(["web", "rules"]).output();
     std::fs::write(
         dir.path().join("rules.yml"),
-        rules.expect("it starts").stdout,
+        rules.expect("the program starts").stdout,
     )
     .expect("a file");
     let config = format!(
@@ -325,13 +336,13 @@ fn prometheus_scrapes_metrics_and_evaluates_every_dashboard_panel() {
             .replace("$__rate_interval", "5s");
         let text = text.replace("$__range", "1m");
         let answer = ask(&format!("/api/v1/query?query={}", encoded(&text)));
-        let answer = answer.unwrap_or_else(|| panic!("no answer to {text}"));
+        let answer = answer.unwrap_or_else(|| panic!("no response to the query {text}"));
         assert_eq!(answer["status"], "success", "{text}: {answer}");
         answer["data"]["result"].as_array().map_or(0, Vec::len)
     };
     assert_eq!(query("systole_up == 1"), 1);
     let board = Command::new(SYSTOLE).args(["web", "dashboard"]).output();
-    let board = board.expect("it starts").stdout;
+    let board = board.expect("the program starts").stdout;
     let board: serde_json::Value = serde_json::from_slice(&board).expect("JSON");
     let panels = board["panels"].as_array().expect("panels");
     let queries = panels.iter().flat_map(|panel| panel["targets"].as_array());
@@ -345,7 +356,7 @@ fn prometheus_scrapes_metrics_and_evaluates_every_dashboard_panel() {
         // Panels for problems, fencing, other nodes or rates may have no data in this cluster.
         let may_be_empty = [" > 0", "fencing", "path", "$__rate_interval"];
         let may_be_empty = may_be_empty.iter().any(|part| text.contains(part));
-        assert!(found > 0 || may_be_empty, "nothing for {text}");
+        assert!(found > 0 || may_be_empty, "no data for the query {text}");
     }
 }
 
@@ -372,11 +383,13 @@ fn frozen_or_dead_daemon_is_reported_promptly() {
         assert!(!text.contains("ha_cluster_pacemaker_"), "{state}: {text}");
     };
     let pid = Pid::from_child(&node.daemon);
-    kill_process(pid, Signal::STOP).expect("it is ours");
+    kill_process(pid, Signal::STOP).expect("the signal is sent");
     std::thread::sleep(Duration::from_millis(1_050));
     quickly("frozen");
-    node.daemon.kill().expect("it is ours");
-    node.daemon.wait().expect("it is ours");
+    node.daemon.kill().expect("the signal is sent");
+    node.daemon
+        .wait()
+        .expect("waiting for the process succeeds");
     std::thread::sleep(Duration::from_millis(1_050));
     quickly("gone");
     node.daemon = crate::one_node::spawn(&node.home());
@@ -389,7 +402,7 @@ fn frozen_or_dead_daemon_is_reported_promptly() {
 fn rejected_scraper_is_shown_the_setting_to_change() {
     let node = Node::start_with("\n[metrics]\nfrom = [\"192.0.2.0/24\"]\n");
     let web = Web::start(&node);
-    let (head, body) = get(web.at, "/metrics", "*/*").expect("it answers");
+    let (head, body) = get(web.at, "/metrics", "*/*").expect("the server responds");
     assert!(head.contains(" 403 "), "{head}");
     let file = node.home().join("node.toml");
     assert!(body.contains(&file.display().to_string()), "{body}");

@@ -33,12 +33,13 @@ fn all_own_agents_pass_ocf_tester() {
     let program = place.join("systole");
     // The other user may not have access to the build directory.
     if std::fs::hard_link(SYSTOLE, &program).is_err() {
-        std::fs::copy(SYSTOLE, &program).expect("there is room");
+        std::fs::copy(SYSTOLE, &program).expect("the binary can be copied");
     }
     systole::agents::install(&place.join("agents"), &program).expect("writable");
     // Stub `attrd_updater`, which would need a running cluster.
     write(&place.join("attrd_updater"), "#!/bin/sh\nexit 0\n");
-    std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
+    std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
 
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let port = listener.local_addr().expect("bound").port();
@@ -62,7 +63,7 @@ fn all_own_agents_pass_ocf_tester() {
                 "vrid=7".to_owned(),
                 "addresses=10.9.0.7/24".to_owned(),
             ],
-            other => panic!("say with which parameters {other} can be tried here"),
+            other => panic!("add test parameters for the agent {other}"),
         };
         let mut tester = match agent {
             "IPaddr2" | "Routes" | "VirtualServer" | "vrrp" => {
@@ -84,7 +85,7 @@ fn all_own_agents_pass_ocf_tester() {
             .env("OCF_ROOT", "/usr/lib/ocf")
             .env("HA_RSCTMP", place)
             .output()
-            .expect("it starts");
+            .expect("the program starts");
         if agent == "vrrp" {
             // ocf-tester ends with a migration to this node and does not stop the resource
             // afterwards.
@@ -93,7 +94,7 @@ fn all_own_agents_pass_ocf_tester() {
                 .env("OCF_RESOURCE_INSTANCE", "tried")
                 .env("HA_RSCTMP", place)
                 .status();
-            assert!(stopped.expect("it starts").success());
+            assert!(stopped.expect("the program starts").success());
         }
         if !ended.status.success() {
             let said = [ended.stdout, ended.stderr].concat();
@@ -105,14 +106,14 @@ fn all_own_agents_pass_ocf_tester() {
 
 fn write(path: &Path, script: &str) {
     std::fs::write(path, script).expect("writable");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("chmod succeeds");
 }
 
 /// Reports the test as skipped. Fails in CI.
 fn skip(why: &str) {
     assert!(
         std::env::var_os("CI").is_none(),
-        "nothing may be skipped: {why}"
+        "tests cannot be skipped in CI: {why}"
     );
     eprintln!("SKIPPED: {why}");
 }

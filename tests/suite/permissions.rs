@@ -17,21 +17,29 @@ use crate::one_node::{Node, SYSTOLE};
 const NOBODY: u32 = 65534;
 
 fn open_to_all(path: &Path) {
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711)).expect("ours");
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711)).expect("chmod succeeds");
 }
 
 #[test]
 fn acls_restrict_the_admin_group() {
     if !rustix::process::geteuid().is_root() {
-        assert!(std::env::var_os("CI").is_none(), "nothing may be skipped");
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "tests cannot be skipped in CI"
+        );
         return eprintln!("skipped: only root can run a tool as another user");
     }
     let group = nix::unistd::Group::from_gid(NOBODY.into());
-    let group = group.ok().flatten().expect("every system has it").name;
+    let group = group
+        .ok()
+        .flatten()
+        .expect("the group of nobody exists")
+        .name;
     let node = Node::start_changed(|text| text.replace("\"haclient\"", &format!("{group:?}")));
     let program = node.dir.path().join("systole");
-    std::fs::copy(SYSTOLE, &program).expect("room for a copy");
-    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    std::fs::copy(SYSTOLE, &program).expect("the binary can be copied");
+    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
     open_to_all(node.dir.path());
     open_to_all(&node.home());
     let as_nobody = |line: &str| -> Output {
@@ -88,7 +96,7 @@ fn acls_restrict_the_admin_group() {
     assert_eq!(as_nobody("crm resource stop a").status.code(), Some(4));
     assert!(
         node.ok("cibadmin -Q").contains("opensesame"),
-        "root sees it"
+        "root can read the password"
     );
     node.ok("crm cib log");
 }
@@ -111,9 +119,11 @@ fn join_token_can_be_read_from_stdin_or_file() {
         // The command may exit without reading its input.
         let _ = keys.write_all(input.as_bytes());
         drop(keys);
-        let output = child.wait_with_output().expect("it ends");
+        let output = child
+            .wait_with_output()
+            .expect("waiting for the process succeeds");
         let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8(said).expect("text");
+        let said = String::from_utf8(said).expect("valid UTF-8");
         (output.status.code(), said)
     };
     let (code, said) = join("n2", &["-"], "nonsense\n");

@@ -23,8 +23,8 @@ fn released_proto_definitions_are_unchanged() {
     let gone = missing(&recorded, NOW);
     assert!(
         gone.is_empty(),
-        "removed, renumbered or of another type: nodes of other releases, and what lies on disks, would be misread. Put it \
-         back, and give what is new a new number:\n{}",
+        "these definitions were removed, renumbered or retyped, so other releases and stored \
+         data would be misread. Restore them, and give new fields new numbers:\n{}",
         gone.join("\n")
     );
     let new = missing(NOW, &recorded);
@@ -34,8 +34,8 @@ fn released_proto_definitions_are_unchanged() {
     }
     assert!(
         new.is_empty(),
-        "new in proto/ and good for ever: if that is meant, record it with `SYSTOLE_FIELDS=add cargo test --test suite \
-         proto::`\n{}",
+        "these definitions are new in proto/ and can never be changed. If that is intended, \
+         record them with `SYSTOLE_FIELDS=add cargo test --test suite proto::`\n{}",
         new.join("\n")
     );
 }

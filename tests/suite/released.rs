@@ -32,8 +32,8 @@ pub(crate) fn unpack_program(release: &Path, to: &Path) {
         .arg("-dc")
         .arg(release.join("systole.xz"))
         .output();
-    let program = program.expect("xz is there").stdout;
+    let program = program.expect("xz is installed").stdout;
     std::fs::write(to, program).expect("written");
     let mode = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(to, mode).expect("it is ours");
+    std::fs::set_permissions(to, mode).expect("chmod succeeds");
 }

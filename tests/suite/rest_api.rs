@@ -25,7 +25,7 @@ impl Answer {
 }
 
 fn connect(web: &Web) -> TcpStream {
-    let stream = TcpStream::connect(web.at).expect("it listens");
+    let stream = TcpStream::connect(web.at).expect("the server is listening");
     let limit = Some(Duration::from_secs(40));
     stream.set_read_timeout(limit).expect("a limit");
     stream
@@ -37,7 +37,9 @@ fn ask(web: &Web, method: &str, path: &str, more: &str, body: &str) -> Answer {
     let request = format!(
         "{method} /api/v1{path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {length}\r\n{more}\r\n{body}"
     );
-    stream.write_all(request.as_bytes()).expect("it is read");
+    stream
+        .write_all(request.as_bytes())
+        .expect("the request is sent");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("UTF-8");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
@@ -123,7 +125,7 @@ fn wrong(all: &Value, schema: &Value, value: &Value) -> Option<String> {
     if let Some(name) = schema["$ref"].as_str() {
         let schema = all
             .pointer(name.trim_start_matches('#'))
-            .expect("it is there");
+            .expect("the schema exists");
         return wrong(all, schema, value).map(|why| format!("{name}: {why}"));
     }
     if let Some(parts) = schema["allOf"].as_array() {
@@ -312,7 +314,10 @@ fn api_responses_match_crm_output() {
         let content = &methods["get"]["responses"]["200"]["content"];
         let is_text = content.get("application/json").is_none();
         let is_here = SAME.iter().any(|it| it.1 == path);
-        assert!(is_text || is_here, "{path} is compared with nothing");
+        assert!(
+            is_text || is_here,
+            "{path} has no crm command to compare with: add it to SAME"
+        );
     }
     let drills = post(&web, "/drills", &json!({})).json();
     fits(&all, "/drills", "post", &drills);
@@ -515,10 +520,12 @@ impl Events {
     fn listen(web: &Web, heard: &str) -> Self {
         let mut stream = connect(web);
         let request = format!("GET /api/v1/events HTTP/1.0\r\nHost: localhost\r\n{heard}\r\n");
-        stream.write_all(request.as_bytes()).expect("it is read");
+        stream
+            .write_all(request.as_bytes())
+            .expect("the request is sent");
         let mut lines = BufReader::new(stream).lines();
         let head = lines.find(|line| line.as_ref().is_ok_and(String::is_empty));
-        head.expect("a head").expect("text");
+        head.expect("a head").expect("valid UTF-8");
         Self(lines)
     }
 }
@@ -546,7 +553,7 @@ fn event_stream_reports_each_event_kind_and_resumes() {
     let node = node();
     let web = Web::start(&node);
     let mut events = Events::listen(&web, "");
-    let (name, mut heard, whole) = events.find(|it| it.0 != "node").expect("the first");
+    let (name, mut heard, whole) = events.find(|it| it.0 != "node").expect("a first event");
     assert_eq!(
         (name.as_str(), &whole["this_node"]),
         ("status", &json!("n1"))
@@ -575,14 +582,21 @@ fn event_stream_reports_each_event_kind_and_resumes() {
     node.ok("crm configure primitive five ocf:systole:Dummy");
     let mut missed = Events::listen(&web, &format!("Last-Event-ID: {heard}\r\n"));
     let found = missed.find(|it| it.0 == "change" && it.2["objects"] == json!(["five"]));
-    assert!(found.is_some(), "it happened while nobody listened");
+    assert!(
+        found.is_some(),
+        "an event from before the reconnect must be delivered"
+    );
     let mut late = Events::listen(&web, "Last-Event-ID: 1\r\n");
-    let (name, _, whole) = late.find(|it| it.0 != "node").expect("the first");
+    let (name, _, whole) = late.find(|it| it.0 != "node").expect("a first event");
     assert_eq!(
         (name.as_str(), &whole["this_node"]),
         ("reset", &json!("n1"))
     );
     web.end();
-    let (_, _, word) = late.find(|it| it.0 == "bye").expect("a farewell");
-    assert_eq!(word["node"], Value::Null, "there is no other one");
+    let (_, _, word) = late.find(|it| it.0 == "bye").expect("a bye event");
+    assert_eq!(
+        word["node"],
+        Value::Null,
+        "there is no other node to reconnect to"
+    );
 }

@@ -10,7 +10,7 @@ fn sample_user_inputs_keep_their_meaning() {
     let said = std::process::Command::new(check)
         .arg(env!("CARGO_BIN_EXE_systole"))
         .output()
-        .expect("python3 runs it");
+        .expect("python3 starts");
     let text = String::from_utf8_lossy(&said.stdout);
     assert!(said.status.success(), "{text}");
 }

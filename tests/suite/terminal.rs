@@ -33,7 +33,7 @@ pub(crate) fn is_there(program: &str) -> bool {
     if found.is_err() {
         assert!(
             std::env::var_os("CI").is_none(),
-            "{program} is not on this machine, and nothing may be skipped here"
+            "{program} is not installed, and tests cannot be skipped in CI"
         );
         eprintln!("skipped: {program} is not on this machine");
     }
@@ -130,7 +130,7 @@ impl Person {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = screen.read(&mut bytes) {
                 let text = String::from_utf8_lossy(&bytes[..count]);
-                shared.lock().expect("no panic while held").push_str(&text);
+                shared.lock().expect("lock is not poisoned").push_str(&text);
             }
         });
         Self { child, keys, seen }
@@ -140,7 +140,7 @@ impl Person {
     pub(crate) fn sees(&mut self, wanted: &str) -> String {
         let end = Instant::now() + Duration::from_secs(30);
         loop {
-            let mut seen = self.seen.lock().expect("no panic while held");
+            let mut seen = self.seen.lock().expect("lock is not poisoned");
             if let Some(at) = seen.find(wanted) {
                 let rest = seen.split_off(at + wanted.len());
                 return std::mem::replace(&mut seen, rest);
@@ -162,13 +162,13 @@ impl Person {
         while self.child.try_wait().expect("a child").is_none() {
             if Instant::now() > end {
                 // Kill our child, which would otherwise run forever.
-                self.child.kill().expect("it is ours");
-                panic!("the shell does not end");
+                self.child.kill().expect("the signal is sent");
+                panic!("the shell did not exit");
             }
             std::thread::sleep(Duration::from_millis(20));
         }
         std::thread::sleep(Duration::from_millis(200));
-        self.seen.lock().expect("no panic while held").clone()
+        self.seen.lock().expect("lock is not poisoned").clone()
     }
 }
 
@@ -241,11 +241,7 @@ fn ctrl_c_cancels_line_and_confirmation_without_changes() {
     person.sees("discard (n) them?");
     person.types("n\r");
     person.leaves();
-    assert_eq!(
-        place.text(),
-        before,
-        "a question that nobody answered changed something"
-    );
+    assert_eq!(place.text(), before, "an unanswered prompt changed the CIB");
 }
 
 #[test]
@@ -321,7 +317,7 @@ fn problems_are_wrapped_on_a_terminal_but_not_in_a_pipe() {
     );
     std::fs::write(place.cib(), cib).expect("written");
     let piped = place.command("crm").arg("status").output();
-    let piped = String::from_utf8(piped.expect("it runs").stdout).expect("text");
+    let piped = String::from_utf8(piped.expect("the program starts").stdout).expect("valid UTF-8");
     let long = piped
         .lines()
         .find(|line| line.contains("00:11:22:33:44:55"));
@@ -337,7 +333,11 @@ fn problems_are_wrapped_on_a_terminal_but_not_in_a_pipe() {
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
-    assert_eq!(shown(&screen), shown(&piped), "nothing is lost");
+    assert_eq!(
+        shown(&screen),
+        shown(&piped),
+        "the terminal shows the same content as a pipe"
+    );
     for line in screen.lines() {
         let width = line.trim_end().chars().count();
         assert!(width <= 80, "{width} columns: {line:?}");
@@ -351,7 +351,7 @@ fn colours_are_used_only_on_terminals() {
         .command("crm")
         .args(["configure", "nonsense"])
         .output()
-        .expect("it runs");
+        .expect("the program starts");
     let told = String::from_utf8_lossy(&piped.stderr);
     assert!(!told.is_empty() && !told.contains('\x1b'), "{told:?}");
     if !is_there("script") {
@@ -397,7 +397,7 @@ fn completions(place: &Place, shell: &str) -> PathBuf {
         .command(PROGRAM)
         .args(["completions", shell, "crm"])
         .output()
-        .expect("it runs");
+        .expect("the program starts");
     assert!(out.status.success());
     let file = place.path().join(format!("completions.{shell}"));
     std::fs::write(&file, out.stdout).expect("written");
@@ -432,7 +432,8 @@ fn fish_completes_commands_and_names() {
     assert!(has(&complete("crm resource stop "), "vip"));
     // Commands that only point to a replacement are not offered.
     let offered = place.command("crm").arg("--complete").output();
-    let offered = String::from_utf8_lossy(&offered.expect("it runs").stdout).into_owned();
+    let offered =
+        String::from_utf8_lossy(&offered.expect("the program starts").stdout).into_owned();
     assert!(
         has(&offered, "resource") && !has(&offered, "corosync"),
         "{offered}"
@@ -491,6 +492,6 @@ fn control_characters_in_user_data_are_escaped_on_a_terminal() {
     let words = ["crm", "configure", "show"];
     let output = place.command(PROGRAM).args(words).output();
     let output = output.expect("the program starts");
-    let text = String::from_utf8(output.stdout).expect("text");
+    let text = String::from_utf8(output.stdout).expect("valid UTF-8");
     assert!(text.contains(trick), "{text:?}");
 }

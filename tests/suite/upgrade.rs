@@ -33,7 +33,7 @@ fn unpack(archive: &Path, into: &Path) {
         .arg("-C")
         .arg(into)
         .output();
-    let unpacked = unpacked.expect("tar is there");
+    let unpacked = unpacked.expect("tar is installed");
     assert!(unpacked.status.success(), "{unpacked:?}");
 }
 
@@ -55,15 +55,17 @@ impl Transport for Nobody {
 /// Returns the state of a node started from this directory without any peers.
 fn state_in(dir: &Path) -> Arc<State> {
     let paths = Paths::new(Some(dir.to_owned()));
-    let config = NodeConfig::load(&paths).expect("its configuration is read");
+    let config = NodeConfig::load(&paths).expect("the node configuration is readable");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async {
         let raft = Raft::start(config.raft(&paths), Arc::new(Nobody)).await;
-        let raft = raft.expect("its store opens");
+        let raft = raft.expect("the Raft store opens");
         let mut state = raft.watch();
         let founded = state.wait_for(|state| state.uuid.is_some());
         let waited = tokio::time::timeout(Duration::from_secs(20), founded).await;
-        waited.expect("it knows its cluster").expect("raft goes on");
+        waited
+            .expect("the node loads its cluster state in time")
+            .expect("Raft keeps running");
         // Committed entries are applied in one batch.
         tokio::time::sleep(Duration::from_millis(300)).await;
         raft.shutdown().await;
@@ -76,7 +78,10 @@ fn released_data_directories_open_with_all_their_contents() {
     for release in released() {
         let read = |name: &str| std::fs::read_to_string(release.join("state").join(name));
         let (configuration, log) = (read("configure.crm"), read("log.txt"));
-        let (configuration, log) = (configuration.expect("there"), log.expect("there"));
+        let (configuration, log) = (
+            configuration.expect("the file exists"),
+            log.expect("the file exists"),
+        );
         for node in ["h1", "h2", "h3"] {
             let dir = tempfile::tempdir().expect("a temporary directory");
             unpack(&release.join(format!("state/{node}.tar.gz")), dir.path());
@@ -222,13 +227,17 @@ impl Cluster {
         });
         // Released versions drop a shutdown request that arrives while they are joining.
         std::thread::sleep(Duration::from_secs(1));
-        let mut daemon = self.daemons[n - 1].take().expect("it runs");
-        let pid = i32::try_from(daemon.id()).expect("small");
+        let mut daemon = self.daemons[n - 1].take().expect("the daemon is running");
+        let pid = i32::try_from(daemon.id()).expect("the PID fits in i32");
         let pid = rustix::process::Pid::from_raw(pid).expect("not 0");
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it is ours");
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM)
+            .expect("the signal is sent");
         let mut ended = false;
         for _ in 0..600 {
-            ended = daemon.try_wait().expect("it is ours").is_some();
+            ended = daemon
+                .try_wait()
+                .expect("waiting for the process succeeds")
+                .is_some();
             if ended {
                 break;
             }
@@ -236,7 +245,7 @@ impl Cluster {
         }
         if !ended {
             self.daemons[n - 1] = Some(daemon);
-            panic!("n{n} does not end within 30 s\n{}", self.logs());
+            panic!("n{n} did not exit within 30 s\n{}", self.logs());
         }
     }
 
@@ -249,7 +258,7 @@ impl Cluster {
             };
             assert!(
                 Instant::now() < end,
-                "not within 60 s: {what}\n{}\n{}",
+                "timed out after 60 s waiting for: {what}\n{}\n{}",
                 seen(),
                 self.logs()
             );
@@ -363,7 +372,7 @@ fn rolling_upgrade_loses_no_acknowledged_write() {
         for n in 1..=3 {
             let shown = cluster.ok(&new, n, &["crm", "configure", "show"]);
             let lost = (0..written).find(|i| !shown.contains(&format!("written-{i}=1")));
-            assert_eq!(lost, None, "acknowledged, and not there on n{n}");
+            assert_eq!(lost, None, "an acknowledged write is missing on n{n}");
         }
         // Restart all nodes once more, so that they load the new on-disk format.
         let before = cluster.ok(&new, 1, &["crm", "configure", "show"]);
@@ -394,16 +403,20 @@ fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
         "this test expects a new level in each release"
     );
     cluster.replace(3, new);
-    cluster.until("n3 knows who holds the level back", |cluster| {
-        let waits =
-            format!("upgrade all members: n1 supports level {level}, n2 supports level {level}");
-        cluster.level(3) == (level, waits)
-    });
+    cluster.until(
+        "n3 reports which nodes block the level upgrade",
+        |cluster| {
+            let waits = format!(
+                "upgrade all members: n1 supports level {level}, n2 supports level {level}"
+            );
+            cluster.level(3) == (level, waits)
+        },
+    );
     // A downgrade is possible as long as the cluster level is unchanged.
     cluster.replace(3, old);
     cluster.replace(3, new);
     cluster.replace(2, new);
-    cluster.until("only n1 holds it back", |cluster| {
+    cluster.until("only n1 blocks the level upgrade", |cluster| {
         cluster.level(2)
             == (
                 level,
@@ -411,7 +424,7 @@ fn upgrade(cluster: &mut Cluster, old: &Path, new: &Path) {
             )
     });
     cluster.replace(1, new);
-    cluster.until("the level has risen", |cluster| {
+    cluster.until("the cluster level is upgraded", |cluster| {
         (1..=3).all(|n| cluster.level(n) == (OURS, String::new()))
     });
 }

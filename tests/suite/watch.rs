@@ -109,7 +109,8 @@ fn otherwise(folder: &Path, says: &str) -> PathBuf {
         folder.display()
     );
     std::fs::write(&path, script).expect("writable");
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
+        .expect("chmod succeeds");
     std::fs::write(
         folder.join("says"),
         format!("Transition Summary:\n{says}\n"),
@@ -196,7 +197,11 @@ fn without_a_peer_the_next_input_is_the_reference() {
     };
     let folder_name = folder.path().display().to_string();
     let run = || watch(&["--once", "--folder", &folder_name, "--no-peer"]);
-    assert_ne!(run().status.code(), Some(0), "there is nothing yet");
+    assert_ne!(
+        run().status.code(),
+        Some(0),
+        "an empty directory is an error"
+    );
     write(1, "n2", "n1");
     write(2, "n2", "n2");
     let output = run();
@@ -260,7 +265,7 @@ fn never_writes_to_the_watched_cluster() {
     )
     .expect("writable");
     let chmod = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(&path, chmod).expect("ours");
+    std::fs::set_permissions(&path, chmod).expect("chmod succeeds");
     let output = watch(&[
         "--once",
         "--no-peer",

@@ -56,7 +56,7 @@ fn every_view_renders_and_resists_injection() {
     node.ok("crm -w configure primitive one ocf:systole:Dummy params password=opensesame op monitor interval=10s");
     let web = Web::start(&node);
     for path in ["/timeline/incident.txt", "/timeline/incident.json?at=noon"] {
-        let (head, _) = get(web.at, path, "*/*").expect("it answers");
+        let (head, _) = get(web.at, path, "*/*").expect("the server responds");
         assert!(head.contains(" 400 bad request"), "{path}: {head}");
     }
     for (path, expected) in [
@@ -69,7 +69,7 @@ fn every_view_renders_and_resists_injection() {
         ("/configuration", "primitive one ocf:systole:Dummy"),
         ("/what-if", "If n1 fails, services are lost."),
     ] {
-        let (head, body) = get(web.at, path, "*/*").expect("it answers");
+        let (head, body) = get(web.at, path, "*/*").expect("the server responds");
         assert!(head.contains(" 200 ok"), "{path}: {head}\n{body}");
         assert!(body.contains(expected), "{path}: {body}");
         assert!(!body.contains("opensesame"), "{path}");
@@ -82,14 +82,14 @@ fn every_view_renders_and_resists_injection() {
             assert!(head.contains(guard), "{path}: no {guard} in {head}");
         }
     }
-    let (head, body) = get(web.at, "/resources/oen", "*/*").expect("it answers");
+    let (head, body) = get(web.at, "/resources/oen", "*/*").expect("the server responds");
     assert!(
         head.contains(" 404 ") && body.contains("did you mean"),
         "{body}"
     );
-    let (_, body) = get(web.at, "/", "*/*").expect("it answers");
+    let (_, body) = get(web.at, "/", "*/*").expect("the server responds");
     let style = body.split('"').find(|word| word.ends_with("/style.css"));
-    let (head, _) = get(web.at, style.expect("a link"), "*/*").expect("it answers");
+    let (head, _) = get(web.at, style.expect("a link"), "*/*").expect("the server responds");
     assert!(
         head.contains("immutable") && head.contains("text/css"),
         "{head}"
@@ -98,19 +98,19 @@ fn every_view_renders_and_resists_injection() {
     // User input is escaped and never interpreted, whatever it contains.
     let odd = "<b>a\"b'\u{202e}x</b>";
     node.run(&["crm_attribute", "-N", "n1", "-n", "odd", "-v", odd]);
-    let (_, body) = get(web.at, "/nodes/n1", "*/*").expect("it answers");
+    let (_, body) = get(web.at, "/nodes/n1", "*/*").expect("the server responds");
     let shown = r#"&lt;b&gt;a&quot;b'\u{202e}x&lt;/b&gt;"#;
     assert!(body.contains(shown) && !body.contains("<b>"), "{body}");
 
     // A foreign host name that resolves to this server (DNS rebinding) is rejected.
     let (head, body) =
-        asked(web.at, "GET / HTTP/1.0\r\nHost: evil.example:9664\r\n\r\n").expect("an answer");
+        asked(web.at, "GET / HTTP/1.0\r\nHost: evil.example:9664\r\n\r\n").expect("a response");
     assert!(
         head.contains(" 421 ") && !body.contains("one"),
         "{head}\n{body}"
     );
     let part = "GET / HTTP/1.0\r\nHost: localhost\r\nX-Part: main\r\n\r\n";
-    let (_, body) = asked(web.at, part).expect("an answer");
+    let (_, body) = asked(web.at, part).expect("a response");
     assert!(
         body.starts_with("<title>") && !body.contains("<head>"),
         "{body}"
@@ -120,7 +120,10 @@ fn every_view_renders_and_resists_injection() {
 #[test]
 fn unprivileged_local_user_has_only_acl_permissions() {
     if !rustix::process::geteuid().is_root() {
-        assert!(std::env::var_os("CI").is_none(), "nothing may be skipped");
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "tests cannot be skipped in CI"
+        );
         return eprintln!("SKIPPED: only root can ask as another user");
     }
     let Some(bash) = program("bash") else { return };
@@ -137,8 +140,8 @@ fn unprivileged_local_user_has_only_acl_permissions() {
             .uid(NOBODY)
             .gid(NOBODY)
             .current_dir("/");
-        let said = command.output().expect("it starts").stdout;
-        String::from_utf8(said).expect("text")
+        let said = command.output().expect("the program starts").stdout;
+        String::from_utf8(said).expect("valid UTF-8")
     };
     let said = ask();
     assert!(said.starts_with("HTTP/1.0 403"), "{said}");
@@ -215,7 +218,7 @@ impl Browser {
             "POST {path} HTTP/1.1\r\nHost: {at}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        let (head, body) = asked(at, &request).expect("an answer");
+        let (head, body) = asked(at, &request).expect("a response");
         let answer: Value =
             serde_json::from_str(&body).unwrap_or_else(|e| panic!("{e}: {head}\n{body}"));
         answer["value"].clone()
@@ -271,7 +274,7 @@ fn browser_shows_a_failure_without_reloading() {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        panic!("{sentence:?} is not there after 10 s, but {seen:?}");
+        panic!("{sentence:?} did not appear within 10 s; the page shows {seen:?}");
     };
     until_it_says("web is running.");
     browser.run("window.before = true");
@@ -279,12 +282,14 @@ fn browser_shows_a_failure_without_reloading() {
     until_it_says("web is not running.");
     node.ok("crm resource cleanup web");
     until_it_says("web is running.");
-    node.daemon.kill().expect("it is ours");
-    node.daemon.wait().expect("it is ours");
+    node.daemon.kill().expect("the signal is sent");
+    node.daemon
+        .wait()
+        .expect("waiting for the process succeeds");
     until_it_says("The daemon on this node is not responding.");
     assert_eq!(
         browser.run("return window.before"),
         true,
-        "it was loaded anew"
+        "the page must update without a reload"
     );
 }

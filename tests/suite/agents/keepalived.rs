@@ -144,7 +144,7 @@ async fn fifo_gets_a_line_for_each_state_change() {
         let _ = ends.await;
     }));
     let read = || std::fs::read_to_string(&log).unwrap_or_default();
-    until("the reader is there", async || {
+    until("the FIFO has a reader", async || {
         alert(&lab, "alert_notify", &env).await;
         !read().is_empty()
     })
@@ -161,7 +161,7 @@ async fn fifo_gets_a_line_for_each_state_change() {
         lab.place.tools.join("crm_attribute"),
         asked + "echo 1766500000\n",
     )
-    .expect("ours");
+    .expect("writable");
     for more in [
         &[("CRM_alert_task", "monitor"), ("CRM_alert_rc", "7")][..],
         &[("CRM_alert_task", "stop"), ("on_stop", "/bin/true")],
@@ -179,7 +179,11 @@ async fn fifo_gets_a_line_for_each_state_change() {
     );
     drop(end);
     running.await.expect("no panic");
-    assert!(!read().contains("end"), "it found no end: {}", read());
+    assert!(
+        !read().contains("end"),
+        "the reader must not see end-of-file: {}",
+        read()
+    );
     let file = lab.path("read");
     let ended = alert(
         &lab,
@@ -202,7 +206,8 @@ fn mail_server(listener: TcpListener) -> std::sync::mpsc::Receiver<String> {
             let mut out = stream.expect("a connection");
             let mut text = String::new();
             let input = BufReader::new(out.try_clone().expect("a socket"));
-            out.write_all(b"220 here\r\n").expect("it listens");
+            out.write_all(b"220 here\r\n")
+                .expect("the client is connected");
             let mut in_mail = false;
             for line in input.lines().map_while(Result::ok) {
                 text.push_str(&line);
@@ -265,7 +270,7 @@ async fn mail_is_sent_over_smtp_in_keepalived_format() {
     ] {
         let ended = alert(&lab, "alert_mail", &[&env[..], more].concat()).await;
         assert_eq!(ended.how, ProcessExit::Exited(0), "{ended:?}");
-        let mail = mails.recv_timeout(PATIENCE).expect("a mail comes");
+        let mail = mails.recv_timeout(PATIENCE).expect("a mail arrives");
         for line in [
             "HELO lb1.example.com",
             "MAIL FROM:<lb@example.com>",

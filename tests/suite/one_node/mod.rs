@@ -41,7 +41,7 @@ impl Node {
             .expect("the program starts");
         assert!(init.status.success(), "{init:?}");
         let file = home.join("node.toml");
-        let written = std::fs::read_to_string(&file).expect("it was founded");
+        let written = std::fs::read_to_string(&file).expect("init wrote node.toml");
         std::fs::write(&file, change(written)).expect("writable");
         let daemon = spawn(&home);
         let node = Node { dir, daemon };
@@ -74,15 +74,15 @@ impl Node {
     pub(crate) fn ok(&self, line: &str) -> String {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
         assert!(output.status.success(), "{line}: {output:?}");
-        String::from_utf8(output.stdout).expect("text")
+        String::from_utf8(output.stdout).expect("valid UTF-8")
     }
 
     /// Runs a command that must fail and returns its exit code and standard error.
     pub(crate) fn refused(&self, line: &str) -> (i32, String) {
         let output = self.run(&line.split(' ').collect::<Vec<_>>());
-        let code = output.status.code().expect("it was not killed");
+        let code = output.status.code().expect("the command exited normally");
         assert_ne!(code, 0, "{line}");
-        (code, String::from_utf8(output.stderr).expect("text"))
+        (code, String::from_utf8(output.stderr).expect("valid UTF-8"))
     }
 }
 
