@@ -209,8 +209,6 @@ pub struct FailedOperation {
     /// Description of the exit code.
     pub rc_text: String,
     /// The execution status, as an integer code.
-    // The released OpenAPI document declares an object.
-    #[cfg_attr(feature = "openapi", schema(value_type = Object))]
     pub status: i32,
 }
 
