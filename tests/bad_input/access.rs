@@ -97,7 +97,7 @@ pub(crate) fn foreign_cluster(lab: &Lab) {
     });
     let status = other.tool(&["crm", "cluster", "status"]).fine().out;
     assert!(
-        status.contains("n2") && status.contains("NOT reached"),
+        status.contains("n2") && status.contains("UNREACHABLE"),
         "{status}"
     );
     assert_eq!(before, lab.node.version(), "something was changed");

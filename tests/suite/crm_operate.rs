@@ -52,7 +52,7 @@ impl Node {
     /// Runs a command, answers its prompt, and returns its exit code and output.
     fn answered(&self, line: &str, answer: &str) -> (i32, String) {
         let mut asked = self.ask(line);
-        asked.wait_for("Do it?");
+        asked.wait_for("Apply this change?");
         asked.answer(answer)
     }
 }
@@ -261,7 +261,7 @@ fn change_is_previewed_and_rejected_if_unsafe() {
 
     // Another client changes the configuration first.
     let mut asked = node.ask(&format!("{apply} --ask"));
-    asked.wait_for("Do it?");
+    asked.wait_for("Apply this change?");
     node.ok("crm -w configure primitive f ocf:systole:Dummy");
     let (code, told) = asked.answer("y\n");
     assert!(
@@ -285,7 +285,7 @@ fn change_is_previewed_and_rejected_if_unsafe() {
     assert!(!node.ok("crm configure show").contains("primitive d"));
     assert!(
         node.ok(&format!("{apply} --dry-run"))
-            .contains("nothing changes")
+            .contains("no changes to commit")
     );
 }
 
@@ -391,7 +391,7 @@ fn drill_reports_losses_and_runs_only_when_confirmed() {
     assert!(node.ok("crm resource status d").contains("running on: n1"));
     let told = node.ok("crm -F drill --node n1 --really");
     assert!(
-        told.contains("d  IT DID NOT COME BACK (expected to remain stopped)"),
+        told.contains("d  DID NOT RECOVER (expected to remain stopped)"),
         "{told}"
     );
     // The node is back online and the resource runs as before.

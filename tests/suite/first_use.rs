@@ -98,7 +98,7 @@ fn erase_prompts_on_a_terminal_but_not_in_a_script() {
     if is_there("script") {
         let line = format!("{SYSTOLE} crm configure erase");
         let mut person = Person::before(&node.home(), &line);
-        let shown = person.sees("Do it? [y/N]");
+        let shown = person.sees("Apply this change? [y/N]");
         assert!(shown.contains("vip"), "{shown}");
         person.types("n\r");
         person.sees("nothing was changed");

@@ -109,7 +109,7 @@ fn apply_previews_and_commits_the_plan() {
         folder,
         "crm import lb1.conf lb2.conf --apply --dry-run --quiet",
     );
-    assert!(again.contains("nothing changes"), "{again}");
+    assert!(again.contains("no changes to commit"), "{again}");
 }
 
 #[test]

@@ -233,7 +233,7 @@ fn never_writes_to_the_watched_cluster() {
     for (words, says) in [
         (
             ["--once", "--command", "/usr/sbin/cibadmin --erase --force"],
-            "may change the other cluster",
+            "may change the watched cluster",
         ),
         (
             ["--once", "--command", "cibadmin -Q"],
