@@ -30,8 +30,9 @@ pub(super) struct QuorumLeaseState {
     pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,
-    /// When this daemon started. Its predecessor may have renewed any lease until then.
-    pub(super) started_at: Mono,
+    /// When this voter began to track renewals. An earlier daemon, or a leader that granted leases,
+    /// may have renewed any lease until then.
+    pub(super) tracking_since: Mono,
     /// Tracks last renewals as `refusals` tracks lease ends: a renewal is a promise of length zero.
     pub(super) renewals: RefusalTracker,
     /// Nodes that hold IP addresses under the short lease (see `timing.rs`).
@@ -152,7 +153,7 @@ impl QuorumLeaseState {
             peers: BTreeMap::new(),
             isolated_until: Mono(0),
             paused_until: Mono(0),
-            started_at: Mono(0),
+            tracking_since: Mono(0),
             renewals: RefusalTracker::new(Mono(0), RENEWAL_LENGTHS, None),
             short_leases: BTreeSet::new(),
             learned_config: None,
@@ -166,7 +167,7 @@ impl QuorumLeaseState {
         self.voter = Voter::new(now, LeaseDurations::STANDARD, found);
         self.refusals = RefusalTracker::new(now, LeaseDurations::STANDARD, found);
         self.renewals = RefusalTracker::new(now, RENEWAL_LENGTHS, None);
-        self.started_at = now;
+        self.tracking_since = now;
     }
 
     pub(super) fn set_voter_config(&mut self, voter_config: VoterConfigId) {
@@ -279,6 +280,9 @@ impl Machine {
         }
         self.uses_quorum_leases = true;
         self.next_heartbeat_at = now;
+        // The leader's last grant counts as a renewal, or the short lease would lapse at once.
+        self.renewed_at = self.lease_until.minus(self.timing.lease_ms);
+        self.quorum.tracking_since = now;
         if self.quorum.records.durable().is_none() {
             self.quorum.voter.start_granting(now);
         }
@@ -506,7 +510,7 @@ impl Machine {
                 .or(self.last_step),
             false => self.quorum.peers.get(&node).map(|tracker| tracker.renewed),
         };
-        renewed.unwrap_or_default().max(self.quorum.started_at)
+        renewed.unwrap_or_default().max(self.quorum.tracking_since)
     }
 
     fn refuse(&mut self, now: Mono, node: NodeId) -> LeaseRefusal {
