@@ -203,10 +203,10 @@ pub(super) fn secret_values(
 ) -> Vec<String> {
     const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
     let is_secret = |name: &str, value: &str| {
-        let name = name.to_ascii_lowercase();
         let is_from_secret_file = configured
             .iter()
             .any(|(given_name, given_value)| *given_name == name && given_value != value);
+        let name = name.to_ascii_lowercase();
         is_from_secret_file || NAMES.iter().any(|part| name.contains(part))
     };
     let secrets = resolved
@@ -245,6 +245,12 @@ fn sanitize_line(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_from_a_secret_file_is_masked_whatever_its_name() {
+        let pair = |value: &str| [("API_KEY".to_owned(), value.to_owned())];
+        assert_eq!(secret_values(&pair("lrm://"), &pair("abc123")), ["abc123"]);
+    }
 
     fn process_output(out: &str, err: &str) -> ProcessOutput {
         let captured = |text: &str| {
