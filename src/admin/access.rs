@@ -79,8 +79,8 @@ pub trait Access {
         .cure("omit --confirm-within, or unset CIB_file"))
     }
 
-    /// Returns a warning if the displayed status may not match the CIB that was read; normally
-    /// `None`.
+    /// Returns a warning if the status derived from the CIB may be incomplete, for example because
+    /// the CIB has a newer feature set; normally `None`.
     fn doubt(&self) -> Option<String> {
         None
     }
@@ -138,7 +138,7 @@ pub struct FileAccess {
 }
 
 impl FileAccess {
-    /// The file need not exist until it is read.
+    /// Creates access to the CIB file at `path`. The file need not exist until it is read.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         FileAccess {
             path: path.into(),
@@ -216,8 +216,8 @@ impl Access for FileAccess {
             ));
         }
         let time_s = clock::wall_s();
-        // Quirk: in a file, replacing a section with identical content counts as an update. Clients
-        // compare the version numbers.
+        // Pacemaker quirk: in a file, replacing a section with identical content still increments
+        // `num_updates`. Clients compare the version numbers.
         let part = matches!(command.target, cib::Target::Section(_));
         let counts = part && command.op == cib::Op::Replace && !command.flags.dry_run;
         let applied = cib::apply_to_file(&cib, &command.at(time_s));
@@ -276,7 +276,7 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
         .and_then(|()| file.set_len(text.len() as u64))
         .and_then(|()| file.sync_all());
     match written {
-        // A leftover sibling file is readable only by this user.
+        // Ignore a failure to remove the sibling file: it is readable only by this user.
         Ok(()) => drop(fs::remove_file(&beside)),
         Err(error) => {
             return Err(Failure::new(
@@ -346,7 +346,8 @@ pub fn connect_to_socket(socket: PathBuf) -> Box<dyn Access> {
     Box::new(DaemonAccess::new(socket))
 }
 
-/// Connects to the daemon at `socket`, impersonating a client of a multi-user process.
+/// Connects to the daemon at `socket` on behalf of another user, as the web server does for its
+/// clients.
 #[doc(hidden)]
 pub fn connect_impersonating(socket: PathBuf, pass: UserCredential) -> Box<dyn Access> {
     Box::new(DaemonAccess {

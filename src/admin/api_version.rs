@@ -15,9 +15,9 @@ use crate::xml::Element;
 /// An API version: major and minor.
 type ApiVersion = (u32, u32);
 
-/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that it does not know, found by
-/// validating our output against its schema.
-/// Gap: versions between this one and ours get our current format.
+/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that it does not
+/// know, found by validating our output against its schema. Known limitation: versions between this
+/// one and ours get our current format.
 const LEGACY_API_VERSION: ApiVersion = (2, 25);
 
 const NEWER_ATTRIBUTES: &[(&str, &str)] = &[
@@ -44,9 +44,10 @@ pub fn adapt_to_local_clients(document: Element) -> Element {
     adapt_to_version(newest_schema_version(&folder.join("api")), document)
 }
 
-/// Whether the caller expects the current tools. A caller that uses a Pacemaker tool name is
-/// assumed to be a 2.1 client unless a newer schema is installed; one that sets a schema directory
-/// without any 2.1 schema is not.
+/// Whether the caller expects the behaviour of current Pacemaker tools rather than of 2.1.
+///
+/// The newest installed API schema decides. If there is none, a caller that uses a Pacemaker tool
+/// name is assumed to expect 2.1, unless it sets `PCMK_schema_directory`.
 pub fn expects_current_tools() -> bool {
     let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
     let is_said = said.is_some();

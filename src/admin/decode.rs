@@ -19,7 +19,7 @@ pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, F
     })
 }
 
-/// Like `read`, and also returns a warning if the encoding was guessed.
+/// Like `decode_file`, and also returns a warning if the encoding was guessed.
 pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
     let written = decode_file(name, bytes)?;
     let guessed = written.guessed_from_line.map(|line| {

@@ -88,7 +88,8 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
     shown.into()
 }
 
-/// Like `visible`, but preserves byte offsets: each byte of such a character becomes `?`.
+/// Like `escape_controls`, but preserves byte offsets: each byte of a control character becomes
+/// `?`.
 pub(crate) fn mask_controls(text: &str) -> String {
     let shown = |c: char| match is_terminal_control(c) {
         true => "?".repeat(c.len_utf8()),

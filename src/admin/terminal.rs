@@ -85,9 +85,12 @@ fn wrap_line(out: &mut String, line: &str, columns: usize) {
     }
 }
 
-/// Returns the sequence that redraws the screen without flicker: cursor home, each line with its
-/// remainder erased, then erase below. Lines that do not fit are counted, so the top stays visible.
-/// For [`super::out::OutputWriter::write_styled`].
+/// Returns the escape sequence that redraws the screen with `text`, to be written with
+/// [`super::out::OutputWriter::write_styled`].
+///
+/// To avoid flicker, it moves the cursor home, erases the remainder of each line and then erases
+/// everything below. Lines that do not fit are replaced by their count, so that the top stays
+/// visible.
 pub fn redraw_sequence(text: &str) -> String {
     let (columns, rows) = size(stdout());
     let text = wrap_text(&escape_controls(text), columns);

@@ -118,8 +118,8 @@ pub fn prompt_line(out: &mut dyn Write, question: &str) -> std::io::Result<Optio
     Ok(Some(line))
 }
 
-/// Marks a temporary change that must be reverted. While this exists, only repeated signals
-/// terminate the process.
+/// Defers termination while a temporary change, such as the stop during a restart, still has to be
+/// reverted. While this value exists, only the third signal terminates the process.
 pub struct DeferredTermination;
 
 impl DeferredTermination {
@@ -136,7 +136,8 @@ impl Drop for DeferredTermination {
     }
 }
 
-/// While this exists, a child process owns the terminal and handles Ctrl-C.
+/// Ignores Ctrl-C while this value exists, because a child process owns the terminal and handles
+/// it.
 pub struct ForegroundChildGuard;
 
 impl ForegroundChildGuard {
@@ -171,7 +172,8 @@ mod ctrl_c {
     static MEANING: AtomicU8 = AtomicU8::new(Meaning::End as u8);
     /// Number of signals since the wait or temporary change began.
     static PRESSED: AtomicU8 = AtomicU8::new(0);
-    /// Number of temporary changes awaiting revert; a multi-user process may have several.
+    /// Number of temporary changes that still have to be reverted; the web server may have several
+    /// at once.
     static BORROWED: AtomicU8 = AtomicU8::new(0);
     static LISTENS: OnceLock<()> = OnceLock::new();
 
@@ -233,7 +235,7 @@ mod ctrl_c {
             let Ok(mut pressed) = signal(kind) else {
                 return;
             };
-            // The receiver is waiting for this message.
+            // Tell `listen` that the handler is installed.
             let _ = ready.send(());
             while pressed.recv().await.is_some() {
                 let before = PRESSED.fetch_add(1, Ordering::SeqCst);

@@ -27,7 +27,7 @@ pub enum DashboardHealth {
     Bad,
     /// Degraded.
     Warn,
-    /// Unknown to this node.
+    /// Health cannot be determined, because the local node has no quorum.
     Unsure,
     /// Healthy.
     Ok,
@@ -38,7 +38,7 @@ pub enum DashboardHealth {
 /// State of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DashboardResourceState {
-    /// Unknown to this node.
+    /// State cannot be determined, because the local node has no quorum.
     Unknown,
     /// Running, but no longer configured.
     Removed,
@@ -118,7 +118,7 @@ pub struct ResourceRow {
     pub id: String,
     /// Primitive, group, clone or bundle.
     pub kind: DashboardResourceType,
-    /// Overall health.
+    /// Overall health of the resource.
     pub mood: DashboardHealth,
     /// Current state.
     pub state: DashboardResourceState,
@@ -137,7 +137,7 @@ pub struct ResourceRow {
 pub struct NodeRow {
     /// Node name.
     pub name: String,
-    /// Overall health.
+    /// Overall health of the node.
     pub mood: DashboardHealth,
     /// Membership state.
     pub state: DashboardNodeState,

@@ -23,7 +23,8 @@ const MAX_CONFIG_CHANGES: usize = 500;
 pub struct ClusterEventRecord {
     /// Unix time in seconds.
     pub time_s: i64,
-    /// Sorts a change before the transition it causes, and a transition before its actions.
+    /// The type of the event. Within one second, a change sorts before the transition that it
+    /// causes, and a transition before its actions.
     pub kind: ClusterEventKind,
     /// Sequence number that orders a node's events within one second.
     pub number: i64,

@@ -24,7 +24,7 @@ pub(crate) struct PendingOperation {
 }
 
 impl fmt::Display for PendingOperation {
-    /// `the start of db on n3 (in progress for 41s of at most 60s)`
+    /// Formats as `the start of db on n3 (in progress for 41s of at most 60s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rsc, task, node) = (&self.rsc, &self.task, &self.node);
         write!(f, "the {task} of {rsc} on {node} (in progress")?;

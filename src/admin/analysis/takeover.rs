@@ -15,11 +15,11 @@ use crate::xml::Element;
 /// The time from a node's failure until one of its resources may start elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TakeoverDelay {
-    /// The node's watchdog has reset it by then.
+    /// Milliseconds until the node's watchdog has reset it.
     Watchdog(u64),
-    /// The node's lease and the resource's stop budget have passed by then.
+    /// Milliseconds until the node's run lease and the resource's stop budget have expired.
     Budget(u64),
-    /// Fencing begins then, or earlier if the device reports the node as off.
+    /// Milliseconds until fencing begins; less if the fence device reports the node as off.
     Fencing(u64),
     /// The node keeps running the resource, so recovery waits for proof that the node is off.
     Confirmation,
@@ -55,7 +55,8 @@ impl TakeoverDelay {
     }
 }
 
-/// The wait of each resource on the given nodes. Empty where the CIB has no ownership record.
+/// Returns the takeover delay of each resource on the given nodes. Empty if the CIB has no
+/// ownership record.
 pub fn takeover_delays(
     cib: &Cib,
     facts: &Facts,

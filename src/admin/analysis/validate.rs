@@ -164,7 +164,8 @@ fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFi
     duplicates(root).difference(&known).map(error).collect()
 }
 
-/// Returns warnings for values that pass the schema as text but cannot be parsed.
+/// Returns warnings for values that the schema accepts as text but that cannot be parsed as their
+/// type.
 pub fn unparsable_values(
     root: &Element,
     old: Option<&Element>,
@@ -332,7 +333,8 @@ fn collect_findings(
     found
 }
 
-/// Warns about references that may be typos or may become valid later.
+/// Warns about references to nodes, fence devices and alert agents that do not exist. They are not
+/// errors, because the target may be added later.
 fn check_references(
     root: &Element,
     configuration: &Element,
@@ -609,8 +611,9 @@ impl AgentMetadataCache {
         if let Err(reason) = file {
             return match builtin_metadata(agent) {
                 Some(known) => known,
-                // A host without any agents is not a node, so a missing agent proves nothing.
-                // Built-in agents are all known.
+                // A host without an OCF agent directory is not a cluster node, so the agent may
+                // exist on the nodes. This does not apply to the `systole` provider, whose agents
+                // are all built in.
                 None if agent.provider.as_deref() != Some("systole")
                     && !place.ocf_root.join("resource.d").exists() =>
                 {

@@ -103,8 +103,8 @@ pub fn commit(
     })
 }
 
-/// Has the daemon perform an action immediately. The status may still change between the last check
-/// and the action.
+/// Has the daemon perform an action, such as a restart or fencing. Unlike a configuration write,
+/// this is not atomic with the check against the preview: the status may change in between.
 fn perform_action(
     access: &mut dyn Access,
     change: &ChangeRequest,

@@ -148,8 +148,8 @@ impl ChangeRequest {
         }
     }
 
-    /// Whether the change is more than a configuration write. The daemon performs such changes and
-    /// cannot roll them back.
+    /// Whether the change is an action, such as a cleanup or fencing, rather than only a
+    /// configuration write. Actions cannot be rolled back automatically.
     pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
             Self::Text { .. } | Self::Rollback { .. } => false,

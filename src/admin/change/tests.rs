@@ -320,7 +320,7 @@ fn dropped_maintenance_and_bans_are_reported() {
     }
 }
 
-/// A cluster that settles after every write, and records where `web` then runs.
+/// A cluster that converges after every write, and records where `web` then runs.
 struct Settling(InMemoryCib, Vec<Vec<String>>);
 
 impl Access for Settling {

@@ -99,7 +99,8 @@ pub fn bare(names: &[String]) -> Vec<Candidate> {
     names.iter().map(Candidate::bare).collect()
 }
 
-/// Returns candidates for a position in a statement; `None` where configured names apply.
+/// Returns the candidates for the next word of a statement; `None` if the names of configured
+/// objects should be offered instead.
 fn of_place_in(statement: &str, given: &[&str], begun: &str) -> Option<Vec<Candidate>> {
     let parts = || {
         let parts = PARTS.iter().zip(OF_PARTS);

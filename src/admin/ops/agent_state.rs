@@ -21,7 +21,8 @@ const AGENT_ATTRIBUTE_PATTERNS: [&str; 7] = [
 /// The id prefix of the constraints of DRBD's `crm-fence-peer.sh`.
 const DRBD_FENCE_PREFIX: &str = "drbd-fence-";
 
-/// The id of a handler's constraint, or the name of an agent's attribute.
+/// Returns the key that identifies an element as agent state: the id of a fence handler's
+/// constraint, or the name of an agent's attribute. `None` for other elements.
 fn state_key(element: &Element) -> Option<&str> {
     if element.is("rsc_location") {
         return element.id().filter(|id| id.starts_with(DRBD_FENCE_PREFIX));
@@ -38,7 +39,7 @@ fn is_attribute_set(element: &Element) -> bool {
     element.is("cluster_property_set") || element.is("instance_attributes")
 }
 
-/// All agent state in a configuration.
+/// Returns all elements of a configuration that hold agent state.
 fn state_elements(configuration: &Element) -> impl Iterator<Item = &Element> {
     let sections = ["crm_config", "nodes", "constraints"].into_iter();
     let sections = sections.filter_map(|name| configuration.child(name));
@@ -79,8 +80,9 @@ fn remove(parent: &mut Element, is_gone: &dyn Fn(&Element) -> bool) {
     }
 }
 
-/// Gives an earlier configuration exactly the agent state of the live one, apart from the keys in
-/// `except`. A resource that it brings back keeps its constraints.
+/// Replaces the agent state in an earlier configuration with the live one, except for the keys in
+/// `except`. Fence handler constraints of resources that exist only in the earlier configuration
+/// are kept.
 pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<String>) {
     remove(earlier, &|it| {
         let is_current = it.get("rsc").is_none_or(|rsc| has_resource(live, rsc));
@@ -89,8 +91,9 @@ pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<Stri
     carry_over(earlier, live, except);
 }
 
-/// Copies the live agent state, apart from the keys in `except`, into a new configuration, as far
-/// as its resources and nodes exist there. Positions are kept, so that nothing appears to change.
+/// Copies the live agent state, except for the keys in `except`, into a new configuration, provided
+/// that its resources and nodes exist there. Elements keep their positions, so that a diff shows no
+/// change.
 pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<String>) {
     let is_kept = |it: &Element| state_key(it).is_some_and(|key| !except.contains(key));
     let constraints = live.child("constraints").into_iter();

@@ -119,8 +119,8 @@ pub fn agent_search_paths() -> AgentEnvironment {
     let folder = |name: &str, default: &str| {
         PathBuf::from(std::env::var_os(name).unwrap_or_else(|| default.into()))
     };
-    // The daemon installs these in its data directory; clients run the tools with an empty
-    // environment.
+    // The daemon installs its agents and tools in its data directory. Default to those paths,
+    // because clients may run the tools with an empty environment.
     let paths = crate::rpc::Paths::from_env();
     let data = &paths.data;
     let own = |name: &str, below: &str| {
@@ -181,7 +181,8 @@ pub fn validate_fence_agent(
     Ok((result.map_err(|why| why.to_string()), said))
 }
 
-/// Returns the OCF agent directories: the system's, and the built-in one in both layouts.
+/// Returns the directories that contain OCF providers: the system's `resource.d`, and the built-in
+/// agent directory with and without an `ocf` subdirectory.
 fn ocf_dirs() -> [std::path::PathBuf; 3] {
     let place = agent_search_paths();
     [

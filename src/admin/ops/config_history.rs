@@ -72,8 +72,8 @@ pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
         .map_err(|error| Failure::new(CrmExit::PROTOCOL, format!("change {number}: {error}")))
 }
 
-/// Gives an earlier configuration the current node list. Membership is not configuration: node
-/// attributes are restored, but nodes are not.
+/// Gives an earlier configuration the current node list. A rollback must not change membership, so
+/// it restores node attributes but neither adds nor removes nodes.
 pub fn with_nodes_of(mut then: Element, now: &Element) -> Element {
     let old = then.child("nodes").cloned();
     let mut nodes = now

@@ -41,7 +41,7 @@ pub fn find_resource(facts: &Facts, id: &str) -> Option<RscIdx> {
     })
 }
 
-/// Like `find`, but fails if the resource does not exist.
+/// Like `find_resource`, but fails if the resource does not exist.
 pub fn require_resource(facts: &Facts, cib: &Cib, id: &str) -> Result<RscIdx, Failure> {
     find_resource(facts, id).ok_or_else(|| {
         let failure = unknown_resource_error(cib.root(), id);
@@ -80,7 +80,7 @@ pub fn reject_instance_id(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Fa
 /// Returns the nodes where a resource runs and whether it is promoted on each. The base name of a
 /// clone's instances matches all of them.
 ///
-/// Quirk: the last instance is listed first.
+/// As in Pacemaker's output, the last instance is listed first.
 pub fn active_locations(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
     let Some(rsc) = find_resource(facts, id) else {
         return Vec::new();

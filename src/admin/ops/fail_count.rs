@@ -135,7 +135,8 @@ impl FailCountSelector {
         for entry in entries.filter(is_ours) {
             let failed = entry.children().find(|result| meant(result));
             if let Some(call) = failed.and_then(|result| result.get("call-id").map(str::to_owned)) {
-                // The most recent operation may be the same call, recorded a second time.
+                // Remove by call id, because the same call may also be recorded as the last
+                // operation.
                 entry.retain_children(|result| result.get("call-id") != Some(&call));
             }
         }

@@ -12,7 +12,7 @@ pub(super) async fn run(place: &AgentEnvironment, call: &Invocation) -> Outcome 
     let action = match call.task.as_str() {
         "start" | "monitor" => "monitor",
         "validate-all" => "validate-all",
-        // A device stays registered as long as it is configured.
+        // Stopping does nothing: a device stays registered as long as it is configured.
         "stop" => return Outcome::done(OcfExit::OK.0),
         task => {
             let why = format!("fence devices do not support the action {task}");

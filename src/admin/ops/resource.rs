@@ -57,7 +57,8 @@ pub(crate) fn meta_attribute_owner(root: &Element, id: &str) -> Result<String, F
 }
 
 /// Sets or removes a meta attribute, on the clone for a cloned resource. Members' own values are
-/// removed unless they are more restrictive: a stopped or unmanaged member stays so.
+/// removed unless they are more restrictive: a stopped or unmanaged member remains stopped or
+/// unmanaged.
 pub(crate) fn put_meta(
     root: &mut Element,
     id: &str,
@@ -285,9 +286,10 @@ pub fn clean_up(
 /// Clears the fail count of one operation. Where that operation has failed, the resource's whole
 /// history is deleted so that the cluster probes again; other fail counts remain.
 ///
-/// The history of a lost node is what delays recovery until the loss is proven. So in a live
-/// cluster only online nodes are cleaned up, and only while the ownership record covers a node that
-/// is lost meanwhile. Without the record, the daemons do a full [`clean_up`].
+/// A lost node's history is what delays recovery until the loss is proven, so it must not be
+/// deleted. In a live cluster, this function therefore cleans up only online nodes, and only if the
+/// ownership record exists to cover a node that is lost during the cleanup. Without the record, it
+/// has the daemons do a full [`clean_up`] instead.
 #[doc(hidden)]
 pub fn clean_up_operation(
     access: &mut dyn Access,

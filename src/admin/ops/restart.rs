@@ -86,7 +86,8 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     let stopped = set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", has_left));
     let lifted = set_ban(access, false);
     drop(borrowed);
-    // With more nodes than instances, it may have started elsewhere.
+    // With more nodes than instances, the instance may have started on another node, so compare the
+    // number of instances.
     let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
     stopped
         .and(lifted)

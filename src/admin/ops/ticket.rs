@@ -39,7 +39,8 @@ pub fn missing_attribute_error(id: &str, name: &str) -> Failure {
     )
 }
 
-/// Another site may hold the ticket, so the operator must confirm a grant.
+/// Returns the error for a grant without `--force`, which is required because another site may hold
+/// the ticket.
 fn grant_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
@@ -48,7 +49,8 @@ fn grant_needs_force(id: &str) -> Failure {
     .cure("use --force if it is not granted anywhere else")
 }
 
-/// Revoking can cause fencing, so the operator must confirm it.
+/// Returns the error for a revocation without `--force`, which is required because it can cause
+/// fencing.
 pub fn revoke_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,

@@ -21,7 +21,7 @@ const MAX_INPUT_BYTES: u64 = 256 << 20;
 /// An archived transition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ArchivedTransition {
-    /// When it was archived.
+    /// Time at which it was archived, in milliseconds since the Unix epoch.
     pub kept_ms: i64,
     /// Its name.
     pub name: InputName,

@@ -34,7 +34,7 @@ pub struct VirtualServerStatus {
     pub lacks: Vec<String>,
     /// A sysctl that is required for forwarding but disabled.
     pub switched_off: Option<String>,
-    /// MAC address of another host that answers for the address.
+    /// MAC address of another host that answers ARP requests for the virtual address.
     pub rival: Option<String>,
 }
 

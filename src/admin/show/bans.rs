@@ -84,7 +84,7 @@ fn bans(
         let written = !matches!(location.cause, Cause::Health { .. });
         written && location.id.starts_with(prefix) && wanted.shows_rsc(facts, location.rsc)
     });
-    // Quirk: listed in reverse order.
+    // Pacemaker's output lists bans in reverse order.
     asked
         .rev()
         .flat_map(|location| {

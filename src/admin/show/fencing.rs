@@ -13,7 +13,7 @@ use crate::xml::Element;
 #[derive(Debug, Clone, Default)]
 pub struct FencingHistoryView {
     records: Vec<Record>,
-    /// Whether all records are shown, including those repeated later.
+    /// Whether all records are shown, including those superseded by a later identical operation.
     full: bool,
 }
 
@@ -88,18 +88,18 @@ impl FencingHistoryView {
         &self.records
     }
 
-    /// `Failed Fencing Actions`.
+    /// Builds the `Failed Fencing Actions` section; `None` if it is empty.
     pub fn failed(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
         let failed = |record: &Record| record.state == State::Failed;
         self.list("Failed Fencing Actions", wanted, failed)
     }
 
-    /// `Pending Fencing Actions`.
+    /// Builds the `Pending Fencing Actions` section; `None` if it is empty.
     pub fn pending(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
         self.list("Pending Fencing Actions", wanted, is_pending)
     }
 
-    /// `Fencing History`: all but failures.
+    /// Builds the `Fencing History` section, which omits failures; `None` if it is empty.
     pub fn history(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
         let others = |record: &Record| record.state != State::Failed;
         self.list("Fencing History", wanted, others)
@@ -193,7 +193,7 @@ impl FencingHistoryView {
             .or_else(|| records.find(succeeded))
     }
 
-    /// `fence_event` elements.
+    /// Returns a `fence_event` element for each operation on a selected node.
     pub fn events(&self, wanted: &DisplayOptions) -> impl Iterator<Item = Element> {
         let shown = self
             .records
@@ -203,7 +203,7 @@ impl FencingHistoryView {
         shown.map(move |record| event_element(record, offset))
     }
 
-    /// `fence_history`, if there is any.
+    /// Builds the `fence_history` element; `None` if there are no events.
     pub fn element(&self, wanted: &DisplayOptions) -> Option<Element> {
         let events: Vec<Element> = self.events(wanted).collect();
         (!events.is_empty()).then(|| Element::new("fence_history").with_children(events))
@@ -242,7 +242,7 @@ fn event_element(record: &Record, offset_s: i32) -> Element {
         )
 }
 
-/// `2026-11-27 04:05:06.123456 +01:00`, or with a `Z` in UTC.
+/// Formats a time as `2026-11-27 04:05:06.123456 +01:00`, or with the suffix `Z` in UTC.
 fn format_timestamp(ms: i64, offset_s: i32) -> String {
     let (Ok(at), Ok(offset)) = (
         jiff::Timestamp::from_millisecond(ms),

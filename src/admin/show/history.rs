@@ -8,7 +8,7 @@ use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::{OcfExit, Verb};
 use crate::xml::Element;
 
-/// One resource on one node.
+/// The operation history and fail count of one resource on one node.
 struct ResourceHistoryRow<'f> {
     entry: HistoryEntry<'f>,
     rsc: RscIdx,
@@ -186,7 +186,8 @@ fn rsc_element(
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
     let failed = line.fail_count > 0;
-    // Quirk: a history is orphaned only if no resource has its name, not even a removed one.
+    // As in Pacemaker's output, a history is orphaned only if no resource, not even a removed one,
+    // has its name. Such histories are not listed here.
     let mut element = Element::new("resource_history")
         .with("id", it.printable_id().as_str())
         .with("orphan", "false")

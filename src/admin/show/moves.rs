@@ -3,7 +3,7 @@
 use super::page::PageEntry;
 use crate::{ops::config_history::Wish, terms::span};
 
-/// `Temporary Placement`.
+/// Builds the `Temporary Placement` section; `None` if there are no move or ban constraints.
 pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<PageEntry> {
     let lines: Vec<PageEntry> = wishes
         .iter()

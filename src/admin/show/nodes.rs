@@ -53,7 +53,8 @@ pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
         .filter(|(_, names)| !names.is_empty())
         .map(|(title, names)| PageEntry::Item(format!("{title}: {}", bracketed(&names))));
     let entries: Vec<PageEntry> = single.into_iter().chain(lists).collect();
-    // Quirk: the heading is printed even if every node is omitted because it runs nothing.
+    // As in Pacemaker's output, the heading is printed even if every node is omitted because it
+    // runs nothing.
     (bare || !entries.is_empty()).then(|| PageEntry::List("Node List".into(), entries))
 }
 
@@ -61,13 +62,13 @@ pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
 pub struct StyledNode {
     /// The name, as shown in the other lists.
     pub name: String,
-    /// Class and text of each part of its state; a part without a class is plain.
+    /// CSS class and text of each part of the node's state; an empty class means plain text.
     pub words: Vec<(&'static str, String)>,
     /// Its resources, if resources are grouped by node.
     pub below: Option<PageEntry>,
 }
 
-/// Returns each shown node separately. (rules/simulation §16)
+/// Returns the name and styled state of each selected node, for HTML output. (rules/simulation §16)
 pub fn node_words(facts: &Facts, wanted: &DisplayOptions) -> Vec<StyledNode> {
     let shown = facts.node_order.iter().copied();
     let shown = shown.filter(|node| wanted.shows_node(facts, *node));
@@ -127,7 +128,7 @@ fn state_phrases(
     words
 }
 
-/// `[ a b ]`
+/// Formats names as `[ a b ]`.
 pub(super) fn bracketed(names: &[&str]) -> String {
     format!("[ {} ]", names.join(" "))
 }

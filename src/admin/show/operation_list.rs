@@ -81,6 +81,7 @@ fn element(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> Element {
         .with_some("exec-time", op.element.get("exec-time"))
 }
 
+/// Formats an operation, for example:
 /// `rsc1 (ocf:pacemaker:Dummy): Started: rsc1_start_0 (node=n1, call=4, rc=0, exec=2ms): Done`.
 fn line(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> String {
     let who = match entry.rsc {

@@ -31,21 +31,21 @@ pub struct DisplayOptions {
     pub by_node: bool,
     /// The resource is listed under its node, so omit the node name.
     pub below_node: bool,
-    /// Primitives are counted per agent.
+    /// Show the number of primitives per agent instead of listing them.
     pub brief: bool,
     /// Show the start time, duration and result of operations.
     pub timing: bool,
     /// Show node attributes.
     pub attributes: bool,
-    /// Fail counts of resources on nodes.
+    /// Show the fail counts of resources on each node.
     pub fail_counts: bool,
-    /// Failed operations.
+    /// Show failed operations.
     pub failures: bool,
-    /// Tickets.
+    /// Show tickets.
     pub tickets: bool,
-    /// Only nodes with one of these names.
+    /// Show only the nodes with one of these names; `None` shows all.
     pub nodes: Option<Vec<String>>,
-    /// Only resources with one of these ids.
+    /// Show only the resources with one of these ids; `None` shows all.
     pub rscs: Option<Vec<String>>,
     /// Show the status of virtual servers and VRRP speakers.
     pub states: bool,
@@ -146,7 +146,7 @@ impl DisplayOptions {
         });
     }
 
-    /// A date in local time.
+    /// Formats a Unix time in local time.
     pub(super) fn format_date(&self, time_s: i64) -> String {
         ctime(time_s, self.utc_offset_s)
     }
@@ -205,7 +205,7 @@ pub(super) fn primitives_in_display_order(facts: &Facts, rsc: RscIdx) -> Vec<Rsc
     }
 }
 
-/// A date as `ctime` writes it.
+/// Formats a Unix time as `ctime(3)` does.
 pub(super) fn ctime(time_s: i64, utc_offset_s: i32) -> String {
     DateTime::from_epoch(time_s).at_offset(utc_offset_s).ctime()
 }

@@ -9,7 +9,7 @@ pub enum PageEntry {
     List(String, Vec<PageEntry>),
 }
 
-/// Text under construction.
+/// A buffer that lays out status output as text.
 #[derive(Debug, Default)]
 pub struct TextPage {
     text: String,

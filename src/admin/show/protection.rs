@@ -10,7 +10,7 @@ use crate::policy::facts::{Facts, NodeKind, QuorumPolicy};
 use crate::terms::{Role, span};
 use crate::xml::Element;
 
-/// The protection of one node.
+/// The mechanism that ensures that a lost node has stopped its resources.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Protection {
     /// The node.
@@ -74,7 +74,8 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
         .collect()
 }
 
-/// The proof in an offline node's state, unless it is left over from an earlier loss.
+/// Returns how the loss of an offline node was proven, ignoring a proof left over from an earlier
+/// loss.
 fn current_proof(state: &Element) -> Option<&str> {
     let proof = state.get("proof")?;
     let incarnation = state.get("incarnation");

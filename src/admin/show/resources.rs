@@ -116,7 +116,8 @@ fn is_promotable(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[facts.top_of(rsc)].flags.promotable
 }
 
-/// `db (ocf:heartbeat:pgsql): Started n1 (unmanaged)`. (rules/simulation §5.2)
+/// Formats a primitive as `db (ocf:heartbeat:pgsql): Started n1 (unmanaged)`.
+/// (rules/simulation §5.2)
 pub(super) fn primitive_line(
     facts: &Facts,
     rsc: RscIdx,
@@ -320,7 +321,7 @@ fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<Pa
     (!members.is_empty()).then_some(PageEntry::List(title, members))
 }
 
-/// `maintenance` or `unmanaged`, if either.
+/// Returns the label `maintenance` or `unmanaged`; `None` for a managed resource.
 pub(super) fn management_label(facts: &Facts, rsc: RscIdx) -> Option<&'static str> {
     let flags = &facts.rscs[rsc].flags;
     if flags.maintenance {
@@ -392,7 +393,7 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<P
     (!replicas.is_empty()).then_some(PageEntry::List(title, replicas))
 }
 
-/// `of` is the number of replicas; `whole` is whether the whole bundle is selected rather than
+/// Formats one replica of a bundle. `whole` is whether the whole bundle is selected rather than
 /// parts of it.
 fn replica_entries(
     facts: &Facts,

@@ -26,7 +26,8 @@ pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEnt
     (!lists.is_empty()).then(|| PageEntry::List("Node Attributes".into(), lists))
 }
 
-/// A node with its attributes: name, value, and what a ping resource would set if all its hosts answered.
+/// A node with its attributes: name, value and, for a ping attribute, the value expected if all
+/// hosts respond.
 type Attributes<'f> = (NodeIdx, Vec<(&'f str, &'f str, Option<i64>)>);
 
 pub(super) fn shown_attributes<'f>(
@@ -81,7 +82,8 @@ fn attribute_line(name: &str, value: &str, expected: Option<i64>) -> String {
     line
 }
 
-/// What a ping resource on this node would set the attribute to if all its hosts answered.
+/// Returns the value that a ping resource on this node would give the attribute if all its hosts
+/// responded.
 fn expected_connectivity(facts: &Facts, node: NodeIdx, name: &str) -> Option<i64> {
     facts.nodes[node].running.iter().find_map(|rsc| {
         let agent = &facts.rscs[*rsc].agent;
@@ -107,7 +109,7 @@ fn expected_connectivity(facts: &Facts, node: NodeIdx, name: &str) -> Option<i64
     })
 }
 
-/// `Failed Resource Actions`, in the technical form or as a sentence.
+/// Builds the `Failed Resource Actions` section, in the technical form or as sentences.
 pub fn failed_actions(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
     let lines: Vec<PageEntry> = shown_failures(facts, wanted)
         .map(|failed| PageEntry::Item(failed_line(facts, failed, wanted)))
@@ -199,7 +201,7 @@ fn rsc_name(facts: &Facts, rsc: RscIdx) -> &str {
     facts.rscs[rsc].printable_id().as_str()
 }
 
-/// `probe`, `10s-interval monitor`, `start`
+/// Describes an operation as `probe`, `10s-interval monitor` or `start`.
 fn describe_operation(op: &HistoryOp) -> String {
     describe_task(op.task.as_str(), op.interval_ms)
 }

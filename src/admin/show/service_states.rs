@@ -24,7 +24,7 @@ pub struct PerNodeStatus<T> {
 /// The selected virtual servers and speakers.
 #[derive(Default)]
 pub struct LoadBalancerStates {
-    /// Each with all real servers that are configured or reported by a node.
+    /// The virtual servers, each with the real servers that are configured or reported by a node.
     pub virtual_servers: Vec<(PerNodeStatus<Picture>, Vec<SocketAddr>)>,
     pub speakers: Vec<PerNodeStatus<Story>>,
     pub now_s: i64,
@@ -74,7 +74,8 @@ impl LoadBalancerStates {
     }
 }
 
-/// Keeps a status only where an instance runs, since an attribute can outlive its speaker.
+/// Returns the status on each cluster and remote node. It is `None` where no instance runs, because
+/// the status attribute can remain after the instance has stopped.
 fn status_on_active_nodes<T>(
     facts: &Facts,
     id: &str,

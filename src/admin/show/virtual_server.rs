@@ -90,7 +90,8 @@ pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
     lines.collect()
 }
 
-/// `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`
+/// Formats a virtual server's status, for example: `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs;
+/// 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`.
 pub(crate) fn format_virtual_server_status(picture: &Picture, now_s: i64) -> String {
     let servers = &picture.servers;
     let mut away = describe_down_servers(servers, now_s);
@@ -186,7 +187,7 @@ pub fn of_server(server: &Server, now_s: i64) -> String {
     }
 }
 
-/// `a`, `a and b`, `a, b, c and 4 more`
+/// Joins names as `a`, `a and b` or `a, b, c and 4 more`.
 fn join_truncated(all: &[String]) -> String {
     match all {
         [some @ .., last] if !some.is_empty() && all.len() <= MAX_LISTED_SERVERS => {

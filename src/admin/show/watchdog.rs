@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::rpc::ClusterStatus;
 
-/// The guard's report on its watchdog.
+/// The state of the local watchdog, as reported by the guard process.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 #[doc(hidden)]
@@ -26,7 +26,7 @@ struct SharedDisk {
 }
 
 impl LocalWatchdog {
-    /// Returns `None` if the node has no watchdog configured.
+    /// Reads the watchdog's state from the daemon's status; `None` if no watchdog is configured.
     pub fn of(status: &ClusterStatus) -> Option<Self> {
         let report = Self::deserialize(status.more.get("watchdog")?).ok()?;
         let member = status.members.iter().find(|it| it.id == status.me)?;
@@ -36,7 +36,7 @@ impl LocalWatchdog {
         })
     }
 
-    /// Says why the watchdog would not reset the node, if so.
+    /// Returns why the watchdog would not reset the node; `None` if it would.
     pub fn problem(&self) -> Option<String> {
         let Self { node, device, .. } = self;
         let why = match &self.why {

@@ -50,7 +50,7 @@ pub fn envelope(
         .with_child(status)
 }
 
-/// `nodes`: every node that passes the filter.
+/// Builds the `nodes` element with every selected node.
 pub fn nodes(facts: &Facts, wanted: &DisplayOptions) -> Element {
     let shown = facts
         .node_order
@@ -185,7 +185,8 @@ fn group_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element
     let before = it.children.iter().take_while(|child| !shown(child)).count();
     let members = it.children.iter().filter(|child| shown(child));
     let members = members.map(|child| resource_element(facts, *child, wanted));
-    // Quirk: members before the first one that is shown are not counted. (rules/simulation §15.4)
+    // As in Pacemaker's output, members before the first one that is shown are not counted.
+    // (rules/simulation §15.4)
     let number = it.children.len() - before;
     Element::new("group")
         .with("id", it.id.as_str())
@@ -254,7 +255,7 @@ fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Elemen
         .with_children(replicas)
 }
 
-/// `failures`, when there are any.
+/// Builds the `failures` element; `None` if there are no failures to show.
 pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     let elements: Vec<Element> = super::sections::shown_failures(facts, wanted)
         .map(|failed| {
@@ -290,7 +291,7 @@ pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     (!elements.is_empty()).then(|| Element::new("failures").with_children(elements))
 }
 
-/// `node_attributes`, when there are any.
+/// Builds the `node_attributes` element; `None` if there are no attributes to show.
 pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
     let elements: Vec<Element> = super::sections::shown_attributes(facts, wanted)
         .into_iter()
@@ -310,7 +311,7 @@ pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<Element
     (!elements.is_empty()).then(|| Element::new("node_attributes").with_children(elements))
 }
 
-/// `tickets`, when there are any.
+/// Builds the `tickets` element; `None` if there are no tickets.
 pub fn tickets(facts: &Facts) -> Option<Element> {
     let elements: Vec<Element> = facts
         .tickets

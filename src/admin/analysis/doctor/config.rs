@@ -157,8 +157,8 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports resources that cannot be killed. An isolated node kills what it cannot stop in time;
-/// these would keep running alongside the recovered instance.
+/// Reports resources that cannot be killed. An isolated node kills the resources that it cannot
+/// stop in time, but these would keep running while another node recovers them.
 fn check_unkillable_resources(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let outlives = primitives.filter(|rsc| {
@@ -223,8 +223,8 @@ fn check_leftover_constraints(patient: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Whether the rule has expired permanently. A `date_spec` recurs, and an `or` rule stays live
-/// while any condition does.
+/// Whether the rule has expired permanently. A `date_spec` recurs, so it never expires; an `or`
+/// rule expires only when all of its conditions have.
 fn is_rule_expired(part: &Element, now: DateTime) -> bool {
     const PARTS: [&str; 5] = [
         "rule",

@@ -14,7 +14,8 @@ use crate::{
     vrrp::status::Story,
 };
 
-/// Seconds without adverts after which a speaker may be the only router left.
+/// Seconds without VRRP advertisements after which the speaker is reported as possibly the only
+/// router left.
 const NO_ADVERTS_THRESHOLD_S: i64 = 86_400;
 
 /// Returns all findings of this module.
@@ -132,7 +133,8 @@ fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
     found
 }
 
-/// Reports problems with the adverts that a VRRP speaker receives or misses.
+/// Reports a VRRP speaker that drops advertisements, has the same priority as the master, or has
+/// received no advertisement for a long time.
 fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,

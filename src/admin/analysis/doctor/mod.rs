@@ -90,7 +90,8 @@ pub fn checkup_request(facts: &Facts, cluster: &ClusterStatus) -> HealthReportRe
     }
 }
 
-/// Returns the name of a primitive's agent, if the agent is a file.
+/// Returns the full name of a primitive's agent if it is an executable file (OCF, LSB or fence
+/// agent), so that nodes can compare its digest.
 fn agent_file_name(rsc: &Rsc) -> Option<String> {
     let it = &rsc.agent;
     match (&*it.class, &it.provider) {

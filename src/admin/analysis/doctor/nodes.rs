@@ -108,7 +108,8 @@ fn check_paths(patient: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let (mut single, mut addresses) = (Vec::new(), Vec::new());
     for member in &cluster.members {
-        // A queried node that did not respond is reported separately, with the reason.
+        // An unresponsive node that was asked for a report is listed by `check_node_report`, with
+        // the reason.
         let asked = patient.nodes.iter().any(|it| member.name == *it.name);
         let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
         let name = &member.name;

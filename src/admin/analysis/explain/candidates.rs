@@ -145,7 +145,7 @@ pub(super) fn candidate_actions(
         let name = "clone-max";
         add(SuggestedAction::Meta { rsc, name, value });
     }
-    // A minimal stickiness keeps a healthy resource from moving away.
+    // The resource is active on the requested node: suggest a minimal stickiness to keep it there.
     if let Some(node) = node
         && facts.rscs[rsc].active.contains(&node)
         && facts.rscs[rsc].meta.get("resource-stickiness").is_none()
@@ -255,7 +255,7 @@ pub(super) fn candidate_actions(
     found
 }
 
-/// Returns the planned node of a resource that this one is colocated with.
+/// Returns the planned node of the first resource that this one is colocated with, if any.
 fn colocation_partner_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     let all = outcome.causes.scores.iter().filter(|it| it.rsc == rsc);
     let with = all.filter_map(|it| match it.cause {

@@ -12,7 +12,8 @@ use crate::{
     terms::{AgentName, DateTime, ExecStatus, OcfExit, OpKey, Role, Score, Verb, span},
 };
 
-/// Marks a failure that recurs until the operator installs something on the node.
+/// Phrase that identifies, in a cause's text, a failure that recurs until the operator installs the
+/// missing software on the node.
 pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
 
 /// Returns a resource's agent.
@@ -207,8 +208,8 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
     }
 }
 
-/// Returns the resource that actually failed. Connection failures count against the guest, which
-/// may itself be healthy.
+/// Returns the resource that actually failed: `rsc`, or one that it launches. A failure of a guest
+/// node's connection counts against the guest resource, which may itself be healthy.
 fn failed_resource(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let query = FailQuery {
@@ -379,7 +380,7 @@ fn describe_threshold_reached(
     format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
 }
 
-/// Separates the text that nodes can share from the node-specific failure time.
+/// Precedes the failure time in a cause's text. Nodes are grouped by the text before it.
 pub(super) const LAST_FAILURE_SEPARATOR: &str = ", last at ";
 
 fn last_failure_suffix(time_s: i64) -> String {

@@ -26,7 +26,7 @@ pub(super) fn resolve_constraint_ids(causes: &mut Causes, root: &Element) {
         known: BTreeMap::new(),
     };
     let rename = |id: &mut Arc<str>| {
-        // The id of a `require-all=false` ordering has a prefix.
+        // For a `require-all=false` ordering, the id has a prefix that ends in `:`. Strip it.
         let bare = id.rsplit(':').next().unwrap_or(id);
         let name = sets.get(bare).copied().unwrap_or(bare);
         if name != &**id {

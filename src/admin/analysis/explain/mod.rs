@@ -49,7 +49,8 @@ pub struct ExplainContext {
 }
 
 impl ExplainContext {
-    /// A saved CIB is evaluated at its `execution-date`. // rules/input §2
+    /// Evaluates a CIB at its `execution-date` if it has one, otherwise at the current time.
+    /// // rules/input §2
     pub fn from_cib(cib: Cib, quorum: Option<bool>, sanitized: bool) -> Self {
         let saved_s = cib.root().get("execution-date");
         let now_s = saved_s.and_then(|text| text.parse().ok());
@@ -115,8 +116,8 @@ pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx
     summary::opening_sentences(outcome, top, parts)
 }
 
-/// Returns such sentences for up to `most` resources that the transition changes, followed by a
-/// count of the rest.
+/// Returns the sentences of `summarize_resource` for up to `most` resources that the transition
+/// changes, followed by a count of the rest.
 pub fn summarize_changes(outcome: &Outcome, most: usize) -> Vec<String> {
     let facts = &outcome.facts;
     let mut found: Vec<(RscIdx, Vec<RscIdx>)> = Vec::new();

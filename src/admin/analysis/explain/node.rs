@@ -27,7 +27,8 @@ struct ResourceLine {
     spare: bool,
 }
 
-/// Maximum number of resource groups shown. `MAX_IDS_PER_GROUP` limits the ids named per group.
+/// Maximum number of lines in the short form, each for resources with the same status.
+/// `MAX_IDS_PER_GROUP` limits the ids named on a line.
 const MAX_GROUPS: usize = 12;
 const MAX_IDS_PER_GROUP: usize = 6;
 
@@ -203,7 +204,8 @@ fn describe_offline_evidence(asked: &ExplainContext, node: NodeIdx) -> String {
         None if given("expected") == Some("down") => {
             "it shut down cleanly or was fenced".to_owned()
         }
-        // Only Systole's coordinator waits for the run lease to expire before writing this.
+        // Only Systole records incarnations, and its coordinator marks a node as offline only after
+        // the node's run lease has expired.
         None if !facts.options.fencing_enabled && given("incarnation").is_some() => {
             "its run lease has expired, so it has stopped its resources (proof: lease)".to_owned()
         }

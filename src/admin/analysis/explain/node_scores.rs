@@ -54,8 +54,8 @@ pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObst
     }
 }
 
-/// Returns why an online or remote node must be fenced. For a lost node, its state is reason
-/// enough.
+/// Returns why an online or remote node must be fenced. Returns `None` for a lost cluster node,
+/// whose state already explains the fencing.
 pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
     let fact = &outcome.facts.nodes[node];
     if !fact.online && !fact.pacemaker_remote {
@@ -133,7 +133,7 @@ fn ban_remedy(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
             let whose = candidates::move_constraint_resource(outcome, rsc, constraint);
             Some(format!("resource clear {whose}"))
         }
-        // A retry cannot succeed.
+        // Suggest no cleanup for an unsupported cluster-glue plugin: it would fail again.
         Cause::Failure { rsc, .. } if is_plugin(&cause_text::agent(outcome, *rsc)) => None,
         Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
             Some(format!("resource cleanup {}", facts.rscs[*rsc].xml_id))

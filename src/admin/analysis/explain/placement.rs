@@ -16,7 +16,7 @@ use crate::{
     terms::{Role, Score},
 };
 
-/// Text used when all nodes have the same score.
+/// Start of the explanation when all usable nodes have the same score.
 const EQUAL_SCORES_TEXT: &str = "scores are equal";
 /// Maximum number of colocated resources to search.
 const MAX_COLOCATED_SEARCH: usize = 60;
@@ -116,7 +116,7 @@ impl RootCauseSearch<'_> {
             .filter(|node| is_relevant_node(outcome, **node))
             .map(|node| node_scores::evaluate_node(outcome, rsc, *node, scores.get(node).copied()))
             .map(|mut node| {
-                // The fix is shown once, and only after a dry run.
+                // Drop the per-node remedies: the summary shows one fix, verified by a dry run.
                 match &mut node.obstacle {
                     Some((_, cure)) => *cure = None,
                     None if node.score.is_none() => {
@@ -218,7 +218,7 @@ impl RootCauseSearch<'_> {
         if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
             return Some(cause_text::describe_cause(self.outcome, how));
         }
-        // A finite negative score keeps it off the node while other nodes score higher.
+        // Fall back to the lowest finite negative score on the node that the resource leaves.
         let contributions = from.map(|from| node_scores::contributions(self.outcome, rsc, from));
         let mut against = contributions.unwrap_or_default();
         against.retain(|it| it.score < Score::ZERO);
@@ -459,7 +459,7 @@ impl RootCauseSearch<'_> {
         if !new || !alike || open.len() < 2 {
             return None;
         }
-        // A healthy resource moves only because it has no stickiness.
+        // An active resource moves between nodes with equal scores only if it has no stickiness.
         Some(match self.outcome.facts.rscs[rsc].active.is_empty() {
             true => {
                 format!("{EQUAL_SCORES_TEXT}, so the node with the fewest resources was chosen")
@@ -472,7 +472,8 @@ impl RootCauseSearch<'_> {
     }
 }
 
-/// Excludes guest nodes, which run only the resources meant for them.
+/// Whether a node is considered in explanations. Guest nodes are not, because they run only the
+/// resources meant for them.
 fn is_relevant_node(outcome: &Outcome, node: NodeIdx) -> bool {
     !outcome.facts.is_guest(node)
 }

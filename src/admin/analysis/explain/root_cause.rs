@@ -19,7 +19,7 @@ use crate::{
     terms::{Role, Score, Verb, text},
 };
 
-/// Marks a cause that resolves by waiting.
+/// Phrase that identifies, in a cause's text, a problem that resolves itself without a fix.
 pub(super) const TRANSIENT_CAUSE_MARKER: &str =
     "and its agent then reports whether it can be promoted";
 /// Maximum length of a dependency chain.
@@ -36,8 +36,8 @@ pub(super) struct RootCause {
     pub(super) chain: Vec<RscIdx>,
 }
 
-/// Finds the root cause of a primitive's planned outcome. `asked` is the queried resource: the
-/// primitive or an ancestor.
+/// Finds the root cause of a primitive's planned outcome. `asked` is the resource that the user
+/// named: the primitive or an ancestor.
 pub(super) fn find_root_cause(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<RootCause> {
     let mut search = RootCauseSearch {
         outcome,
@@ -196,7 +196,8 @@ impl<'a> RootCauseSearch<'a> {
             return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
                 .into();
         }
-        // A resource frozen by ticket loss has no other marker.
+        // No cause is recorded for a resource frozen by `loss-policy=freeze`, so look for a ticket
+        // that is not granted.
         let mut tickets = self.outcome.facts.tickets.iter();
         match tickets.find(|(_, state)| !state.granted) {
             Some((ticket, _)) => format!("ticket {ticket} is lost (loss-policy=freeze)"),
@@ -295,7 +296,8 @@ impl<'a> RootCauseSearch<'a> {
         self.why_too_few_runnable(action, whose)
     }
 
-    /// Explains an action with too few runnable predecessors, using the first unrunnable one.
+    /// Explains an action that is blocked because too few of its predecessors are runnable
+    /// (`clone-min`, `require-all=false`), by tracing an unrunnable one.
     fn why_too_few_runnable(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
         let plan = &self.outcome.plan;
         let at = ActIdx(action.0.checked_sub(1)?);
@@ -335,7 +337,7 @@ impl<'a> RootCauseSearch<'a> {
             .any(|leaf| planned_outcome::reaches_planned_node(self.outcome, *leaf))
     }
 
-    /// Like `absent` for a resource that may have members, using the first missing one.
+    /// Like `why_absent`, for a resource that may have members: explains the first missing one.
     pub(super) fn why_collective_absent(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         for leaf in facts.leaves(rsc) {
@@ -394,7 +396,7 @@ impl<'a> RootCauseSearch<'a> {
         if outcome.facts.rscs[rsc].active.len() > 1 {
             return Some("it may run on only one node (multiple-active)".to_owned());
         }
-        // A monitor is never the cause.
+        // Ignore monitors: they never cause a restart.
         let probe = |action: &&ActionCause| {
             let whom = outcome.whom(action.action);
             whom.is_some_and(|whom| whom.task == Task::Resource(Verb::Monitor))
@@ -455,7 +457,7 @@ impl<'a> RootCauseSearch<'a> {
         {
             return Some(why);
         }
-        // A node action is a root cause itself.
+        // An action on a node, such as unfencing, is itself a root cause.
         let numbers: Vec<ActionId> = actions.iter().map(|action| action.action).collect();
         let mut follows = outcome.causes.consequences.iter();
         let of_node = follows.find(|it| {

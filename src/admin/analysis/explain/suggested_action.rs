@@ -111,8 +111,8 @@ impl fmt::Display for SuggestedAction {
 }
 
 impl SuggestedAction {
-    /// Returns how invasive the action is: lowest for ending a state, higher for changing the
-    /// configuration, highest for risking data.
+    /// Ranks how invasive the action is: 0 lifts an obstacle such as standby, 1 moves, refreshes or
+    /// reconfigures a resource, 2 deletes configuration, and 3 needs a check by the operator.
     pub(super) fn invasiveness(&self) -> u8 {
         match self {
             _ if self.precondition().is_some() => 3,

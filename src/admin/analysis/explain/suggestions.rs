@@ -22,7 +22,8 @@ use crate::{
     xml::Element,
 };
 
-/// Maximum number of policy engine runs per explanation. The limit is lower for large clusters.
+/// Maximum number of dry runs (policy engine runs) per explanation. A large cluster gets
+/// `PLACEMENT_BUDGET / (resources * nodes)` runs, but at least `MIN_DRY_RUNS`.
 const MAX_DRY_RUNS: usize = 40;
 const MIN_DRY_RUNS: usize = 8;
 const PLACEMENT_BUDGET: usize = 300_000;
@@ -112,7 +113,7 @@ fn apply_to_copy(cib: &Cib, commands: &[SuggestedAction]) -> Option<Cib> {
     Some(copy.0)
 }
 
-/// Runs a bounded number of dry runs.
+/// Evaluates candidate fixes on copies of the CIB, up to a limited number of runs.
 pub(super) struct DryRunner<'a> {
     asked: &'a ExplainContext,
     left: usize,
@@ -254,11 +255,13 @@ pub(super) fn find_fixes(
     if *goal == Goal::Done {
         tried.retain(|deed| !matches!(deed, SuggestedAction::Start(_)));
     }
-    // Least invasive first; within a class, commands for objects named in the cause first.
+    // Least invasive first; among equally invasive commands, those for objects named in the cause
+    // come first.
     tried.sort_by_key(|deed| (deed.invasiveness(), !deed.is_mentioned_in(why)));
     let mut ways: Vec<Vec<SuggestedAction>> = Vec::new();
     for deed in &tried {
-        // Starting a collective also starts its members, so one such command is enough.
+        // Starting or managing a group or clone also applies to its members, so one command of each
+        // kind is enough.
         let alike = |way: &Vec<SuggestedAction>| discriminant(&way[0]) == discriminant(deed);
         let commands = vec![deed.clone()];
         let again = matches!(

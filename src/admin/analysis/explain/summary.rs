@@ -30,7 +30,8 @@ const JOINING_NODE_SUFFIX: &str = " is joining";
 
 /// An explanation, in display order.
 pub(super) struct ExplanationSummary {
-    /// Planned outcome and root cause, as shared by all reports.
+    /// The opening sentence: planned outcome and root cause. `crm status` and the log show the same
+    /// sentence.
     pub(super) sentence: String,
     /// `sentence` followed by the fix.
     pub(super) head: String,
@@ -293,7 +294,8 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
         let active = !facts.rscs[*rsc].active.is_empty();
         let severity = fate.severity(active);
         let in_group = matches!(facts.rscs[top].kind, ResourceKind::Group(_));
-        // The placement of healthy instances needs no explanation.
+        // Look for a root cause only where one is shown: not for clone instances that stay or start
+        // normally.
         let root = (single || severity > 1 || in_group)
             .then(|| root_cause::find_root_cause(outcome, top, *rsc))
             .flatten();
@@ -369,7 +371,8 @@ fn goal_for(outcome: &Outcome, rsc: RscIdx, fate: &PlannedOutcome) -> Goal {
         _ if fate.care != ManagementState::Managed => Goal::Managed,
         PlannedActionKind::Demote => Goal::Promoted,
         _ if fate.is_missing(active) && !(fate.blocked && fate.does == PlannedActionKind::Stop) => {
-            // If other instances run, the goal is this instance's node.
+            // If other instances of the clone run, "anywhere" already holds, so require this
+            // instance's node.
             let own = fate.from.or(fate.to);
             match own.filter(|_| !planned_node_names(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
@@ -511,8 +514,8 @@ fn explain_promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     Some(format!("It is {not}chosen for promotion: {why}."))
 }
 
-/// Returns the lost nodes that must be fenced before the resource can start. While there is one, no
-/// constraint affects its placement.
+/// Returns the lost nodes that must be fenced before the resource can start. Until they are fenced,
+/// changing constraints has no effect.
 fn awaited_fencing(asked: &ExplainContext, rsc: RscIdx) -> Vec<&FencingAttempts> {
     let facts = &asked.outcome.facts;
     let it = &facts.rscs[rsc];

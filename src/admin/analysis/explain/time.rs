@@ -106,7 +106,7 @@ fn describe_date_rules(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
             let text = match (verdict, next) {
                 (DateVerdict::NotYet, Some(next)) => format!("takes effect at {next}"),
                 (DateVerdict::InEffect, Some(next)) => format!("applies until {next}"),
-                // A `date_spec` recurs.
+                // A `date_spec` recurs, so it has not ended for good.
                 (DateVerdict::Expired, _) if date.get("operation") != Some("date_spec") => {
                     let end = date.get("end").map(|end| format!(" at {end}"));
                     format!("ended{}", end.unwrap_or_default())

@@ -34,13 +34,13 @@ impl SimulatedTransition {
 /// Result of a simulation.
 #[derive(Debug)]
 pub struct SimulationRun {
-    /// Initial placement.
+    /// Placement of the resources before the first transition.
     pub standing: PlacementMap,
-    /// The transitions that had actions.
+    /// The transitions that had actions, in order.
     pub rounds: Vec<SimulatedTransition>,
     /// The final policy engine result.
     pub(crate) last: Outcome,
-    /// Final placement.
+    /// Placement of the resources after the last transition.
     pub ends: PlacementMap,
     /// Final CIB.
     pub(crate) cib: Element,
@@ -100,11 +100,12 @@ pub fn current_placement(facts: &Facts) -> PlacementMap {
 pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
     let mut alike = all.filter(|it| it.xml_id.as_str() == rsc);
-    // In a clone, instances beyond `clone-max` can be orphans on their own.
+    // Require this of every instance: in a configured clone, instances beyond `clone-max` are also
+    // marked as removed.
     alike.all(|it| it.flags.removed)
 }
 
-/// Runs the simulation.
+/// Simulates transitions until the cluster converges, or until `MAX_TRANSITIONS` is reached.
 pub fn simulate_until_stable(
     cib: &Element,
     input: &Input,
@@ -113,7 +114,7 @@ pub fn simulate_until_stable(
     let mut rounds: Vec<SimulatedTransition> = Vec::new();
     let (last, settled) = loop {
         let outcome = schedule(&cib, input);
-        // Pseudo actions change nothing: with utilization, some are in every graph.
+        // Ignore pseudo actions: they change nothing, and with utilization every graph has some.
         let idle = outcome
             .graph
             .actions()

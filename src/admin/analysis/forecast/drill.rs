@@ -125,8 +125,9 @@ pub fn simulate_failure(
     let Some((coordinator, _)) = survivors.first() else {
         return Ok(total_loss_result(failure, &standing));
     };
-    // Without a fence device the policy engine schedules nothing, and each node stops its resources
-    // when its run lease expires.
+    // If fencing is enabled but there is neither a fence device nor quorum, the policy engine
+    // schedules nothing, yet each node stops its resources when its run lease expires. Model that
+    // by simulating with fencing disabled.
     let fences = before.options.fencing_enabled
         && (before.fence_device_known || failure.quorate != Some(false));
     let alone = before.options.fencing_enabled && !fences;
@@ -172,7 +173,8 @@ fn without_fencing(cib: &Element) -> Element {
         let known = pairs.filter(|pair| pair.get("name") == Some(OPTION));
         known.for_each(|pair| pair.set("value", "false"));
     }
-    // Fencing is enabled by default. The last set has the lowest precedence.
+    // Fencing is enabled by default, so also add the option in case no set has it. The last set has
+    // the lowest precedence.
     let pair = Element::new("nvpair")
         .with("id", "drill-fencing")
         .with("name", OPTION)

@@ -45,7 +45,7 @@ pub struct Forecast {
     pub(crate) actions: usize,
     /// Expected downtime.
     pub interruptions: Vec<Interruption>,
-    /// Warnings for the operator.
+    /// Warnings about consequences that the operator may not expect (guard rails).
     pub rails: Vec<ChangeWarning>,
     /// Whether the cluster converges.
     pub(crate) settles: bool,

@@ -6,7 +6,7 @@
 //!   stop fs on n1         |==|
 //!   start fs on n2           |===|
 //!   start db on n2               |=======|
-//!   db is away      <------------------->
+//!   db is down      <------------------->
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

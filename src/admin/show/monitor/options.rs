@@ -53,7 +53,7 @@ pub struct MonitorOptions {
     pub head: HtmlHead,
     /// Whether to print a one-line status.
     pub simple: bool,
-    /// Whether to show all fencing operations, including those repeated later.
+    /// Whether to show all fencing operations, including those superseded by a later identical one.
     pub all_fencing: bool,
 }
 
@@ -164,8 +164,8 @@ fn facts_with_tickets(cib: &Cib) -> Facts {
     facts
 }
 
-/// If the output reads constraints, shows resources frozen by a lost ticket as unmanaged.
-/// // rules/placement §17
+/// Marks resources frozen by a lost ticket as unmanaged and blocked, but only if the bans or
+/// tickets section is shown, since only those evaluate constraints. // rules/placement §17
 fn apply_ticket_freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts {
     if !sections.has(Sections::BANS | Sections::TICKETS) {
         return facts;
