@@ -112,11 +112,11 @@ pub trait Access {
 #[doc(hidden)]
 pub fn edit(
     access: &mut dyn Access,
-    work: impl FnOnce(&mut Element) -> Result<(), Failure>,
+    modify: impl FnOnce(&mut Element) -> Result<(), Failure>,
 ) -> Result<bool, Failure> {
     let old = access.cib()?.into_root();
     let mut new = old.clone();
-    work(&mut new)?;
+    modify(&mut new)?;
     access.apply_patch(&old, &new)
 }
 
@@ -125,8 +125,8 @@ pub fn edit(
 #[doc(hidden)]
 pub fn missing_sections(cib: &Cib) -> Vec<&'static str> {
     let all = ["crm_config", "nodes", "resources", "constraints"];
-    let there = |name: &&str| cib.section(name).is_some();
-    all.into_iter().filter(|name| !there(name)).collect()
+    let is_present = |name: &&str| cib.section(name).is_some();
+    all.into_iter().filter(|name| !is_present(name)).collect()
 }
 
 /// A CIB in a file.
@@ -134,7 +134,7 @@ pub fn missing_sections(cib: &Cib) -> Vec<&'static str> {
 pub struct FileAccess {
     path: PathBuf,
     user: String,
-    read: Option<Cib>,
+    cached: Option<Cib>,
 }
 
 impl FileAccess {
@@ -143,7 +143,7 @@ impl FileAccess {
         FileAccess {
             path: path.into(),
             user: String::new(),
-            read: None,
+            cached: None,
         }
     }
 
@@ -162,14 +162,14 @@ impl FileAccess {
 
     /// Returns the document without ACL filtering.
     fn document(&mut self) -> Result<Cib, Failure> {
-        if let Some(cib) = &self.read {
+        if let Some(cib) = &self.cached {
             return Ok(cib.clone());
         }
-        let shown = self.path.display();
+        let display_path = self.path.display();
         let read = if self.path.as_os_str() == "-" {
             let mut bytes = Vec::new();
-            let most = Limits::CIB.bytes as u64 + 1;
-            let input = std::io::stdin().lock().take(most).read_to_end(&mut bytes);
+            let limit = Limits::CIB.bytes as u64 + 1;
+            let input = std::io::stdin().lock().take(limit).read_to_end(&mut bytes);
             input.map(|_| bytes)
         } else {
             fs::read(&self.path)
@@ -182,12 +182,12 @@ impl FileAccess {
             };
             Failure::new(
                 exit,
-                format!("failed to read the CIB file {shown}: {error}"),
+                format!("failed to read the CIB file {display_path}: {error}"),
             )
         })?;
         let cib = Cib::parse(&bytes, &Limits::CIB)
-            .map_err(|error| Failure::new(CrmExit::DATA, format!("{shown}: {error}")))?;
-        self.read = Some(cib.clone());
+            .map_err(|error| Failure::new(CrmExit::DATA, format!("{display_path}: {error}")))?;
+        self.cached = Some(cib.clone());
         Ok(cib)
     }
 }
@@ -200,8 +200,8 @@ impl Access for FileAccess {
         }
         let mut query = Command::new(cib::Op::Query, cib::Target::Whole, None);
         query.origin.user.clone_from(&self.user);
-        let seen = cib::query(&cib, &query)?;
-        Ok(seen.map_or(cib, Cib::new))
+        let visible = cib::query(&cib, &query)?;
+        Ok(visible.map_or(cib, Cib::new))
     }
 
     fn write(&mut self, mut command: Command) -> Result<Option<Element>, Failure> {
@@ -218,24 +218,25 @@ impl Access for FileAccess {
         let time_s = clock::wall_s();
         // Pacemaker quirk: in a file, replacing a section with identical content still increments
         // `num_updates`. Clients compare the version numbers.
-        let part = matches!(command.target, cib::Target::Section(_));
-        let counts = part && command.op == cib::Op::Replace && !command.flags.dry_run;
+        let is_section = matches!(command.target, cib::Target::Section(_));
+        let counts_as_update =
+            is_section && command.op == cib::Op::Replace && !command.flags.dry_run;
         let applied = cib::apply_to_file(&cib, &command.at(time_s));
-        let answer = applied.answer?;
+        let response = applied.answer?;
         let next = if applied.patch.is_some() {
             applied.cib
-        } else if counts {
+        } else if counts_as_update {
             let mut root = cib.into_root();
             let mut version = cib::Version::of(&root);
             version.num_updates = version.num_updates.saturating_add(1);
             version.write_to(&mut root);
             Cib::new(root)
         } else {
-            return Ok(answer);
+            return Ok(response);
         };
         store_in_place(&self.path, &write::pretty(next.root()))?;
-        self.read = Some(next);
-        Ok(answer)
+        self.cached = Some(next);
+        Ok(response)
     }
 
     fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
@@ -251,10 +252,10 @@ impl Access for FileAccess {
     }
 
     fn doubt(&self) -> Option<String> {
-        let theirs = self.read.as_ref()?.root().get("crm_feature_set")?;
-        text::compare_versions(theirs, FEATURE_SET).is_gt().then(|| {
+        let feature_set = self.cached.as_ref()?.root().get("crm_feature_set")?;
+        text::compare_versions(feature_set, FEATURE_SET).is_gt().then(|| {
             format!(
-                "{} has feature set {theirs}, newer than our {FEATURE_SET}: nodes and resources are not read from it; upgrade \
+                "{} has feature set {feature_set}, newer than our {FEATURE_SET}: nodes and resources are not read from it; upgrade \
                  this machine first",
                 self.path.display()
             )
@@ -269,29 +270,29 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
         return store_atomically(path, text);
     };
-    let beside = unique_sibling_path(path);
-    store_atomically(&beside, text)?;
+    let sibling = unique_sibling_path(path);
+    store_atomically(&sibling, text)?;
     let written = file
         .write_all(text.as_bytes())
         .and_then(|()| file.set_len(text.len() as u64))
         .and_then(|()| file.sync_all());
     match written {
         // Ignore a failure to remove the sibling file: it is readable only by this user.
-        Ok(()) => drop(fs::remove_file(&beside)),
+        Ok(()) => drop(fs::remove_file(&sibling)),
         Err(error) => {
             return Err(Failure::new(
                 Failure::from(std::io::Error::from(error.kind())).exit,
                 format!("failed to write {}: {error}", path.display()),
             )
-            .cure(format!("the new content is in {}", beside.display())));
+            .cure(format!("the new content is in {}", sibling.display())));
         }
     }
     Ok(())
 }
 
 fn parent_dir(path: &Path) -> &Path {
-    let folder = path.parent().filter(|folder| *folder != Path::new(""));
-    folder.unwrap_or(Path::new("."))
+    let dir = path.parent().filter(|dir| *dir != Path::new(""));
+    dir.unwrap_or(Path::new("."))
 }
 
 /// Returns a unique path in the same directory.
@@ -312,25 +313,25 @@ pub fn store_atomically(path: &Path, text: &str) -> Result<(), Failure> {
         )
     };
     let mode = fs::metadata(path).map_or(0o600, |data| data.permissions().mode() & 0o777);
-    let beside = unique_sibling_path(path);
+    let sibling = unique_sibling_path(path);
     let mut file = fs::OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(mode)
-        .open(&beside)
+        .open(&sibling)
         .map_err(failed)?;
     let written = file
         .write_all(text.as_bytes())
         .and_then(|()| file.sync_all())
-        .and_then(|()| fs::rename(&beside, path))
+        .and_then(|()| fs::rename(&sibling, path))
         .and_then(|()| match fs::File::open(parent_dir(path)) {
-            Ok(folder) => folder.sync_all(),
+            Ok(dir) => dir.sync_all(),
             // The directory may be writable but not readable, in which case it cannot be synced.
             Err(_) => Ok(()),
         });
     written.map_err(|error| {
         // Remove the partially written file.
-        let _ = fs::remove_file(&beside);
+        let _ = fs::remove_file(&sibling);
         failed(error)
     })
 }
@@ -349,9 +350,9 @@ pub fn connect_to_socket(socket: PathBuf) -> Box<dyn Access> {
 /// Connects to the daemon at `socket` on behalf of another user, as the web server does for its
 /// clients.
 #[doc(hidden)]
-pub fn connect_impersonating(socket: PathBuf, pass: UserCredential) -> Box<dyn Access> {
+pub fn connect_impersonating(socket: PathBuf, credential: UserCredential) -> Box<dyn Access> {
     Box::new(DaemonAccess {
-        pass: Some(pass),
+        credential: Some(credential),
         ..DaemonAccess::new(socket)
     })
 }
@@ -364,10 +365,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 struct DaemonAccess {
     socket: PathBuf,
     client: Uuid,
-    writes: u64,
+    write_seq: u64,
     comment: String,
     /// The impersonated user; `None` if the socket's peer credentials identify the caller.
-    pass: Option<UserCredential>,
+    credential: Option<UserCredential>,
 }
 
 impl DaemonAccess {
@@ -375,29 +376,33 @@ impl DaemonAccess {
         Self {
             socket,
             client: Uuid::new_v4(),
-            writes: 0,
+            write_seq: 0,
             comment: String::new(),
-            pass: None,
+            credential: None,
         }
     }
 
     fn with_impersonation(&self, request: AdminRequest) -> AdminRequest {
-        match self.pass.clone() {
-            Some(pass) => ImpersonatedRequest { pass, request }.into(),
+        match self.credential.clone() {
+            Some(credential) => ImpersonatedRequest {
+                pass: credential,
+                request,
+            }
+            .into(),
             None => request,
         }
     }
 
     fn call(&self, request: AdminRequest) -> Result<AdminResponse, Failure> {
-        let answer = rpc::call_blocking(
+        let response = rpc::call_blocking(
             &self.socket,
             &self.with_impersonation(request),
             RESPONSE_TIMEOUT,
         )
         .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
-        match answer {
+        match response {
             AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 
@@ -407,20 +412,22 @@ impl DaemonAccess {
         &mut self,
         request: impl Fn(Uuid, u64) -> AdminRequest,
     ) -> Result<AdminResponse, Failure> {
-        self.writes += 1;
-        let request = request(self.client, self.writes);
-        let mut left = 3;
+        self.write_seq += 1;
+        let request = request(self.client, self.write_seq);
+        let mut retries_left = 3;
         loop {
             match self.call(request.clone()) {
-                Err(failure) if failure.exit == CrmExit::INDETERMINATE && left > 0 => left -= 1,
-                answer => return answer,
+                Err(failure) if failure.exit == CrmExit::INDETERMINATE && retries_left > 0 => {
+                    retries_left -= 1
+                }
+                response => return response,
             }
         }
     }
 
     fn with_origin(&self, command: Command) -> Command {
         let mut command = command.at(clock::wall_s());
-        if self.pass.is_some() {
+        if self.credential.is_some() {
             command.origin.client = "web".to_owned();
         }
         if command.origin.comment.is_empty() {
@@ -439,8 +446,8 @@ fn query_request() -> AdminRequest {
 }
 
 /// Parses the CIB in a daemon response.
-fn parse_cib_response(answer: AdminResponse) -> Result<Cib, Failure> {
-    match answer {
+fn parse_cib_response(response: AdminResponse) -> Result<Cib, Failure> {
+    match response {
         AdminResponse::Xml(text) => Cib::parse(&text, &Limits::STORED).map_err(|error| {
             Failure::new(
                 CrmExit::PROTOCOL,
@@ -460,9 +467,9 @@ impl Access for DaemonAccess {
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
         let requests =
             [query_request(), AdminRequest::Status].map(|request| self.with_impersonation(request));
-        let answers = rpc::call_all_blocking(&self.socket, &requests, RESPONSE_TIMEOUT)
+        let responses = rpc::call_all_blocking(&self.socket, &requests, RESPONSE_TIMEOUT)
             .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
-        let [cib, status] = <[AdminResponse; 2]>::try_from(answers)
+        let [cib, status] = <[AdminResponse; 2]>::try_from(responses)
             .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
         let status = match status {
             AdminResponse::Status(status) => Some(*status),
@@ -474,13 +481,13 @@ impl Access for DaemonAccess {
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
         let command = Box::new(self.with_origin(command));
-        let answer = self.send_write(|client, seq| AdminRequest::Write {
+        let response = self.send_write(|client, seq| AdminRequest::Write {
             client,
             seq,
             command: command.clone(),
         })?;
-        match answer {
-            AdminResponse::Written(answer) => match answer.outcome {
+        match response {
+            AdminResponse::Written(response) => match response.outcome {
                 Outcome::Failed(error) => Err(error.into()),
                 Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
                 Outcome::Done(element) => Ok(element),
@@ -496,14 +503,14 @@ impl Access for DaemonAccess {
 
     fn try_out(&mut self, command: Command, within_s: u64) -> Result<(), Failure> {
         let command = Box::new(self.with_origin(command));
-        let answer = self.send_write(|client, seq| AdminRequest::Try {
+        let response = self.send_write(|client, seq| AdminRequest::Try {
             client,
             seq,
             command: command.clone(),
             within_s,
         })?;
-        match answer {
-            AdminResponse::Written(answer) => match answer.outcome {
+        match response {
+            AdminResponse::Written(response) => match response.outcome {
                 Outcome::Failed(error) => Err(error.into()),
                 Outcome::Refused { exit, message } => Err(Failure::new(exit, message)),
                 _ => Ok(()),
@@ -529,9 +536,9 @@ impl Access for DaemonAccess {
 #[doc(hidden)]
 pub fn send_request<Q: Question<AdminRequest>>(
     access: &mut dyn Access,
-    question: Q,
+    request: Q,
 ) -> Result<Q::Answer, Failure> {
-    match access.ask(question.request())? {
+    match access.ask(request.request())? {
         AdminResponse::Json(value) => serde_json::from_value(value)
             .map_err(|error| Failure::new(CrmExit::PROTOCOL, error.to_string())),
         other => Err(unexpected_response(&other)),
@@ -540,8 +547,8 @@ pub fn send_request<Q: Question<AdminRequest>>(
 
 /// Returns the error for a response that does not match the request.
 #[doc(hidden)]
-pub fn unexpected_response(answer: &AdminResponse) -> Failure {
-    match answer {
+pub fn unexpected_response(response: &AdminResponse) -> Failure {
+    match response {
         AdminResponse::Failed { exit, message } => Failure::new(*exit, message.clone()),
         _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").cure(
             "the daemon and the tool have different versions; install the same version for both",
@@ -567,9 +574,9 @@ pub fn open_cluster(file: Option<&str>) -> Box<dyn Access> {
 /// Resolves a CIB argument to the shadow CIB of that name (`crm cib new`). `None` means it is a
 /// file name.
 #[doc(hidden)]
-pub fn resolve_shadow_cib(word: &str) -> Option<PathBuf> {
-    let file = shadow_file(OsStr::new(word));
-    (!word.contains('/') && !word.is_empty() && file.exists()).then_some(file)
+pub fn resolve_shadow_cib(name: &str) -> Option<PathBuf> {
+    let file = shadow_file(OsStr::new(name));
+    (!name.contains('/') && !name.is_empty() && file.exists()).then_some(file)
 }
 
 /// Bypasses the active shadow CIB: opens the CIB file named by the environment, or the daemon.
@@ -597,11 +604,11 @@ pub fn active_shadow() -> Option<OsString> {
 /// Returns the path of a shadow CIB.
 #[doc(hidden)]
 pub fn shadow_file(name: &OsStr) -> PathBuf {
-    let folder = std::env::var_os("CIB_shadow_dir").filter(|folder| !folder.is_empty());
-    let folder = folder.unwrap_or_else(|| "/var/lib/pacemaker/cib".into());
+    let dir = std::env::var_os("CIB_shadow_dir").filter(|dir| !dir.is_empty());
+    let dir = dir.unwrap_or_else(|| "/var/lib/pacemaker/cib".into());
     let mut file = OsString::from("shadow.");
     file.push(name);
-    Path::new(&folder).join(file)
+    Path::new(&dir).join(file)
 }
 
 // Released library paths.
@@ -613,9 +620,9 @@ mod tests {
     use super::*;
 
     /// A mock cluster in which the user sees this CIB.
-    struct Seen(&'static str);
+    struct MockCluster(&'static str);
 
-    impl Access for Seen {
+    impl Access for MockCluster {
         fn cib(&mut self) -> Result<Cib, Failure> {
             Ok(Cib::parse(self.0, &Limits::CIB).expect("a CIB"))
         }
@@ -635,27 +642,27 @@ mod tests {
 
     #[test]
     fn rejects_partial_cib_as_policy_input() {
-        let whole = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>";
-        assert!(Seen(whole).deciding().is_ok());
-        let part = "<cib><configuration><nodes/><resources/></configuration></cib>";
-        let failure = Seen(part).deciding().expect_err("a part");
+        let complete = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>";
+        assert!(MockCluster(complete).deciding().is_ok());
+        let partial = "<cib><configuration><nodes/><resources/></configuration></cib>";
+        let failure = MockCluster(partial).deciding().expect_err("a part");
         assert_eq!(failure.exit, CrmExit::INSUFFICIENT_PRIV);
-        let named = failure.message.contains("(crm_config, constraints)");
-        assert!(named, "{}", failure.message);
+        let names_sections = failure.message.contains("(crm_config, constraints)");
+        assert!(names_sections, "{}", failure.message);
     }
 
     #[test]
     fn in_place_write_is_visible_through_open_handle() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("cib.xml");
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("cib.xml");
         let long = format!("<cib>{}</cib>", " ".repeat(100));
         store_in_place(&path, &long).expect("a new file");
-        let mut held = fs::File::open(&path).expect("it is there");
+        let mut handle = fs::File::open(&path).expect("it is there");
         store_in_place(&path, "<cib/>").expect("it can be written");
         let mut text = String::new();
-        held.read_to_string(&mut text).expect("it can be read");
+        handle.read_to_string(&mut text).expect("it can be read");
         assert_eq!(text, "<cib/>");
-        let entries = fs::read_dir(folder.path()).expect("a folder").count();
+        let entries = fs::read_dir(dir.path()).expect("a folder").count();
         assert_eq!(entries, 1, "nothing is left beside it");
     }
 }

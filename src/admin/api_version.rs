@@ -36,12 +36,12 @@ const NEWER_ATTRIBUTES: &[(&str, &str)] = &[
 /// Adapts a tool's XML result to the API version that local clients understand.
 #[must_use]
 pub fn adapt_to_local_clients(document: Element) -> Element {
-    let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
-    let called = std::env::args_os().next().unwrap_or_default();
-    let Some(folder) = schema_dir(said.map(PathBuf::from), Path::new(&called)) else {
+    let configured = std::env::var_os("PCMK_schema_directory").filter(|dir| !dir.is_empty());
+    let program = std::env::args_os().next().unwrap_or_default();
+    let Some(dir) = schema_dir(configured.map(PathBuf::from), Path::new(&program)) else {
         return document;
     };
-    adapt_to_version(newest_schema_version(&folder.join("api")), document)
+    adapt_to_version(newest_schema_version(&dir.join("api")), document)
 }
 
 /// Whether the caller expects the behaviour of current Pacemaker tools rather than of 2.1.
@@ -49,25 +49,26 @@ pub fn adapt_to_local_clients(document: Element) -> Element {
 /// The newest installed API schema decides. If there is none, a caller that uses a Pacemaker tool
 /// name is assumed to expect 2.1, unless it sets `PCMK_schema_directory`.
 pub fn expects_current_tools() -> bool {
-    let said = std::env::var_os("PCMK_schema_directory").filter(|folder| !folder.is_empty());
-    let is_said = said.is_some();
-    let called = std::env::args_os().next().unwrap_or_default();
-    schema_dir(said.map(PathBuf::from), Path::new(&called)).is_none_or(|folder| {
-        newest_schema_version(&folder.join("api")).map_or(is_said, |form| form > LEGACY_API_VERSION)
+    let configured = std::env::var_os("PCMK_schema_directory").filter(|dir| !dir.is_empty());
+    let is_configured = configured.is_some();
+    let program = std::env::args_os().next().unwrap_or_default();
+    schema_dir(configured.map(PathBuf::from), Path::new(&program)).is_none_or(|dir| {
+        newest_schema_version(&dir.join("api"))
+            .map_or(is_configured, |version| version > LEGACY_API_VERSION)
     })
 }
 
 /// Returns the schema directory: from the environment, or the default one if the tool was called by
 /// its Pacemaker name.
-fn schema_dir(said: Option<PathBuf>, called: &Path) -> Option<PathBuf> {
-    let by_own_name = called.file_name().is_some_and(|name| name == "systole");
-    let usual = || PathBuf::from(super::schemas::USUAL);
-    said.or_else(|| (!by_own_name).then(usual))
+fn schema_dir(configured: Option<PathBuf>, program: &Path) -> Option<PathBuf> {
+    let by_own_name = program.file_name().is_some_and(|name| name == "systole");
+    let default_dir = || PathBuf::from(super::schemas::USUAL);
+    configured.or_else(|| (!by_own_name).then(default_dir))
 }
 
 /// Returns the newest API version that has a schema; `None` if there is no schema.
-fn newest_schema_version(folder: &Path) -> Option<ApiVersion> {
-    let entries = std::fs::read_dir(folder).ok()?;
+fn newest_schema_version(dir: &Path) -> Option<ApiVersion> {
+    let entries = std::fs::read_dir(dir).ok()?;
     let names = entries.flatten().map(|entry| entry.file_name());
     names.filter_map(|name| parse_version(name.to_str()?)).max()
 }
@@ -79,10 +80,10 @@ fn parse_version(name: &str) -> Option<ApiVersion> {
 }
 
 fn adapt_to_version(newest: Option<ApiVersion>, mut document: Element) -> Element {
-    let Some(form) = newest.filter(|form| *form <= LEGACY_API_VERSION) else {
+    let Some(version) = newest.filter(|version| *version <= LEGACY_API_VERSION) else {
         return document;
     };
-    document.set("api-version", &format!("{}.{}", form.0, form.1));
+    document.set("api-version", &format!("{}.{}", version.0, version.1));
     strip_newer_attributes(&mut document);
     document
 }
@@ -100,7 +101,7 @@ fn strip_newer_attributes(element: &mut Element) {
 mod tests {
     use super::*;
 
-    fn answer() -> Element {
+    fn sample_result() -> Element {
         let rsc = Element::new("resource")
             .with("id", "r")
             .with("removed", "false");
@@ -111,23 +112,23 @@ mod tests {
 
     #[test]
     fn old_schema_omits_later_attributes() {
-        let old = adapt_to_version(Some((2, 25)), answer());
+        let old = adapt_to_version(Some((2, 25)), sample_result());
         assert_eq!(old.get("api-version"), Some("2.25"));
         let rsc = old.find_id("r").expect("it is there");
         assert!(!rsc.has("removed"));
         for new in [Some((2, 26)), None] {
-            assert_eq!(adapt_to_version(new, answer()), answer());
+            assert_eq!(adapt_to_version(new, sample_result()), sample_result());
         }
     }
 
     #[test]
     fn systole_name_selects_current_format() {
-        let of = |said: Option<&str>, called: &str| {
-            schema_dir(said.map(PathBuf::from), Path::new(called))
+        let of = |configured: Option<&str>, program: &str| {
+            schema_dir(configured.map(PathBuf::from), Path::new(program))
         };
-        let usual = Some(PathBuf::from(crate::schemas::USUAL));
-        assert_eq!(of(None, "/usr/sbin/crm_mon"), usual);
-        assert_eq!(of(None, "crm"), usual);
+        let default_dir = Some(PathBuf::from(crate::schemas::USUAL));
+        assert_eq!(of(None, "/usr/sbin/crm_mon"), default_dir);
+        assert_eq!(of(None, "crm"), default_dir);
         assert_eq!(of(None, "target/release/systole"), None);
         assert_eq!(of(Some("/x"), "systole"), Some("/x".into()));
         assert_eq!(of(Some("/x"), "crm_mon"), Some("/x".into()));
@@ -135,16 +136,16 @@ mod tests {
 
     #[test]
     fn picks_newest_schema() {
-        let folder = tempfile::tempdir().expect("a folder");
-        assert_eq!(newest_schema_version(&folder.path().join("none")), None);
+        let dir = tempfile::tempdir().expect("a folder");
+        assert_eq!(newest_schema_version(&dir.path().join("none")), None);
         for name in [
             "api-result-2.9.rng",
             "api-result-2.25.rng",
             "api-result.rng",
             "x-3.0.rng",
         ] {
-            std::fs::write(folder.path().join(name), "").expect("a file");
+            std::fs::write(dir.path().join(name), "").expect("a file");
         }
-        assert_eq!(newest_schema_version(folder.path()), Some((2, 25)));
+        assert_eq!(newest_schema_version(dir.path()), Some((2, 25)));
     }
 }

@@ -9,7 +9,7 @@ use crate::terms::CrmExit;
 use super::failure::Failure;
 
 /// Replaces this process with the command; returns only if that fails.
-pub fn run(words: &[String]) -> Result<(), Failure> {
+pub fn run(args: &[String]) -> Result<(), Failure> {
     let program = std::env::current_exe()?;
     #[expect(
         clippy::disallowed_methods,
@@ -17,10 +17,10 @@ pub fn run(words: &[String]) -> Result<(), Failure> {
     )]
     let error = std::process::Command::new(program)
         .arg0("systole")
-        .args(words)
+        .args(args)
         .exec();
     Err(Failure::new(
         CrmExit::OS,
-        format!("failed to run systole {}: {error}", words.join(" ")),
+        format!("failed to run systole {}: {error}", args.join(" ")),
     ))
 }

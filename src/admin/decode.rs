@@ -11,19 +11,19 @@ use crate::{
 /// Decodes a file, detecting its encoding.
 pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, Failure> {
     encoding::read(bytes).map_err(|why| {
-        let at = match &why {
+        let message = match &why {
             DecodeError::Binary(line) => format!("{name}:{line}: this is not text"),
             why => format!("{name}: {why}"),
         };
-        Failure::new(CrmExit::DATA, at).cure("nothing was changed; save it as UTF-8")
+        Failure::new(CrmExit::DATA, message).cure("nothing was changed; save it as UTF-8")
     })
 }
 
 /// Like `decode_file`, and also returns a warning if the encoding was guessed.
 pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
-    let written = decode_file(name, bytes)?;
-    let guessed = written.guessed_from_line.map(|line| {
+    let decoded = decode_file(name, bytes)?;
+    let guessed = decoded.guessed_from_line.map(|line| {
         format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to be sure")
     });
-    Ok((written.text.into_owned(), guessed))
+    Ok((decoded.text.into_owned(), guessed))
 }

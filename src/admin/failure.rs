@@ -64,7 +64,7 @@ impl Failure {
         if self.message.is_empty() {
             return;
         }
-        let shown = errors.is_terminal().then(|| self.escaped());
+        let escaped = errors.is_terminal().then(|| self.escaped());
         let theme = if colour {
             GraphicalTheme::unicode()
         } else {
@@ -72,13 +72,13 @@ impl Failure {
         };
         let mut text = String::new();
         // Wrap only on a terminal: scripts expect a message on one line.
-        let columns = shown.as_ref().map(|_| terminal::size(stderr()).0);
+        let columns = escaped.as_ref().map(|_| terminal::size(stderr()).0);
         let handler = GraphicalReportHandler::new_themed(theme)
             .with_width(columns.unwrap_or(DEFAULT_EXCERPT_WIDTH))
             .with_wrap_lines(columns.is_some());
-        let shown = shown.as_ref().unwrap_or(self);
-        if handler.render_report(&mut text, shown).is_err() {
-            text = format!("{shown}\n");
+        let escaped = escaped.as_ref().unwrap_or(self);
+        if handler.render_report(&mut text, escaped).is_err() {
+            text = format!("{escaped}\n");
         }
         let _ = errors.write_styled(text.trim_start_matches('\n'));
     }

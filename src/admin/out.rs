@@ -12,7 +12,7 @@ use std::sync::Mutex;
 
 /// An output stream, file or other writer.
 pub struct OutputWriter {
-    to: Box<dyn Write>,
+    writer: Box<dyn Write>,
     terminal: bool,
 }
 
@@ -21,14 +21,14 @@ impl OutputWriter {
     pub fn on(stream: impl Write + IsTerminal + 'static) -> Self {
         Self {
             terminal: stream.is_terminal(),
-            to: Box::new(stream),
+            writer: Box::new(stream),
         }
     }
 
     /// Wraps a file or an in-memory buffer.
     pub fn to(writer: impl Write + 'static) -> Self {
         Self {
-            to: Box::new(writer),
+            writer: Box::new(writer),
             terminal: false,
         }
     }
@@ -46,22 +46,22 @@ impl OutputWriter {
     /// Fails if the stream is closed.
     #[doc(hidden)]
     pub fn write_styled(&mut self, text: &str) -> std::io::Result<()> {
-        self.to.write_all(text.as_bytes())
+        self.writer.write_all(text.as_bytes())
     }
 }
 
 impl Write for OutputWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         if !self.terminal {
-            return self.to.write(bytes);
+            return self.writer.write(bytes);
         }
         let text = String::from_utf8_lossy(bytes);
-        self.to.write_all(escape_controls(&text).as_bytes())?;
+        self.writer.write_all(escape_controls(&text).as_bytes())?;
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> std::io::Result<()> {
-        self.to.flush()
+        self.writer.flush()
     }
 }
 
@@ -139,15 +139,15 @@ mod tests {
         let text = "a\tb\u{1b}[2J\r\u{9b}1A\u{7f}\u{202e}ä\n";
         let shown = "a\tb\\u{1b}[2J\\u{d}\\u{9b}1A\\u{7f}\\u{202e}ä\n";
         for (terminal, expected) in [(true, shown), (false, text)] {
-            let kept = OutputBuffer::default();
+            let buffer = OutputBuffer::default();
             let mut out = OutputWriter {
-                to: Box::new(kept.clone()),
+                writer: Box::new(buffer.clone()),
                 terminal,
             };
             write!(out, "{text}").expect("it is kept");
-            assert_eq!(kept.take(), expected);
+            assert_eq!(buffer.take(), expected);
             out.write_styled("\u{1b}[H").expect("it is kept");
-            assert_eq!(kept.take(), "\u{1b}[H");
+            assert_eq!(buffer.take(), "\u{1b}[H");
         }
         assert_eq!(mask_controls(text).len(), text.len());
         assert!(!mask_controls(text).contains(is_terminal_control));

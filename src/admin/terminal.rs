@@ -21,11 +21,11 @@ pub fn columns() -> Option<usize> {
 }
 
 /// Returns the terminal's columns and rows.
-pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
-    let size = rustix::termios::tcgetwinsize(of).ok();
-    let or = |given: Option<u16>, known: usize| {
+pub(crate) fn size(fd: impl AsFd) -> (usize, usize) {
+    let size = rustix::termios::tcgetwinsize(fd).ok();
+    let or = |given: Option<u16>, default: usize| {
         let given = given.map(usize::from).filter(|given| *given > 0);
-        given.unwrap_or(known)
+        given.unwrap_or(default)
     };
     (
         or(size.map(|size| size.ws_col), DEFAULT_SIZE.0),
@@ -35,12 +35,12 @@ pub(crate) fn size(of: impl AsFd) -> (usize, usize) {
 
 /// Truncates a line before the last column, where some terminals wrap.
 pub(crate) fn truncate_line(line: &str, columns: usize) -> String {
-    let room = columns.saturating_sub(1);
-    if line.chars().count() <= room {
+    let available = columns.saturating_sub(1);
+    if line.chars().count() <= available {
         return line.to_owned();
     }
-    let kept: String = line.chars().take(room.saturating_sub(3)).collect();
-    format!("{kept}...")
+    let prefix: String = line.chars().take(available.saturating_sub(3)).collect();
+    format!("{prefix}...")
 }
 
 /// Wraps lines between words, indenting the continuation lines.
@@ -68,20 +68,20 @@ fn wrap_line(out: &mut String, line: &str, columns: usize) {
     let indent = (bullet + 2).min(columns / 2);
     out.push_str(&line[..bullet]);
     let mut at = bullet;
-    let mut begun = false;
+    let mut has_word = false;
     for word in line[bullet..].split(' ') {
         let length = display_width(word);
-        if begun && at + 1 + length > columns {
+        if has_word && at + 1 + length > columns {
             out.push('\n');
             out.push_str(&" ".repeat(indent));
             at = indent;
-        } else if begun {
+        } else if has_word {
             out.push(' ');
             at += 1;
         }
         out.push_str(word);
         at += length;
-        begun = true;
+        has_word = true;
     }
 }
 
@@ -95,11 +95,11 @@ pub fn redraw_sequence(text: &str) -> String {
     let (columns, rows) = size(stdout());
     let text = wrap_text(&escape_controls(text), columns);
     let lines: Vec<&str> = text.lines().collect();
-    let room = rows.saturating_sub(1);
-    let shown = if lines.len() <= room {
+    let available = rows.saturating_sub(1);
+    let shown = if lines.len() <= available {
         lines.len()
     } else {
-        room.saturating_sub(1)
+        available.saturating_sub(1)
     };
     let mut out = "\x1b[H".to_owned();
     for line in &lines[..shown] {

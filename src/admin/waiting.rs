@@ -24,7 +24,7 @@ const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An active wait; it ends when this is dropped.
 pub struct InterruptibleWait {
-    began: Mono,
+    started: Mono,
     terminal: bool,
     /// The current progress line.
     shown: Option<String>,
@@ -33,9 +33,9 @@ pub struct InterruptibleWait {
 impl InterruptibleWait {
     /// Starts waiting.
     pub fn begin() -> Self {
-        ctrl_c::to(ctrl_c::Meaning::Enough);
+        ctrl_c::set_action(ctrl_c::Action::StopWaiting);
         Self {
-            began: Mono::now(),
+            started: Mono::now(),
             terminal: stderr().is_terminal(),
             shown: None,
         }
@@ -46,7 +46,7 @@ impl InterruptibleWait {
         if !self.terminal {
             return;
         }
-        let seconds = Mono::now().since(self.began) / 1000;
+        let seconds = Mono::now().since(self.started) / 1000;
         let (columns, _) = terminal::size(stderr());
         let line = terminal::truncate_line(
             &escape_controls(&format!("waiting {seconds} s: {what}")),
@@ -83,19 +83,19 @@ impl Drop for InterruptibleWait {
         if self.shown.is_some() {
             let _ = write!(stderr(), "\r\x1b[K").and_then(|()| stderr().flush());
         }
-        ctrl_c::to(ctrl_c::Meaning::End);
+        ctrl_c::set_action(ctrl_c::Action::Exit);
     }
 }
 
 /// Prompts for a line of input. Returns `None` on Ctrl-C.
-pub fn prompt_line(out: &mut dyn Write, question: &str) -> std::io::Result<Option<String>> {
+pub fn prompt_line(out: &mut dyn Write, prompt: &str) -> std::io::Result<Option<String>> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
     let (input, mut line) = (std::io::stdin(), String::new());
     // Handle Ctrl-C before printing the prompt, since the user may press it immediately.
-    let enough = input.is_terminal().then(InterruptibleWait::begin);
-    write!(out, "{question} ")?;
+    let wait = input.is_terminal().then(InterruptibleWait::begin);
+    write!(out, "{prompt} ")?;
     out.flush()?;
-    if enough.is_some() {
+    if wait.is_some() {
         let step = Timespec {
             tv_sec: 0,
             tv_nsec: i64::from(INTERRUPT_POLL_INTERVAL.subsec_nanos()),
@@ -125,14 +125,14 @@ pub struct DeferredTermination;
 impl DeferredTermination {
     /// Starts deferring termination.
     pub fn begin() -> Self {
-        ctrl_c::borrowed(true);
+        ctrl_c::defer_termination(true);
         Self
     }
 }
 
 impl Drop for DeferredTermination {
     fn drop(&mut self) {
-        ctrl_c::borrowed(false);
+        ctrl_c::defer_termination(false);
     }
 }
 
@@ -143,14 +143,14 @@ pub struct ForegroundChildGuard;
 impl ForegroundChildGuard {
     /// Starts ignoring Ctrl-C.
     pub fn begin() -> Self {
-        ctrl_c::to(ctrl_c::Meaning::Nothing);
+        ctrl_c::set_action(ctrl_c::Action::Ignore);
         Self
     }
 }
 
 impl Drop for ForegroundChildGuard {
     fn drop(&mut self) {
-        ctrl_c::to(ctrl_c::Meaning::End);
+        ctrl_c::set_action(ctrl_c::Action::Exit);
     }
 }
 
@@ -160,45 +160,45 @@ mod ctrl_c {
 
     /// The effect of Ctrl-C.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub(super) enum Meaning {
+    pub(super) enum Action {
         /// Exit immediately; the default.
-        End,
+        Exit,
         /// Stop waiting; a second Ctrl-C exits.
-        Enough,
+        StopWaiting,
         /// Ignore it; a child process handles it.
-        Nothing,
+        Ignore,
     }
 
-    static MEANING: AtomicU8 = AtomicU8::new(Meaning::End as u8);
+    static ACTION: AtomicU8 = AtomicU8::new(Action::Exit as u8);
     /// Number of signals since the wait or temporary change began.
-    static PRESSED: AtomicU8 = AtomicU8::new(0);
+    static SIGNAL_COUNT: AtomicU8 = AtomicU8::new(0);
     /// Number of temporary changes that still have to be reverted; the web server may have several
     /// at once.
-    static BORROWED: AtomicU8 = AtomicU8::new(0);
-    static LISTENS: OnceLock<()> = OnceLock::new();
+    static DEFERRALS: AtomicU8 = AtomicU8::new(0);
+    static HANDLERS_INSTALLED: OnceLock<()> = OnceLock::new();
 
-    pub(super) fn to(meaning: Meaning) {
-        LISTENS.get_or_init(listen);
+    pub(super) fn set_action(action: Action) {
+        HANDLERS_INSTALLED.get_or_init(listen);
         // During a temporary change, keep the signals received between two waits.
-        if BORROWED.load(Ordering::SeqCst) == 0 {
-            PRESSED.store(0, Ordering::SeqCst);
+        if DEFERRALS.load(Ordering::SeqCst) == 0 {
+            SIGNAL_COUNT.store(0, Ordering::SeqCst);
         }
-        MEANING.store(meaning as u8, Ordering::SeqCst);
+        ACTION.store(action as u8, Ordering::SeqCst);
     }
 
-    pub(super) fn borrowed(is: bool) {
-        LISTENS.get_or_init(listen);
-        let others = match is {
-            true => BORROWED.fetch_add(1, Ordering::SeqCst),
-            false => BORROWED.fetch_sub(1, Ordering::SeqCst) - 1,
+    pub(super) fn defer_termination(defer: bool) {
+        HANDLERS_INSTALLED.get_or_init(listen);
+        let others = match defer {
+            true => DEFERRALS.fetch_add(1, Ordering::SeqCst),
+            false => DEFERRALS.fetch_sub(1, Ordering::SeqCst) - 1,
         };
         if others == 0 {
-            PRESSED.store(0, Ordering::SeqCst);
+            SIGNAL_COUNT.store(0, Ordering::SeqCst);
         }
     }
 
     pub(super) fn was_pressed() -> bool {
-        PRESSED.load(Ordering::SeqCst) > 0
+        SIGNAL_COUNT.load(Ordering::SeqCst) > 0
     }
 
     /// Whether the parent process set the signal to be ignored, as for background jobs. It then
@@ -212,34 +212,34 @@ mod ctrl_c {
     }
 
     fn listen() {
-        let wanted = [
+        let kinds = [
             SignalKind::interrupt(),
             SignalKind::terminate(),
             SignalKind::hangup(),
         ];
-        for kind in wanted.into_iter().filter(|kind| !is_ignored(*kind)) {
+        for kind in kinds.into_iter().filter(|kind| !is_ignored(*kind)) {
             let (ready, listening) = mpsc::channel();
-            std::thread::spawn(move || listen_to(kind, ready));
+            std::thread::spawn(move || handle_signal(kind, ready));
             // Also returns if the thread has already exited.
             let _ = listening.recv();
         }
     }
 
-    fn listen_to(kind: SignalKind, ready: mpsc::Sender<()>) {
+    fn handle_signal(kind: SignalKind, ready: mpsc::Sender<()>) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
             .build();
         // Without a runtime, Ctrl-C keeps its default effect.
         let Ok(runtime) = runtime else { return };
         runtime.block_on(async move {
-            let Ok(mut pressed) = signal(kind) else {
+            let Ok(mut signals) = signal(kind) else {
                 return;
             };
             // Tell `listen` that the handler is installed.
             let _ = ready.send(());
-            while pressed.recv().await.is_some() {
-                let before = PRESSED.fetch_add(1, Ordering::SeqCst);
-                if ends(kind, before) {
+            while signals.recv().await.is_some() {
+                let earlier_signals = SIGNAL_COUNT.fetch_add(1, Ordering::SeqCst);
+                if should_exit(kind, earlier_signals) {
                     std::process::exit(128 + kind.as_raw_value());
                 }
             }
@@ -247,21 +247,21 @@ mod ctrl_c {
     }
 
     /// Whether this signal terminates the process, given the number of earlier ones.
-    fn ends(kind: SignalKind, before: u8) -> bool {
-        if BORROWED.load(Ordering::SeqCst) > 0 {
-            if before == 1 {
-                let told = "\r\x1b[Kreverting the temporary change; interrupt once more to exit and \
+    fn should_exit(kind: SignalKind, earlier_signals: u8) -> bool {
+        if DEFERRALS.load(Ordering::SeqCst) > 0 {
+            if earlier_signals == 1 {
+                let message = "\r\x1b[Kreverting the temporary change; interrupt once more to exit and \
                      leave it in place\n";
                 // Nothing can be reported if the terminal is closed.
-                let _ = stderr().write_all(told.as_bytes());
+                let _ = stderr().write_all(message.as_bytes());
             }
-            return before >= 2;
+            return earlier_signals >= 2;
         }
-        let meaning = MEANING.load(Ordering::SeqCst);
-        if meaning == Meaning::Nothing as u8 {
+        let action = ACTION.load(Ordering::SeqCst);
+        if action == Action::Ignore as u8 {
             // The child handles Ctrl-C; other signals still terminate this process.
             return kind != SignalKind::interrupt();
         }
-        meaning == Meaning::End as u8 || before >= 1
+        action == Action::Exit as u8 || earlier_signals >= 1
     }
 }

@@ -142,7 +142,7 @@ pub struct NodeRow {
     /// Membership state.
     pub state: DashboardNodeState,
     /// Number of primitives running on the node.
-    pub(crate) runs: usize,
+    pub(crate) running_count: usize,
     /// How the node is fenced before its resources are recovered; `None` for non-members.
     pub protection: Option<Protection>,
     /// Node attributes, with secrets masked.
@@ -182,7 +182,7 @@ impl ClusterDashboard {
         Self {
             resources,
             nodes: nodes
-                .map(|at| build_node_row(&facts, *at, &protections))
+                .map(|node| build_node_row(&facts, *node, &protections))
                 .collect(),
             troubles: find_problems(cib, &facts, cluster),
             votes: VoterAvailability::from_status(cluster, &facts).online_and_total(),
@@ -212,16 +212,16 @@ fn build_resource_row(
         ResourceKind::Group(_) => {
             let members = it.children.iter();
             members
-                .map(|one| build_resource_row(facts, *one, services))
+                .map(|item| build_resource_row(facts, *item, services))
                 .collect()
         }
         _ => Vec::new(),
     };
     let leaves = match &it.kind {
-        ResourceKind::Bundle(bundle) => bundle.replicas.iter().map(|one| one.container).collect(),
+        ResourceKind::Bundle(bundle) => bundle.replicas.iter().map(|item| item.container).collect(),
         _ => facts.leaves(rsc),
     };
-    let (mood, state) = health_and_state(facts, rsc, &leaves, services);
+    let (health, state) = health_and_state(facts, rsc, &leaves, services);
     let agent = |leaf: &RscIdx| {
         let agent = &facts.rscs[*leaf].agent;
         match &agent.provider {
@@ -229,19 +229,21 @@ fn build_resource_row(
             None => format!("{}:{}", agent.class, agent.kind),
         }
     };
-    let of = leaves.first().map(agent).unwrap_or_default();
+    let agent_name = leaves.first().map(agent).unwrap_or_default();
     let kind = match &it.kind {
-        ResourceKind::Primitive => DashboardResourceType::Agent(of),
+        ResourceKind::Primitive => DashboardResourceType::Agent(agent_name),
         ResourceKind::Group(_) => DashboardResourceType::Group(it.children.len()),
-        ResourceKind::Clone(_) if it.flags.promotable => DashboardResourceType::Promotable(of),
-        ResourceKind::Clone(_) => DashboardResourceType::Clone(of),
+        ResourceKind::Clone(_) if it.flags.promotable => {
+            DashboardResourceType::Promotable(agent_name)
+        }
+        ResourceKind::Clone(_) => DashboardResourceType::Clone(agent_name),
         ResourceKind::Bundle(_) => DashboardResourceType::Bundle,
     };
     let fences = |leaf: &RscIdx| &*facts.rscs[*leaf].agent.class == "stonith";
     ResourceRow {
         id: it.xml_id.to_string(),
         kind,
-        mood,
+        mood: health,
         state,
         on: active_node_roles(facts, rsc, &leaves),
         parts: facts
@@ -269,19 +271,19 @@ fn health_and_state(
         _ => facts.rscs[*leaf].xml_id.as_str(),
     };
     let service = |leaf: &RscIdx| services.get(id_of(leaf));
-    let away = |leaf: &&RscIdx| service(leaf).is_some_and(|it| it.wanted && !it.runs);
+    let is_down = |leaf: &&RscIdx| service(leaf).is_some_and(|it| it.wanted && !it.runs);
     let failed = |leaf: &RscIdx| {
         let flags = &facts.rscs[*leaf].flags;
         flags.failed || flags.blocked
     };
-    if let Some(first) = leaves.iter().find(away) {
-        let alike = || leaves.iter().filter(|leaf| id_of(leaf) == id_of(first));
-        let begins = alike().any(|leaf| facts.rscs[*leaf].pending.is_some());
-        if begins && !alike().any(failed) {
+    if let Some(first) = leaves.iter().find(is_down) {
+        let instances = || leaves.iter().filter(|leaf| id_of(leaf) == id_of(first));
+        let is_starting = instances().any(|leaf| facts.rscs[*leaf].pending.is_some());
+        if is_starting && !instances().any(failed) {
             return (DashboardHealth::Warn, DashboardResourceState::Starts);
         }
-        let whole = leaves.iter().all(|leaf| id_of(leaf) == id_of(first));
-        return match whole {
+        let is_single_primitive = leaves.iter().all(|leaf| id_of(leaf) == id_of(first));
+        return match is_single_primitive {
             true => (DashboardHealth::Bad, DashboardResourceState::Down),
             false => (
                 DashboardHealth::Bad,
@@ -318,25 +320,25 @@ fn active_node_roles(
     let mut found: Vec<(String, DashboardRole)> = Vec::new();
     for node in facts.node_order.iter().copied() {
         let it = &facts.nodes[node];
-        let mut here = leaves.iter().map(|leaf| &facts.rscs[*leaf]);
-        let Some(leaf) = here.find(|leaf| leaf.active.contains(&node)) else {
+        let mut primitives = leaves.iter().map(|leaf| &facts.rscs[*leaf]);
+        let Some(leaf) = primitives.find(|leaf| leaf.active.contains(&node)) else {
             continue;
         };
-        let does = match leaf.role {
+        let role = match leaf.role {
             Role::Promoted if promotable => DashboardRole::Leads,
             _ if promotable => DashboardRole::Follows,
             _ => DashboardRole::Same,
         };
         if it.online && !it.unclean {
-            found.push((it.name.to_string(), does));
+            found.push((it.name.to_string(), role));
         }
     }
     found
 }
 
-fn build_node_row(facts: &Facts, at: NodeIdx, protections: &[Protection]) -> NodeRow {
-    let it = &facts.nodes[at];
-    let (mood, state) = if it.unclean && !it.online {
+fn build_node_row(facts: &Facts, node: NodeIdx, protections: &[Protection]) -> NodeRow {
+    let it = &facts.nodes[node];
+    let (health, state) = if it.unclean && !it.online {
         (DashboardHealth::Bad, DashboardNodeState::Lost)
     } else if it.unclean {
         (DashboardHealth::Bad, DashboardNodeState::Unclean)
@@ -364,10 +366,10 @@ fn build_node_row(facts: &Facts, at: NodeIdx, protections: &[Protection]) -> Nod
     };
     let name = it.name.to_string();
     NodeRow {
-        mood,
+        mood: health,
         state,
-        runs: it.running.len(),
-        protection: protections.iter().find(|one| one.node == name).cloned(),
+        running_count: it.running.len(),
+        protection: protections.iter().find(|item| item.node == name).cloned(),
         attributes: attributes.map(attribute).collect(),
         name,
     }

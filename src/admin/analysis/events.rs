@@ -131,11 +131,11 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
     let status = number("op-status").and_then(|code| i32::try_from(code).ok());
     let status = status.and_then(ExecStatus::from_code);
     let probe = task == "monitor" && interval_ms == 0;
-    let nothing = probe && rc == OcfExit::NOT_RUNNING.0;
-    if call_id < 0 || nothing || status == Some(ExecStatus::Pending) || task == "notify" {
+    let found_stopped = probe && rc == OcfExit::NOT_RUNNING.0;
+    if call_id < 0 || found_stopped || status == Some(ExecStatus::Pending) || task == "notify" {
         return None;
     }
-    let how = match status {
+    let result = match status {
         Some(ExecStatus::Done) | None => OcfExit(rc).text(),
         Some(status) => status.text(),
     };
@@ -144,7 +144,10 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
         ms => format!(" every {}", crate::terms::span::readable(ms.unsigned_abs())),
     };
     let name = if probe { "probe" } else { task };
-    let mut text = format!("{name} of {rsc} on {node}{every}: {}", how.to_lowercase());
+    let mut text = format!(
+        "{name} of {rsc} on {node}{every}: {}",
+        result.to_lowercase()
+    );
     if let Some(reason) = op.get("exit-reason").filter(|reason| !reason.is_empty()) {
         text.push_str(&format!(" ({reason})"));
     }
@@ -169,12 +172,12 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
 /// Whether the result differs from the expected one.
 fn is_unexpected_result(op: &Element, rc: i32, status: Option<ExecStatus>) -> bool {
     let key = op.get("transition-key").map(str::parse::<TransitionKey>);
-    let wanted = key.and_then(Result::ok).map_or(0, |key| key.target_rc);
-    !matches!(status, Some(ExecStatus::Done) | None) || OcfExit(rc).effective().0 != wanted
+    let expected_rc = key.and_then(Result::ok).map_or(0, |key| key.target_rc);
+    !matches!(status, Some(ExecStatus::Done) | None) || OcfExit(rc).effective().0 != expected_rc
 }
 
 fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
-    let objects = entry.objects.iter().map(|touched| touched.id.clone());
+    let objects = entry.objects.iter().map(|object| object.id.clone());
     let node = Some(entry.node.clone()).filter(|node| !node.is_empty());
     ClusterEventRecord {
         time_s: entry.time_s,

@@ -37,15 +37,15 @@ impl FencingAttempts {
         if !it.unclean || it.online || facts.node_kind(node) != NodeKind::Cluster {
             return None;
         }
-        let about = |record: &&crate::fencer::Record| record.target == it.name;
-        let mut ended: Vec<_> = fencing
+        let targets_node = |record: &&crate::fencer::Record| record.target == it.name;
+        let mut completed: Vec<_> = fencing
             .records()
             .iter()
-            .filter(about)
+            .filter(targets_node)
             .filter(|record| matches!(record.state, State::Done | State::Failed))
             .collect();
-        ended.sort_by_key(|record| std::cmp::Reverse(record.completed_ms));
-        let failures: Vec<_> = ended
+        completed.sort_by_key(|record| std::cmp::Reverse(record.completed_ms));
+        let failures: Vec<_> = completed
             .into_iter()
             .take_while(|record| record.state == State::Failed)
             .collect();
@@ -129,18 +129,18 @@ mod tests {
         };
         let none = of(&[]);
         assert_eq!((none.len(), none[0].describe_failures()), (1, None));
-        let known = [
+        let history = [
             record(3, State::Failed),
             record(1, State::Failed),
             record(2, State::Done),
             record(4, State::Failed),
             record(5, State::Executing),
         ];
-        let found = of(&known);
+        let found = of(&history);
         assert_eq!((found[0].node.as_str(), found[0].failed), ("b", 2));
-        let told = found[0].describe().expect("it failed");
+        let description = found[0].describe().expect("it failed");
         assert_eq!(
-            told,
+            description,
             "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is definitely off, confirm it: `crm node clearstate b`."
         );
     }

@@ -18,9 +18,9 @@ pub(crate) struct PendingOperation {
     /// Name of the node.
     pub(crate) node: String,
     /// Elapsed seconds, if known.
-    pub(crate) for_s: Option<i64>,
+    pub(crate) elapsed_s: Option<i64>,
     /// Timeout in milliseconds.
-    pub(crate) at_most_ms: u64,
+    pub(crate) timeout_ms: u64,
 }
 
 impl fmt::Display for PendingOperation {
@@ -28,10 +28,13 @@ impl fmt::Display for PendingOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rsc, task, node) = (&self.rsc, &self.task, &self.node);
         write!(f, "the {task} of {rsc} on {node} (in progress")?;
-        let most = span::readable(self.at_most_ms);
-        match self.for_s.and_then(|seconds| u64::try_from(seconds).ok()) {
-            Some(seconds) => write!(f, " for {} of at most {most})", format_seconds(seconds)),
-            None => write!(f, " for at most {most})"),
+        let timeout = span::readable(self.timeout_ms);
+        match self
+            .elapsed_s
+            .and_then(|seconds| u64::try_from(seconds).ok())
+        {
+            Some(seconds) => write!(f, " for {} of at most {timeout})", format_seconds(seconds)),
+            None => write!(f, " for at most {timeout})"),
         }
     }
 }
@@ -52,10 +55,10 @@ pub(crate) fn longest_pending(facts: &Facts, now_s: i64) -> Option<PendingOperat
         (!recurring).then(|| pending_operation(facts, rsc, &pending.task, pending.node, now_s))
     };
     let left_ms = |it: &PendingOperation| {
-        let gone_ms = it.for_s.unwrap_or(0).saturating_mul(1000);
-        i64::try_from(it.at_most_ms)
+        let elapsed_ms = it.elapsed_s.unwrap_or(0).saturating_mul(1000);
+        i64::try_from(it.timeout_ms)
             .unwrap_or(i64::MAX)
-            .saturating_sub(gone_ms)
+            .saturating_sub(elapsed_ms)
     };
     facts.rscs.indexes().filter_map(of).max_by_key(left_ms)
 }
@@ -77,8 +80,8 @@ fn pending_operation(
         rsc: facts.rscs[rsc].id.to_string(),
         task: task.clone(),
         node: facts.nodes[node].name.to_string(),
-        for_s: since_s.map(|since_s| (now_s - since_s).max(0)),
-        at_most_ms: facts
+        elapsed_s: since_s.map(|since_s| (now_s - since_s).max(0)),
+        timeout_ms: facts
             .op_meta(rsc, Some(node), &task.clone().into(), 0)
             .timeout_ms,
     }
@@ -103,14 +106,14 @@ mod tests {
             interval='0' transition-key='1:1:0:x' transition-magic='-1:193;1:1:0:x' last-rc-change='1000'/>\
             </lrm_resource></lrm_resources></lrm></node_state></status></cib>";
         let cib = Cib::parse(text, &Limits::CIB).expect("well-formed");
-        let told = longest_pending(&facts_of(&cib), 1041).expect("it is under way");
+        let operation = longest_pending(&facts_of(&cib), 1041).expect("it is under way");
         assert_eq!(
-            told.to_string(),
+            operation.to_string(),
             "the start of db on n1 (in progress for 41s of at most 1m)"
         );
         let unknown = PendingOperation {
-            for_s: None,
-            ..told
+            elapsed_s: None,
+            ..operation
         };
         assert_eq!(
             unknown.to_string(),

@@ -52,8 +52,8 @@ pub fn find_problems(
     let protections = show::protections(cib, facts);
     let fencing = show::FencingHistoryView::of(cluster);
     for node in facts.node_order.iter().copied() {
-        let shots = FencingAttempts::for_node(facts, node, &fencing);
-        found.extend(node_problem(facts, node, &protections, shots.as_ref()));
+        let attempts = FencingAttempts::for_node(facts, node, &fencing);
+        found.extend(node_problem(facts, node, &protections, attempts.as_ref()));
     }
     // Run the policy engine only if a resource has a problem.
     let mut planned: Option<ExplainContext> = None;
@@ -66,16 +66,16 @@ pub fn find_problems(
     };
     let awaited = pending_ops::longest_pending(facts, clock::wall_s());
     for top in facts.top.iter().copied() {
-        let (red, others): (Vec<RscIdx>, Vec<RscIdx>) = primitives_to_check(facts, top)
+        let (unhealthy, others): (Vec<RscIdx>, Vec<RscIdx>) = primitives_to_check(facts, top)
             .into_iter()
             .partition(|rsc| is_unhealthy(facts, *rsc));
-        if !red.is_empty() {
+        if !unhealthy.is_empty() {
             let outcome = &planned.get_or_insert_with(plan).outcome;
             found.extend(planned_outcome_problems(
                 facts,
                 outcome,
                 top,
-                &red,
+                &unhealthy,
                 awaited.as_ref(),
             ));
         }
@@ -103,43 +103,47 @@ fn planned_outcome_problems(
     facts: &Facts,
     outcome: &Outcome,
     top: RscIdx,
-    red: &[RscIdx],
+    unhealthy: &[RscIdx],
     awaited: Option<&PendingOperation>,
 ) -> Vec<ClusterProblem> {
     let same = |rsc: RscIdx| outcome.facts.rsc_by_id(facts.rscs[rsc].id.as_str());
-    let Some(there) = same(top) else {
+    let Some(planned_top) = same(top) else {
         return Vec::new();
     };
-    let parts: Vec<RscIdx> = red.iter().filter_map(|rsc| same(*rsc)).collect();
-    let whose = match red {
+    let parts: Vec<RscIdx> = unhealthy.iter().filter_map(|rsc| same(*rsc)).collect();
+    let owner = match unhealthy {
         [one] => *one,
         _ => top,
     };
-    let whose = &facts.rscs[whose].xml_id;
-    let awaited = awaited.filter(|_| will_start(outcome, whose.as_str()));
-    let waits = awaited.map_or(String::new(), |it| format!("; this waits for {it}"));
-    let told = explain::summarize_resource(outcome, there, &parts).into_iter();
-    told.map(|sentence| ClusterProblem {
-        what: format!("resource {whose}"),
-        why: format!("{}{waits}", sentence.trim_end_matches('.')),
-        is_sentence: true,
-        look: format!("crm explain {whose}"),
-    })
-    .collect()
+    let owner = &facts.rscs[owner].xml_id;
+    let awaited = awaited.filter(|_| will_start(outcome, owner.as_str()));
+    let wait_suffix = awaited.map_or(String::new(), |it| format!("; this waits for {it}"));
+    let sentences = explain::summarize_resource(outcome, planned_top, &parts).into_iter();
+    sentences
+        .map(|sentence| ClusterProblem {
+            what: format!("resource {owner}"),
+            why: format!("{}{wait_suffix}", sentence.trim_end_matches('.')),
+            is_sentence: true,
+            look: format!("crm explain {owner}"),
+        })
+        .collect()
 }
 
 /// Formats the problems as a status section; `None` if there are none.
-pub fn problems_section(troubles: &[ClusterProblem]) -> Option<PageEntry> {
-    let line = |trouble: &ClusterProblem| {
+pub fn problems_section(problems: &[ClusterProblem]) -> Option<PageEntry> {
+    let line = |problem: &ClusterProblem| {
         let ClusterProblem {
-            what, why, look, ..
-        } = trouble;
-        PageEntry::Item(match trouble.is_sentence {
-            true => format!("{why}; details: {look}"),
-            false => format!("{what}: {why}; details: {look}"),
+            what,
+            why,
+            look: command,
+            ..
+        } = problem;
+        PageEntry::Item(match problem.is_sentence {
+            true => format!("{why}; details: {command}"),
+            false => format!("{what}: {why}; details: {command}"),
         })
     };
-    let lines: Vec<PageEntry> = troubles.iter().map(line).collect();
+    let lines: Vec<PageEntry> = problems.iter().map(line).collect();
     (!lines.is_empty()).then(|| PageEntry::List("Problems".into(), lines))
 }
 
@@ -147,12 +151,12 @@ fn node_problem(
     facts: &Facts,
     node: NodeIdx,
     protections: &[Protection],
-    shots: Option<&FencingAttempts>,
+    attempts: Option<&FencingAttempts>,
 ) -> Option<ClusterProblem> {
     let it = &facts.nodes[node];
     let protection = protections.iter().find(|one| one.node == it.name.as_str());
     let proof = protection.and_then(|one| one.proof.as_deref());
-    let failures = shots.and_then(FencingAttempts::describe_failures);
+    let failures = attempts.and_then(FencingAttempts::describe_failures);
     let why = if it.unclean && it.online {
         "must be fenced to recover from a failure".to_owned()
     } else if it.unclean {
@@ -178,7 +182,7 @@ fn node_problem(
     } else {
         return None;
     };
-    let look = match protection.map(|one| one.by) {
+    let command = match protection.map(|one| one.by) {
         Some("nothing") if it.unclean && !it.online => {
             format!(
                 "crm explain node {0}, then crm node clearstate {0}",
@@ -195,14 +199,14 @@ fn node_problem(
         what: format!("node {}", it.name),
         why,
         is_sentence: false,
-        look,
+        look: command,
     })
 }
 
 /// Returns the primitives to check for a top-level resource. For clones and bundles these are the
 /// active instances, if any.
 fn primitives_to_check(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
-    let (leaves, alike): (Vec<RscIdx>, bool) = match &facts.rscs[top].kind {
+    let (leaves, is_replicated): (Vec<RscIdx>, bool) = match &facts.rscs[top].kind {
         ResourceKind::Bundle(bundle) => {
             let containers = bundle.replicas.iter().map(|one| one.container);
             (containers.collect(), true)
@@ -210,7 +214,7 @@ fn primitives_to_check(facts: &Facts, top: RscIdx) -> Vec<RscIdx> {
         ResourceKind::Clone(_) => (facts.leaves(top), true),
         ResourceKind::Primitive | ResourceKind::Group(_) => (facts.leaves(top), false),
     };
-    if !alike {
+    if !is_replicated {
         return leaves;
     }
     let runs = |rsc: &RscIdx| !facts.rscs[*rsc].active.is_empty();
@@ -280,7 +284,7 @@ fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
     let task = key.map_or_else(|_| failed.key.to_string(), |key| key.task.to_string());
     let node = &facts.nodes[failed.node].name;
     let status = ExecStatus::from_code(failed.status);
-    let how = match status {
+    let result = match status {
         Some(ExecStatus::Done) | None => OcfExit(failed.rc).text().to_lowercase(),
         Some(status) => status.text().to_lowercase(),
     };
@@ -290,7 +294,7 @@ fn last_failure(facts: &Facts, rsc: RscIdx) -> Option<String> {
         .filter(|text| !text.is_empty());
     let reason = reason.map(|text| format!(", {text}"));
     Some(format!(
-        "{task} on {node}: {how}{}",
+        "{task} on {node}: {result}{}",
         reason.unwrap_or_default()
     ))
 }

@@ -14,7 +14,7 @@ impl VoterAvailability {
     /// Reads the voters of a running cluster. A witness is not in the CIB, so its availability
     /// comes from the network paths.
     pub fn from_status(cluster: Option<&ClusterStatus>, facts: &Facts) -> VoterAvailability {
-        let there = |cluster: &ClusterStatus, member: &crate::raft::Member| {
+        let online = |cluster: &ClusterStatus, member: &crate::raft::Member| {
             let node = facts.node_by_name(member.name.as_str());
             let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
             node.map_or_else(
@@ -24,7 +24,7 @@ impl VoterAvailability {
         };
         let voters = cluster.into_iter().flat_map(|cluster| {
             let voters = cluster.members.iter().filter(|it| it.role.votes());
-            voters.map(move |it| (it.name.to_string(), there(cluster, it)))
+            voters.map(move |it| (it.name.to_string(), online(cluster, it)))
         });
         VoterAvailability {
             voters: voters.collect(),
@@ -34,8 +34,8 @@ impl VoterAvailability {
 
     /// Returns the number of online voters and the total.
     pub(crate) fn online_and_total(&self) -> (usize, usize) {
-        let there = self.voters.iter().filter(|(_, there)| *there);
-        (there.count(), self.voters.len())
+        let online = self.voters.iter().filter(|(_, online)| *online);
+        (online.count(), self.voters.len())
     }
 
     /// Whether the cluster has quorum without these nodes; `None` when working on a file.
@@ -46,7 +46,7 @@ impl VoterAvailability {
         let left = self
             .voters
             .iter()
-            .filter(|(name, there)| *there && !lost.contains(name))
+            .filter(|(name, online)| *online && !lost.contains(name))
             .count();
         let all = self.voters.len();
         Some(2 * left > all || (all == 2 && left == 1 && self.fencing))
@@ -62,7 +62,7 @@ mod tests {
         let votes = |voters: &[(&str, bool)], fencing| VoterAvailability {
             voters: voters
                 .iter()
-                .map(|(name, there)| ((*name).to_owned(), *there))
+                .map(|(name, online)| ((*name).to_owned(), *online))
                 .collect(),
             fencing,
         };

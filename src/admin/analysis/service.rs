@@ -54,9 +54,9 @@ pub fn service_states(
             }
         }
     }
-    let gone = facts.nodes.iter().filter(|node| !node.online);
-    let gone = gone.map(|node| node.name.to_string()).collect();
-    (found, gone)
+    let offline = facts.nodes.iter().filter(|node| !node.online);
+    let offline = offline.map(|node| node.name.to_string()).collect();
+    (found, offline)
 }
 
 fn should_run(facts: &Facts, rsc: RscIdx, waiting: &BTreeSet<&str>) -> bool {
@@ -80,8 +80,8 @@ fn serving_nodes(facts: &Facts, rsc: RscIdx) -> Vec<String> {
         return Vec::new();
     }
     let nodes = it.active.iter().map(|node| &facts.nodes[*node]);
-    let there = nodes.filter(|node| node.online && !node.unclean);
-    there.map(|node| node.name.to_string()).collect()
+    let online = nodes.filter(|node| node.online && !node.unclean);
+    online.map(|node| node.name.to_string()).collect()
 }
 
 /// Returns the resources that need a ticket this site does not hold; another site runs them.
@@ -91,8 +91,8 @@ fn resources_without_ticket<'c>(cib: &'c Cib, facts: &Facts) -> BTreeSet<&'c str
     let tickets = constraints.flat_map(|all| all.children_named("rsc_ticket"));
     let missing = tickets.filter(|constraint| {
         let ticket = constraint.get("ticket").unwrap_or_default();
-        let mut known = facts.tickets.iter();
-        !known.any(|(id, ticket_state)| {
+        let mut states = facts.tickets.iter();
+        !states.any(|(id, ticket_state)| {
             let id: &str = id.as_ref();
             id == ticket && ticket_state.granted && !ticket_state.standby
         })
@@ -123,8 +123,8 @@ mod tests {
             {history}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
         let cib = Cib::parse(&text, &Limits::STORED).expect("the test's XML is right");
-        let (services, gone) = service_states(&cib, &facts_of(&cib));
-        assert_eq!(gone.into_iter().collect::<Vec<_>>(), ["h2"]);
+        let (services, offline) = service_states(&cib, &facts_of(&cib));
+        assert_eq!(offline.into_iter().collect::<Vec<_>>(), ["h2"]);
         let service = &services["d"];
         format!(
             "{} {} {}",

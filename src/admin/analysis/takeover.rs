@@ -68,15 +68,15 @@ pub fn takeover_delays(
     let loss_ms = crate::node::loss_timeout_ms(cib, &timing);
     let lease_ms = timing.run_lease_ms(loss_ms) + timing.drift_ms;
     let protections = show::protections(cib, facts);
-    let mut waits = BTreeMap::new();
+    let mut delays = BTreeMap::new();
     for owner in ownership::owners(cib).filter(|it| nodes.iter().any(|node| node == it.node())) {
         let protection = protections.iter().find(|it| it.node == owner.node());
         let watchdog_ms =
             owner_node_state(cib, owner).and_then(|it| it.get("watchdog-ms")?.parse().ok());
         let watchdog = watchdog_ms.filter(|ms: &u64| *ms > 0);
         let watchdog = watchdog.map(|ms| TakeoverDelay::Watchdog(lease_ms + ms));
-        let undertaking = owner.commitment();
-        let wait = match (protection.map(|it| it.by), undertaking) {
+        let commitment = owner.commitment();
+        let delay = match (protection.map(|it| it.by), commitment) {
             (Some("fencing"), _) => TakeoverDelay::Fencing(loss_ms),
             (Some("watchdog"), _) if facts.options.fencing_enabled => {
                 watchdog.unwrap_or(TakeoverDelay::Confirmation)
@@ -97,12 +97,12 @@ pub fn takeover_delays(
             },
             _ => continue,
         };
-        let longest = waits
+        let longest = delays
             .entry(owner.base_resource().to_owned())
-            .or_insert(wait);
-        *longest = wait.max(*longest);
+            .or_insert(delay);
+        *longest = delay.max(*longest);
     }
-    waits
+    delays
 }
 
 fn owner_node_state<'a>(cib: &'a Cib, owner: OwnershipEntry<'_>) -> Option<&'a Element> {
@@ -165,24 +165,25 @@ mod tests {
         Cib::new(parse(&text, &Limits::CIB).unwrap())
     }
 
-    fn waits_of(cib: &Cib) -> Vec<TakeoverDelay> {
-        let waits = takeover_delays(cib, &facts_of(cib), None, &["n2".to_owned()]);
-        ["ip", "fs", "vm"].map(|id| waits[id]).into()
+    fn delays_of(cib: &Cib) -> Vec<TakeoverDelay> {
+        let delays = takeover_delays(cib, &facts_of(cib), None, &["n2".to_owned()]);
+        ["ip", "fs", "vm"].map(|id| delays[id]).into()
     }
 
     const ONLINE: &str = "in_ccm='true' crmd='online' join='member'";
 
     #[test]
     fn a_watchdog_shortens_only_long_budgets() {
-        let (address, kept) = (TakeoverDelay::Budget(1_550), TakeoverDelay::Confirmation);
+        let (address, needs_confirmation) =
+            (TakeoverDelay::Budget(1_550), TakeoverDelay::Confirmation);
         assert_eq!(
-            waits_of(&cib(ONLINE)),
-            [address, TakeoverDelay::Budget(65_500), kept]
+            delays_of(&cib(ONLINE)),
+            [address, TakeoverDelay::Budget(65_500), needs_confirmation]
         );
-        let guarded = cib(&format!("{ONLINE} watchdog-ms='5000'"));
+        let with_watchdog = cib(&format!("{ONLINE} watchdog-ms='5000'"));
         assert_eq!(
-            waits_of(&guarded),
-            [address, TakeoverDelay::Watchdog(10_300), kept]
+            delays_of(&with_watchdog),
+            [address, TakeoverDelay::Watchdog(10_300), needs_confirmation]
         );
     }
 

@@ -24,15 +24,15 @@ pub(crate) use spelling::find_misspellings;
 /// Validates the elements that differ between two CIBs.
 pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> {
     // Index by id, because thousands of elements are looked up.
-    let mut known: BTreeMap<&str, &Element> = BTreeMap::new();
+    let mut old_by_id: BTreeMap<&str, &Element> = BTreeMap::new();
     for element in old.descendants() {
         if let Some(id) = element.id() {
-            known.entry(id).or_insert(element);
+            old_by_id.entry(id).or_insert(element);
         }
     }
     let changed = |element: &Element| -> bool {
         let id = element.id();
-        id.is_none_or(|id| known.get(id).copied() != Some(element))
+        id.is_none_or(|id| old_by_id.get(id).copied() != Some(element))
     };
     let mut findings = schema_violations(new, Some(old), true);
     findings.extend(duplicate_node_ids(new, Some(old)));
@@ -125,11 +125,11 @@ impl ValidationFinding {
         }
     }
 
-    fn error(text: String, cure: String) -> Self {
+    fn error(text: String, hint: String) -> Self {
         ValidationFinding {
             wrong: Some(CrmExit::CONFIG),
             text,
-            cure: Some(cure),
+            cure: Some(hint),
         }
     }
 }
@@ -137,12 +137,12 @@ impl ValidationFinding {
 /// Returns schema violations, except those already present in `old`.
 fn schema_violations(root: &Element, old: Option<&Element>, lines: bool) -> Vec<ValidationFinding> {
     let found = new_violations(cib::schema::check, root, old, lines);
-    let refused = |violation: cib::Violation| ValidationFinding {
+    let to_error = |violation: cib::Violation| ValidationFinding {
         wrong: Some(CrmExit::CONFIG),
         text: violation.to_string(),
         cure: None,
     };
-    found.into_iter().map(refused).collect()
+    found.into_iter().map(to_error).collect()
 }
 
 /// Returns an error for each node id that several nodes share, unless they already do in `old`.
@@ -154,14 +154,14 @@ fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFi
         let mut seen = BTreeSet::new();
         ids.filter(|id| !seen.insert(*id)).collect()
     }
-    let known = old.map(duplicates).unwrap_or_default();
+    let existing = old.map(duplicates).unwrap_or_default();
     let error = |id: &&str| {
         ValidationFinding::error(
             format!("several nodes have the id {id:?}"),
             "give each node its own id, or delete the node that is not a member".to_owned(),
         )
     };
-    duplicates(root).difference(&known).map(error).collect()
+    duplicates(root).difference(&existing).map(error).collect()
 }
 
 /// Returns warnings for values that the schema accepts as text but that cannot be parsed as their
@@ -172,29 +172,29 @@ pub fn unparsable_values(
     lines: bool,
 ) -> Vec<ValidationFinding> {
     let found = new_violations(cib::schema::unreadable, root, old, lines);
-    let told = |violation: cib::Violation| {
+    let to_warning = |violation: cib::Violation| {
         ValidationFinding::warning(format!("{violation}; the value is ignored"))
     };
-    found.into_iter().map(told).collect()
+    found.into_iter().map(to_warning).collect()
 }
 
-/// Returns the violations that `look` finds in `root` but not in `old`.
+/// Returns the violations that `check` finds in `root` but not in `old`.
 fn new_violations(
-    look: fn(&Cib) -> Vec<cib::Violation>,
+    check: fn(&Cib) -> Vec<cib::Violation>,
     root: &Element,
     old: Option<&Element>,
     lines: bool,
 ) -> Vec<cib::Violation> {
-    let bare = |violation: &cib::Violation| cib::Violation {
+    let without_line = |violation: &cib::Violation| cib::Violation {
         line: 0,
         ..violation.clone()
     };
-    let known = old.map(|old| look(&Cib::new(old.clone())));
-    let known: Vec<_> = known.iter().flatten().map(bare).collect();
-    let mut found = look(&Cib::new(root.clone()));
-    found.retain(|violation| !known.contains(&bare(violation)));
+    let existing = old.map(|old| check(&Cib::new(old.clone())));
+    let existing: Vec<_> = existing.iter().flatten().map(without_line).collect();
+    let mut found = check(&Cib::new(root.clone()));
+    found.retain(|violation| !existing.contains(&without_line(violation)));
     if !lines {
-        found = found.iter().map(bare).collect();
+        found = found.iter().map(without_line).collect();
     }
     found
 }
@@ -215,10 +215,10 @@ fn check_options(
         let (Some(name), Some(value)) = (pair.get("name"), pair.get("value")) else {
             continue;
         };
-        if let Some(today) = upgrade::option_today(name, value) {
+        if let Some(successor) = upgrade::option_today(name, value) {
             found.push(ValidationFinding::warning(format!(
                 "the cluster option {name} is obsolete and has no effect; use instead: crm \
-                 configure {today}"
+                 configure {successor}"
             )));
             continue;
         }
@@ -228,9 +228,9 @@ fn check_options(
                 format!("expected {}", option.kind.describe()),
             )),
             Some(option) => {
-                if let Some(instead) = option.instead() {
+                if let Some(note) = option.instead() {
                     found.push(ValidationFinding::warning(format!(
-                        "the cluster option {name} has no effect here: {instead}"
+                        "the cluster option {name} has no effect here: {note}"
                     )));
                 }
             }
@@ -243,11 +243,11 @@ fn check_options(
                 if name == "last-lrm-refresh" || (own && meant.is_none()) {
                     continue;
                 }
-                let cure = meant
+                let hint = meant
                     .map(|name| format!(" (did you mean {name:?}?)"))
                     .unwrap_or_default();
                 found.push(ValidationFinding::warning(format!(
-                    "there is no cluster option {name:?}{cure}"
+                    "there is no cluster option {name:?}{hint}"
                 )));
             }
         }
@@ -302,11 +302,11 @@ fn collect_findings(
             && !nodes.iter().any(|known| known.eq_ignore_ascii_case(node))
             && !remotes.contains(node)
         {
-            let cure =
+            let hint =
                 meant(node, nodes.iter().copied()).map(|name| format!(" (did you mean {name:?}?)"));
             found.push(ValidationFinding::warning(format!(
                 "{id}: the node {node:?} is not known{}",
-                cure.unwrap_or_default()
+                hint.unwrap_or_default()
             )));
         }
         if constraint.get("rsc").is_some() && constraint.get("rsc") == constraint.get("with-rsc") {
@@ -377,13 +377,13 @@ fn check_references(
     }
     // The daemon installs the built-in alert agents at startup.
     let own = agent_search_paths().own_agents.join("alert");
-    let comes = |path: &Path| {
+    let is_builtin = |path: &Path| {
         let mut names = agents::ALERT.iter().map(|(name, _)| own.join(name));
         names.any(|known| known == path)
     };
     for alert in section("alerts") {
         let path = alert.get("path").unwrap_or_default();
-        if !Path::new(path).exists() && !comes(Path::new(path)) {
+        if !Path::new(path).exists() && !is_builtin(Path::new(path)) {
             let id = alert.id().unwrap_or_default();
             found.push(ValidationFinding::warning(format!(
                 "{id}: alert agent {path} not found on this host"
@@ -435,19 +435,19 @@ fn check_primitive(
         return;
     }
     let (metadata, complete) = match agents.metadata(&agent) {
-        MetadataLookup::Yes(metadata, complete) => (metadata, complete),
-        MetadataLookup::Unasked => return,
+        MetadataLookup::Found(metadata, complete) => (metadata, complete),
+        MetadataLookup::Unavailable => return,
         // The agent of a bundled primitive is in the container image.
-        MetadataLookup::No(_) if contained.contains(id) => return,
-        MetadataLookup::No(reason) => {
-            if let Some(instead) =
+        MetadataLookup::Missing(_) if contained.contains(id) => return,
+        MetadataLookup::Missing(reason) => {
+            if let Some(replacement) =
                 glue_plugins::replacement_for(kind).filter(|_| agent.is_fencing())
             {
                 found.push(ValidationFinding::error(
                     format!(
                         "{id}: cluster-glue plugins are not supported, so {agent} cannot fence"
                     ),
-                    format!("write instead: {instead}"),
+                    format!("write instead: {replacement}"),
                 ));
                 return;
             }
@@ -462,7 +462,7 @@ fn check_primitive(
             return;
         }
     };
-    let given: Vec<&str> = sets
+    let configured: Vec<&str> = sets
         .iter()
         .flat_map(|set| set.children_named("nvpair"))
         .filter(|pair| pair.has("value"))
@@ -471,7 +471,7 @@ fn check_primitive(
     let referred = sets
         .iter()
         .any(|set| set.has("id-ref") || set.children().any(|pair| pair.has("id-ref")));
-    for name in executor::agent::metadata::missing(&metadata, &given) {
+    for name in executor::agent::metadata::missing(&metadata, &configured) {
         // A fence agent gets its target from the cluster.
         let implied = class == "stonith" && matches!(name, "action" | "plug" | "port");
         if !referred && !implied {
@@ -484,27 +484,27 @@ fn check_primitive(
     if !complete || metadata.parameters.is_empty() {
         return;
     }
-    for name in given {
+    for name in configured {
         let known = metadata
             .parameters
             .iter()
             .any(|parameter| parameter.name == name);
-        let general = name.starts_with("pcmk_")
+        let is_generic = name.starts_with("pcmk_")
             || name.starts_with("CRM_meta_")
             || matches!(
                 name,
                 "OCF_CHECK_LEVEL" | "trace_ra" | "trace_dir" | "provides" | "stonith-timeout"
             );
-        if !known && !general {
+        if !known && !is_generic {
             let names = metadata
                 .parameters
                 .iter()
                 .map(|parameter| parameter.name.as_str());
-            let cure = meant(name, names)
+            let hint = meant(name, names)
                 .map(|name| format!(" (did you mean {name:?}?)"))
                 .unwrap_or_default();
             found.push(ValidationFinding::warning(format!(
-                "{id}: the agent {agent} has no parameter {name:?}{cure}"
+                "{id}: the agent {agent} has no parameter {name:?}{hint}"
             )));
         }
     }
@@ -555,8 +555,8 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
                 "write true or false".to_owned(),
             ));
         }
-        let given = op.children_named("instance_attributes");
-        for parameter in given
+        let configured = op.children_named("instance_attributes");
+        for parameter in configured
             .flat_map(Element::children)
             .filter_map(|pair| pair.get("name"))
         {
@@ -586,66 +586,73 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
 
 enum MetadataLookup {
     /// The metadata, and whether its parameter list is complete.
-    Yes(Metadata, bool),
-    No(String),
+    Found(Metadata, bool),
+    Missing(String),
     /// The agent class has no metadata, or it cannot be queried on this host.
-    Unasked,
+    Unavailable,
 }
 
 /// Cache of agent metadata.
 #[derive(Default)]
 struct AgentMetadataCache {
-    asked: BTreeMap<String, Option<Metadata>>,
+    entries: BTreeMap<String, Option<Metadata>>,
 }
 
 impl AgentMetadataCache {
     fn metadata(&mut self, agent: &AgentName) -> MetadataLookup {
         if !matches!(agent.class.as_str(), "ocf" | "stonith" | "lsb") {
-            return MetadataLookup::Unasked;
+            return MetadataLookup::Unavailable;
         }
-        let place = agent_search_paths();
+        let search_paths = agent_search_paths();
         let file = match agent.class.as_str() {
-            "stonith" => executor::agent::find::find_fence(&place, &agent.kind),
-            _ => executor::agent::find::find(&place, agent),
+            "stonith" => executor::agent::find::find_fence(&search_paths, &agent.kind),
+            _ => executor::agent::find::find(&search_paths, agent),
         };
         if let Err(reason) = file {
             return match builtin_metadata(agent) {
-                Some(known) => known,
+                Some(cached) => cached,
                 // A host without an OCF agent directory is not a cluster node, so the agent may
                 // exist on the nodes. This does not apply to the `systole` provider, whose agents
                 // are all built in.
                 None if agent.provider.as_deref() != Some("systole")
-                    && !place.ocf_root.join("resource.d").exists() =>
+                    && !search_paths.ocf_root.join("resource.d").exists() =>
                 {
-                    MetadataLookup::Unasked
+                    MetadataLookup::Unavailable
                 }
-                None => MetadataLookup::No(reason.to_string()),
+                None => MetadataLookup::Missing(reason.to_string()),
             };
         }
         if agent.class == "lsb" {
-            return MetadataLookup::Unasked;
+            return MetadataLookup::Unavailable;
         }
-        let known = self
-            .asked
+        let cached = self
+            .entries
             .entry(agent.to_string())
-            .or_insert_with(|| query_metadata(&place, agent));
-        known.clone().map_or(MetadataLookup::Unasked, |metadata| {
-            MetadataLookup::Yes(metadata, true)
-        })
+            .or_insert_with(|| query_metadata(&search_paths, agent));
+        cached
+            .clone()
+            .map_or(MetadataLookup::Unavailable, |metadata| {
+                MetadataLookup::Found(metadata, true)
+            })
     }
 
     fn similar_name(&self, agent: &AgentName) -> Option<String> {
-        let place = agent_search_paths();
-        let root = place.ocf_root.join("resource.d");
+        let search_paths = agent_search_paths();
+        let root = search_paths.ocf_root.join("resource.d");
         let provider = agent.provider.as_deref().unwrap_or("heartbeat");
-        let names = |folder: PathBuf| -> Vec<String> {
-            let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        let names = |dir: PathBuf| -> Vec<String> {
+            let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
             entries
                 .map(|entry| entry.file_name().to_string_lossy().into_owned())
                 .collect()
         };
         if agent.class == "stonith" {
-            let all: Vec<String> = place.fence_agents.iter().cloned().flat_map(names).collect();
+            let all: Vec<String> = search_paths
+                .fence_agents
+                .iter()
+                .cloned()
+                .flat_map(names)
+                .collect();
             return meant(&agent.kind, all.iter().map(String::as_str))
                 .map(|kind| format!("stonith:{kind}"));
         }
@@ -666,12 +673,12 @@ impl AgentMetadataCache {
 
 /// Returns what is known about a built-in agent, which is available wherever the daemon runs.
 fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
-    let ours = matches!(
+    let is_builtin_provider = matches!(
         agent.provider.as_deref(),
         Some("systole" | "heartbeat" | "pacemaker")
     );
     let kind = agent.kind.as_str();
-    if ours && agents::NATIVE.contains(&kind) {
+    if is_builtin_provider && agents::NATIVE.contains(&kind) {
         let required = |name: &&str| Parameter {
             required: true,
             ..Parameter::named(name)
@@ -681,7 +688,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             "VirtualServer" => &["address", "config"],
             _ => &["ip"],
         };
-        return Some(MetadataLookup::Yes(
+        return Some(MetadataLookup::Found(
             Metadata {
                 parameters: names.iter().map(required).collect(),
                 actions: Vec::new(),
@@ -689,23 +696,23 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             false,
         ));
     }
-    let shell = ours && agents::OCF.iter().any(|(name, _)| *name == kind);
+    let shell = is_builtin_provider && agents::OCF.iter().any(|(name, _)| *name == kind);
     let fence = agent.is_fencing()
         && (agents::FENCE.iter().any(|(name, _)| *name == kind)
             || agents::NATIVE_FENCE.contains(&kind)
             || kind == "fence_watchdog"
             || kind == "fence_netns");
     let remote = agent.provider.as_deref() == Some("pacemaker") && kind == "remote";
-    (shell || fence || remote).then_some(MetadataLookup::Unasked)
+    (shell || fence || remote).then_some(MetadataLookup::Unavailable)
 }
 
-fn query_metadata(place: &AgentEnvironment, agent: &AgentName) -> Option<Metadata> {
+fn query_metadata(search_paths: &AgentEnvironment, agent: &AgentName) -> Option<Metadata> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .ok()?;
     let text = runtime
-        .block_on(executor::driver::metadata_text(place, agent))
+        .block_on(executor::driver::metadata_text(search_paths, agent))
         .ok()?;
     executor::agent::metadata::parse(&text).ok()
 }

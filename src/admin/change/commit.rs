@@ -64,42 +64,43 @@ impl From<Failure> for CommitRejection {
 pub fn commit(
     access: &mut dyn Access,
     change: &ChangeRequest,
-    terms: &CommitOptions,
+    options: &CommitOptions,
 ) -> Result<CommitOutcome, CommitRejection> {
-    access.comment_on(terms.comment.as_deref().unwrap_or_default());
-    let old = match &terms.shown {
+    access.comment_on(options.comment.as_deref().unwrap_or_default());
+    let old = match &options.shown {
         Some(_) => access.deciding()?,
         None => access.cib()?,
     };
-    if let Some(mark) = &terms.shown {
-        ensure_preview_current(&mark.version, &old)?;
+    if let Some(preview) = &options.shown {
+        ensure_preview_current(&preview.version, &old)?;
     }
     if change.is_daemon_action() {
-        return perform_action(access, change, terms, old);
+        return perform_action(access, change, options, old);
     }
-    let worked = change.evaluate(access, old)?;
-    let (old, new) = (worked.old.root(), worked.final_cib());
+    let evaluated = change.evaluate(access, old)?;
+    let (old, new) = (evaluated.old.root(), evaluated.final_cib());
     if patch::diff(old, new).without_versions().changes.is_empty() {
         return Ok(CommitOutcome {
             changed: false,
-            notes: worked.notes,
+            notes: evaluated.notes,
         });
     }
-    let waits = missing_fence_device_warning(old, new).map(str::to_owned);
-    if let Some(mark) = &terms.shown {
+    let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
+    if let Some(preview) = &options.shown {
         let quorum = query_quorum(access)?;
-        let within_s = terms.confirm_within_s;
-        let tried = write_if_preview_matches(access, old, new, quorum, &mark.digest, within_s)?;
-        if let WriteAttempt::Otherwise(seen) = tried {
-            let plan = Plan::new(change, worked, &seen);
+        let within_s = options.confirm_within_s;
+        let attempt =
+            write_if_preview_matches(access, old, new, quorum, &preview.digest, within_s)?;
+        if let WriteAttempt::Otherwise(predicted) = attempt {
+            let plan = Plan::new(change, evaluated, &predicted);
             return Err(CommitRejection::Otherwise(Box::new(plan)));
         }
     } else {
-        write_without_preview(access, old, new, terms.confirm_within_s)?;
+        write_without_preview(access, old, new, options.confirm_within_s)?;
     }
     Ok(CommitOutcome {
         changed: true,
-        notes: worked.notes.into_iter().chain(waits).collect(),
+        notes: evaluated.notes.into_iter().chain(fencing_warning).collect(),
     })
 }
 
@@ -108,10 +109,10 @@ pub fn commit(
 fn perform_action(
     access: &mut dyn Access,
     change: &ChangeRequest,
-    terms: &CommitOptions,
+    options: &CommitOptions,
     old: Cib,
 ) -> Result<CommitOutcome, CommitRejection> {
-    if terms.confirm_within_s.is_some() {
+    if options.confirm_within_s.is_some() {
         let text = format!(
             "`{}` can't be rolled back automatically",
             change.command_line()
@@ -120,18 +121,24 @@ fn perform_action(
             .cure("omit the confirmation timeout")
             .into());
     }
-    if let Some(mark) = &terms.shown {
-        let worked = change.evaluate(access, old)?;
-        let seen = forecast_change(access, &worked)?;
-        if seen.digest() != mark.digest {
-            let plan = Plan::new(change, worked, &seen);
+    if let Some(preview) = &options.shown {
+        let evaluated = change.evaluate(access, old)?;
+        let predicted = forecast_change(access, &evaluated)?;
+        if predicted.digest() != preview.digest {
+            let plan = Plan::new(change, evaluated, &predicted);
             return Err(CommitRejection::Otherwise(Box::new(plan)));
         }
     }
     let mut notes = Vec::new();
     match change {
-        ChangeRequest::Resource { id, deed } => deed.apply(access, id, &mut notes)?,
-        ChangeRequest::Node { name, deed } => deed.apply(access, name)?,
+        ChangeRequest::Resource {
+            id,
+            deed: operation,
+        } => operation.apply(access, id, &mut notes)?,
+        ChangeRequest::Node {
+            name,
+            deed: operation,
+        } => operation.apply(access, name)?,
         ChangeRequest::Text { .. } | ChangeRequest::Rollback { .. } => {}
     }
     Ok(CommitOutcome {
@@ -161,14 +168,14 @@ pub fn write_if_preview_matches(
     digest: &str,
     within_s: Option<u64>,
 ) -> Result<WriteAttempt, Failure> {
-    let made_for = config_version(&Cib::new(old.clone()));
+    let base_version = config_version(&Cib::new(old.clone()));
     for _ in 0..MAX_ATTEMPTS {
         let now = access.cib()?;
-        ensure_preview_current(&made_for, &now)?;
+        ensure_preview_current(&base_version, &now)?;
         let (old, new) = rebase_on_latest(&now, new);
-        let again = forecast_steps(&old, std::slice::from_ref(&new), quorum)?;
-        if again.digest() != digest {
-            return Ok(WriteAttempt::Otherwise(Box::new(again)));
+        let recomputed = forecast_steps(&old, std::slice::from_ref(&new), quorum)?;
+        if recomputed.digest() != digest {
+            return Ok(WriteAttempt::Otherwise(Box::new(recomputed)));
         }
         match write(access, versioned_patch(&old, &new), within_s) {
             Ok(()) => return Ok(WriteAttempt::Written),
@@ -216,13 +223,13 @@ pub fn outdated_error(why: &str) -> Failure {
 }
 
 /// Checks that the preview was made for the current configuration.
-fn ensure_preview_current(shown: &str, now: &Cib) -> Result<(), Failure> {
+fn ensure_preview_current(previewed: &str, now: &Cib) -> Result<(), Failure> {
     let now = config_version(now);
-    if shown == now {
+    if previewed == now {
         return Ok(());
     }
     Err(outdated_error(&format!(
-        "the configuration is {now} now, and this was made for {shown}"
+        "the configuration is {now} now, and this was made for {previewed}"
     )))
 }
 

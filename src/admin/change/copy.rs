@@ -20,9 +20,9 @@ impl Access for InMemoryCib {
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
         let applied = cib::apply(&self.0, &command.at(clock::wall_s()));
-        let answer = applied.answer?;
+        let result = applied.answer?;
         self.0 = applied.cib;
-        Ok(answer)
+        Ok(result)
     }
 
     fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {

@@ -61,7 +61,7 @@ impl ChangeRequest {
             Self::Text {
                 text,
                 language,
-                how,
+                how: mode,
             } => {
                 let text = LoadInput {
                     name: INLINE_SOURCE_NAME,
@@ -69,18 +69,21 @@ impl ChangeRequest {
                     language: language.unwrap_or_else(|| InputFormat::detect(text)),
                 };
                 let mut session = ConfigSession::new(old.clone());
-                notes.extend(load(&mut session, &text, *how, access.live())?);
+                notes.extend(load(&mut session, &text, *mode, access.live())?);
                 vec![validate_session(&session, &mut notes)?]
             }
             Self::Rollback { number } => {
-                let then = configuration_after(&fetch_entry(access, *number)?)?;
+                let earlier = configuration_after(&fetch_entry(access, *number)?)?;
                 let mut session = ConfigSession::new(old.clone());
-                restore_configuration(&mut session, then, &BTreeSet::new());
+                restore_configuration(&mut session, earlier, &BTreeSet::new());
                 vec![validate_session(&session, &mut notes)?]
             }
-            Self::Resource { id, deed } => {
+            Self::Resource {
+                id,
+                deed: operation,
+            } => {
                 let mut copy = InMemoryCib(old.clone());
-                match deed {
+                match operation {
                     ResourceOperation::Restart => {
                         let before =
                             SavedTargetRoles::record(old.root(), std::slice::from_ref(id))?;
@@ -89,16 +92,19 @@ impl ChangeRequest {
                         before.restore(&mut copy)?;
                         vec![stopped, copy.0.into_root()]
                     }
-                    deed => {
-                        deed.apply(&mut copy, id, &mut notes)?;
+                    operation => {
+                        operation.apply(&mut copy, id, &mut notes)?;
                         vec![copy.0.into_root()]
                     }
                 }
             }
-            Self::Node { name, deed } => {
+            Self::Node {
+                name,
+                deed: operation,
+            } => {
                 let mut copy = InMemoryCib(old.clone());
                 node::ensure_node_exists(&mut copy, name)?;
-                match deed {
+                match operation {
                     NodeOperation::Fence => {
                         // The `terminate` attribute makes the policy engine schedule the requested
                         // fencing.
@@ -118,8 +124,8 @@ impl ChangeRequest {
                             &mut notes,
                         )?]
                     }
-                    deed => {
-                        deed.apply(&mut copy, name)?;
+                    operation => {
+                        operation.apply(&mut copy, name)?;
                         vec![copy.0.into_root()]
                     }
                 }
@@ -144,11 +150,11 @@ fn with_node_confirmed_off(
         return Ok(old.root().clone());
     }
     notes.push(manual_confirmation_warning(name));
-    let mut draft = WorkingCib::new(old.root(), clock::wall_s());
-    draft
+    let mut working_cib = WorkingCib::new(old.root(), clock::wall_s());
+    working_cib
         .take_down(name, None)
         .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
-    Ok(draft.cib().clone())
+    Ok(working_cib.cib().clone())
 }
 
 /// Validates a session's changes and returns the resulting CIB.
@@ -157,14 +163,14 @@ fn validate_session(session: &ConfigSession, notes: &mut Vec<String>) -> Result<
     // `ms` creates a promotable clone in the current schema.
     let new = upgrade::todays_words(&new).unwrap_or(new);
     let findings = validate::validate_changes(session.base.root(), &new);
-    let (wrong, odd): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
+    let (errors, warnings): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
         findings.into_iter().partition(|it| it.wrong.is_some());
-    notes.extend(odd.into_iter().map(|finding| finding.text));
-    let mut wrong = wrong.into_iter();
-    let Some(first) = wrong.next() else {
+    notes.extend(warnings.into_iter().map(|finding| finding.text));
+    let mut errors = errors.into_iter();
+    let Some(first) = errors.next() else {
         return Ok(new);
     };
-    let others: Vec<String> = wrong.map(|finding| finding.text).collect();
+    let others: Vec<String> = errors.map(|finding| finding.text).collect();
     let mut help: Vec<String> = first.cure.into_iter().collect();
     if !others.is_empty() {
         help.push(format!("other errors: {}", others.join("; ")));

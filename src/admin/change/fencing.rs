@@ -60,11 +60,11 @@ pub(super) fn why_unfenceable(cib: &Cib, name: &str) -> Option<String> {
 
 /// Returns a warning if newly added resources cannot start because no fence device is configured.
 pub fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'static str> {
-    let run = |root: &Element| {
+    let count_resources = |root: &Element| {
         let all = root.descendants().filter(|it| it.tag() == "primitive");
         all.filter(|it| it.get("class") != Some("stonith")).count()
     };
-    if run(new) <= run(old) {
+    if count_resources(new) <= count_resources(old) {
         return None;
     }
     let facts = facts_of(&Cib::new(new.clone()));

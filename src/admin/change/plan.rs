@@ -105,10 +105,10 @@ impl From<&Interruption> for Interrupted {
 }
 
 impl From<&ChangeWarning> for GuardRail {
-    fn from(rail: &ChangeWarning) -> Self {
+    fn from(warning: &ChangeWarning) -> Self {
         Self {
-            kind: rail.kind(),
-            text: rail.to_string(),
+            kind: warning.kind(),
+            text: warning.to_string(),
         }
     }
 }
@@ -119,29 +119,37 @@ impl Plan {
         self.diff.is_empty() && self.actions == 0
     }
 
-    pub(super) fn new(change: &ChangeRequest, worked: EvaluatedChange, seen: &Forecast) -> Self {
-        let (old, new) = (worked.old.root(), worked.final_cib());
+    pub(super) fn new(
+        change: &ChangeRequest,
+        evaluated: EvaluatedChange,
+        predicted: &Forecast,
+    ) -> Self {
+        let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let part = |root: &Element| root.child("configuration").cloned();
         let diff = match (part(old), part(new)) {
             (Some(old), Some(new)) if old != new => lines_changed(&old, &new),
             _ => String::new(),
         };
-        let waits = missing_fence_device_warning(old, new).map(str::to_owned);
+        let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);
         Self {
             mark: Mark {
-                version: config_version(&worked.old),
-                digest: seen.digest(),
+                version: config_version(&evaluated.old),
+                digest: predicted.digest(),
             },
             command: change.command_line(),
             diff,
-            changed: seen.objects.clone(),
-            summary: seen.deeds.clone(),
-            actions: seen.actions,
-            interrupted: seen.interruptions.iter().map(Interrupted::from).collect(),
-            guard_rails: seen.rails.iter().map(GuardRail::from).collect(),
-            settles: seen.settles,
-            due_anyway: seen.due_anyway,
-            notes: worked.notes.into_iter().chain(waits).collect(),
+            changed: predicted.objects.clone(),
+            summary: predicted.summary.clone(),
+            actions: predicted.actions,
+            interrupted: predicted
+                .interruptions
+                .iter()
+                .map(Interrupted::from)
+                .collect(),
+            guard_rails: predicted.rails.iter().map(GuardRail::from).collect(),
+            settles: predicted.settles,
+            due_anyway: predicted.due_anyway,
+            notes: evaluated.notes.into_iter().chain(fencing_warning).collect(),
         }
     }
 }
@@ -161,17 +169,17 @@ pub fn config_version(cib: &Cib) -> String {
 /// effect.
 pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Failure> {
     let old = access.deciding()?;
-    let worked = change.evaluate(access, old)?;
-    let seen = forecast_change(access, &worked)?;
-    Ok(Plan::new(change, worked, &seen))
+    let evaluated = change.evaluate(access, old)?;
+    let predicted = forecast_change(access, &evaluated)?;
+    Ok(Plan::new(change, evaluated, &predicted))
 }
 
 pub(super) fn forecast_change(
     access: &mut dyn Access,
-    worked: &EvaluatedChange,
+    evaluated: &EvaluatedChange,
 ) -> Result<Forecast, Failure> {
     let quorum = query_quorum(access)?;
-    forecast_steps(worked.old.root(), &worked.steps, quorum)
+    forecast_steps(evaluated.old.root(), &evaluated.steps, quorum)
 }
 
 /// Whether the cluster has quorum; `None` for a CIB file.

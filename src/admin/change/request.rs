@@ -138,13 +138,19 @@ impl ChangeRequest {
     /// Returns the equivalent shell command. A configuration text is represented as a file.
     pub fn command_line(&self) -> String {
         match self {
-            Self::Text { how, .. } => match how {
+            Self::Text { how: mode, .. } => match mode {
                 LoadMode::Replace => "crm apply -f FILE".to_owned(),
                 LoadMode::Update => "crm configure load update FILE".to_owned(),
             },
             Self::Rollback { number } => format!("crm cib rollback {number}"),
-            Self::Resource { id, deed } => format!("crm resource {}", deed.command_args(id)),
-            Self::Node { name, deed } => format!("crm node {}", deed.command_args(name)),
+            Self::Resource {
+                id,
+                deed: operation,
+            } => format!("crm resource {}", operation.command_args(id)),
+            Self::Node {
+                name,
+                deed: operation,
+            } => format!("crm node {}", operation.command_args(name)),
         }
     }
 
@@ -153,14 +159,18 @@ impl ChangeRequest {
     pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
             Self::Text { .. } | Self::Rollback { .. } => false,
-            Self::Resource { deed, .. } => matches!(
-                deed,
+            Self::Resource {
+                deed: operation, ..
+            } => matches!(
+                operation,
                 ResourceOperation::Restart
                     | ResourceOperation::Cleanup { .. }
                     | ResourceOperation::Refresh { .. }
             ),
-            Self::Node { deed, .. } => !matches!(
-                deed,
+            Self::Node {
+                deed: operation, ..
+            } => !matches!(
+                operation,
                 NodeOperation::Standby {
                     until_reboot: false
                 } | NodeOperation::Maintenance
@@ -170,9 +180,9 @@ impl ChangeRequest {
     }
 }
 
-fn format_command(word: &str, id: &str, node: Option<&String>, end: &str) -> String {
+fn format_command(subcommand: &str, id: &str, node: Option<&String>, suffix: &str) -> String {
     let node = node.map(|node| format!(" {node}")).unwrap_or_default();
-    format!("{word} {id}{node}{end}")
+    format!("{subcommand} {id}{node}{suffix}")
 }
 
 impl ResourceOperation {
@@ -189,12 +199,14 @@ impl ResourceOperation {
             Self::Maintenance { on: false } => format!("maintenance {id} off"),
             Self::Cleanup { node } => format_command("cleanup", id, node.as_ref(), ""),
             Self::Refresh { node } => format_command("refresh", id, node.as_ref(), ""),
-            Self::Move { node, lasting } => {
-                format_command("move", id, node.as_ref(), &lasting.command_args())
-            }
-            Self::Ban { node, lasting } => {
-                format_command("ban", id, node.as_ref(), &lasting.command_args())
-            }
+            Self::Move {
+                node,
+                lasting: lifetime,
+            } => format_command("move", id, node.as_ref(), &lifetime.command_args()),
+            Self::Ban {
+                node,
+                lasting: lifetime,
+            } => format_command("ban", id, node.as_ref(), &lifetime.command_args()),
             Self::Clear { node } => format_command("clear", id, node.as_ref(), ""),
         }
     }
@@ -208,8 +220,8 @@ impl ResourceOperation {
     ) -> Result<(), Failure> {
         let ids = [id.to_owned()];
         let mut meta = |access: &mut dyn Access, name: &str, value: &str| {
-            let put = conflicts::set_meta(access, &ids, name, value, &[])?;
-            notes.extend(put.held);
+            let outcome = conflicts::set_meta(access, &ids, name, value, &[])?;
+            notes.extend(outcome.held);
             Ok(())
         };
         match self {
@@ -223,12 +235,14 @@ impl ResourceOperation {
             Self::Demote => resource::set_role(access, id, "Unpromoted").map(drop),
             Self::Cleanup { node } => clean_up_resource(access, id, node.as_deref(), false, notes),
             Self::Refresh { node } => clean_up_resource(access, id, node.as_deref(), true, notes),
-            Self::Move { node, lasting } => {
-                move_or_ban(access, id, node.as_ref(), *lasting, true, notes)
-            }
-            Self::Ban { node, lasting } => {
-                move_or_ban(access, id, node.as_ref(), *lasting, false, notes)
-            }
+            Self::Move {
+                node,
+                lasting: lifetime,
+            } => move_or_ban(access, id, node.as_ref(), *lifetime, true, notes),
+            Self::Ban {
+                node,
+                lasting: lifetime,
+            } => move_or_ban(access, id, node.as_ref(), *lifetime, false, notes),
             Self::Clear { node } => moves::clear(access, id, node.as_deref()).map(drop),
         }
     }
@@ -249,7 +263,7 @@ fn move_or_ban(
     access: &mut dyn Access,
     id: &str,
     node: Option<&String>,
-    lasting: MoveLifetime,
+    lifetime: MoveLifetime,
     prefer: bool,
     notes: &mut Vec<String>,
 ) -> Result<(), Failure> {
@@ -257,14 +271,14 @@ fn move_or_ban(
     let named = |name: &String| {
         moves::node_named(&cib, name).ok_or_else(|| unknown_node_error(cib.root(), name))
     };
-    let aim = MoveRequest {
+    let request = MoveRequest {
         prefer,
         node: node.map(named).transpose()?,
-        until: lasting.expiry(&cib),
+        until: lifetime.expiry(&cib),
     };
-    let aimed = moves::relocate(access, id, &aim, false)?;
-    notes.extend(aimed.waits);
-    notes.extend(aimed.banned);
+    let outcome = moves::relocate(access, id, &request, false)?;
+    notes.extend(outcome.waits);
+    notes.extend(outcome.banned);
     Ok(())
 }
 

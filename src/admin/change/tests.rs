@@ -27,25 +27,37 @@ fn cluster() -> InMemoryCib {
     );
     let cib = parse(&text, &Limits::CIB).expect("well-formed");
     let input = clock::input_at(clock::wall_s());
-    let played = forecast::simulate_until_stable(&cib, &input).expect("it can be played");
-    assert!(played.settled);
-    InMemoryCib(Cib::new(played.cib))
+    let run = forecast::simulate_until_stable(&cib, &input).expect("it can be played");
+    assert!(run.converged);
+    InMemoryCib(Cib::new(run.cib))
 }
 
-fn to(id: &str, deed: ResourceOperation) -> ChangeRequest {
+fn resource_change(id: &str, operation: ResourceOperation) -> ChangeRequest {
     let id = id.to_owned();
-    ChangeRequest::Resource { id, deed }
+    ChangeRequest::Resource {
+        id,
+        deed: operation,
+    }
 }
 
-fn node(name: &str, deed: NodeOperation) -> ChangeRequest {
+fn node(name: &str, operation: NodeOperation) -> ChangeRequest {
     let name = name.to_owned();
-    ChangeRequest::Node { name, deed }
+    ChangeRequest::Node {
+        name,
+        deed: operation,
+    }
 }
 
-fn moved(id: &str, to_node: &str) -> ChangeRequest {
+fn move_change(id: &str, to_node: &str) -> ChangeRequest {
     let node = Some(to_node.to_owned());
-    let lasting = MoveLifetime::Seconds(1800);
-    to(id, ResourceOperation::Move { node, lasting })
+    let lifetime = MoveLifetime::Seconds(1800);
+    resource_change(
+        id,
+        ResourceOperation::Move {
+            node,
+            lasting: lifetime,
+        },
+    )
 }
 
 fn runs_on(cluster: &mut InMemoryCib, id: &str) -> Option<String> {
@@ -61,8 +73,8 @@ fn write(cluster: &mut InMemoryCib, work: impl FnOnce(&mut Element)) {
     cluster.write(command).expect("it fits the schema");
 }
 
-fn failed(refusal: CommitRejection) -> Failure {
-    match refusal {
+fn into_failure(rejection: CommitRejection) -> Failure {
+    match rejection {
         CommitRejection::Failed(failure) => failure,
         CommitRejection::Otherwise(plan) => panic!("another plan: {plan:?}"),
     }
@@ -72,49 +84,57 @@ fn failed(refusal: CommitRejection) -> Failure {
 fn plan_changes_nothing_and_commit_applies_it() {
     let mut cluster = cluster();
     let before = cluster.0.clone();
-    let change = to("vip", ResourceOperation::Stop);
-    let told = plan(&mut cluster, &change).expect("it can be foreseen");
+    let change = resource_change("vip", ResourceOperation::Stop);
+    let preview = plan(&mut cluster, &change).expect("it can be foreseen");
     assert_eq!(cluster.0.root(), before.root());
-    assert_eq!(told.command, "crm resource stop vip");
-    assert_eq!(told.mark.version, config_version(&before));
-    let kinds: Vec<&str> = told.guard_rails.iter().map(|rail| rail.kind).collect();
+    assert_eq!(preview.command, "crm resource stop vip");
+    assert_eq!(preview.mark.version, config_version(&before));
+    let kinds: Vec<&str> = preview
+        .guard_rails
+        .iter()
+        .map(|warning| warning.kind)
+        .collect();
     assert_eq!(kinds, ["runs-nowhere"]);
-    let [away] = told.interrupted.as_slice() else {
-        panic!("{:?}", told.interrupted);
+    let [downtime] = preview.interrupted.as_slice() else {
+        panic!("{:?}", preview.interrupted);
     };
-    assert!(away.ends && away.expected_ms.is_none() && away.worst_ms.is_none());
-    assert!(told.diff.contains("target-role=Stopped"), "{}", told.diff);
+    assert!(downtime.ends && downtime.expected_ms.is_none() && downtime.worst_ms.is_none());
+    assert!(
+        preview.diff.contains("target-role=Stopped"),
+        "{}",
+        preview.diff
+    );
 
-    let terms = CommitOptions {
-        shown: Some(told.mark),
+    let options = CommitOptions {
+        shown: Some(preview.mark),
         ..CommitOptions::default()
     };
-    let done = commit(&mut cluster, &change, &terms).expect("nothing moved on");
+    let done = commit(&mut cluster, &change, &options).expect("nothing moved on");
     assert!(done.changed);
     let again = plan(&mut cluster, &change).expect("it can be foreseen");
     assert!(again.diff.is_empty(), "{}", again.diff);
-    let old = commit(&mut cluster, &change, &terms).expect_err("it was for another one");
-    assert_eq!(failed(old).exit, CrmExit::OLD);
+    let old = commit(&mut cluster, &change, &options).expect_err("it was for another one");
+    assert_eq!(into_failure(old).exit, CrmExit::OLD);
 }
 
 #[test]
 fn status_change_rejects_commit_only_if_plan_differs() {
     let mut cluster = cluster();
     let from = runs_on(&mut cluster, "vip").expect("it runs");
-    let (there, id) = if from == "n1" {
+    let (target, id) = if from == "n1" {
         ("n2", "2")
     } else {
         ("n1", "1")
     };
-    let change = moved("vip", there);
-    let told = plan(&mut cluster, &change).expect("it can be foreseen");
+    let change = move_change("vip", target);
+    let preview = plan(&mut cluster, &change).expect("it can be foreseen");
     assert_eq!(
-        told.command,
-        format!("crm resource move vip {there} for 30m")
+        preview.command,
+        format!("crm resource move vip {target} for 30m")
     );
-    assert!(told.interrupted.iter().any(|it| !it.ends), "{told:?}");
-    let terms = CommitOptions {
-        shown: Some(told.mark.clone()),
+    assert!(preview.interrupted.iter().any(|it| !it.ends), "{preview:?}");
+    let options = CommitOptions {
+        shown: Some(preview.mark.clone()),
         ..CommitOptions::default()
     };
     let mut other = InMemoryCib(cluster.0.clone());
@@ -125,9 +145,9 @@ fn status_change_rejects_commit_only_if_plan_differs() {
                 .with("uname", "n3"),
         );
     });
-    assert_eq!(config_version(&other.0), told.mark.version);
+    assert_eq!(config_version(&other.0), preview.mark.version);
     assert!(
-        commit(&mut other, &change, &terms)
+        commit(&mut other, &change, &options)
             .expect("it moves")
             .changed
     );
@@ -141,9 +161,9 @@ fn status_change_rejects_commit_only_if_plan_differs() {
         state.set("join", "down");
         state.set("expected", "down");
     });
-    match commit(&mut cluster, &change, &terms) {
+    match commit(&mut cluster, &change, &options) {
         Err(CommitRejection::Otherwise(now)) => {
-            assert_ne!(now.mark.digest, told.mark.digest);
+            assert_ne!(now.mark.digest, preview.mark.digest);
             assert!(
                 now.notes
                     .iter()
@@ -158,91 +178,105 @@ fn status_change_rejects_commit_only_if_plan_differs() {
 #[test]
 fn plans_restart_fencing_and_manual_confirmation() {
     let mut cluster = cluster();
-    let told =
-        plan(&mut cluster, &to("vip", ResourceOperation::Restart)).expect("it can be foreseen");
-    assert!(told.diff.is_empty() && told.changed.is_empty());
-    let away: Vec<_> = told
+    let preview = plan(
+        &mut cluster,
+        &resource_change("vip", ResourceOperation::Restart),
+    )
+    .expect("it can be foreseen");
+    assert!(preview.diff.is_empty() && preview.changed.is_empty());
+    let downtime: Vec<_> = preview
         .interrupted
         .iter()
         .map(|it| (it.resource.as_str(), it.ends))
         .collect();
-    assert_eq!(away, [("vip", false)]);
+    assert_eq!(downtime, [("vip", false)]);
 
     let from = runs_on(&mut cluster, "vip").expect("it runs");
-    let told = plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("it can be foreseen");
+    let preview =
+        plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("it can be foreseen");
     assert!(
-        told.guard_rails.iter().any(|rail| rail.kind == "fences"),
-        "{told:?}"
+        preview
+            .guard_rails
+            .iter()
+            .any(|warning| warning.kind == "fences"),
+        "{preview:?}"
     );
     assert!(
-        told.interrupted
+        preview
+            .interrupted
             .iter()
             .any(|it| it.resource == "vip" && it.fencing)
     );
 
-    let told =
+    let preview =
         plan(&mut cluster, &node(&from, NodeOperation::Confirm)).expect("it can be foreseen");
-    assert!(told.is_noop(), "{told:?}");
-    assert!(told.notes[0].contains("is up"), "{:?}", told.notes);
+    assert!(preview.is_noop(), "{preview:?}");
+    assert!(preview.notes[0].contains("is up"), "{:?}", preview.notes);
 
-    let nobody = plan(&mut cluster, &node("n7", NodeOperation::Online)).expect_err("no such node");
-    assert_eq!(nobody.exit, CrmExit::NO_SUCH);
+    let unknown_node =
+        plan(&mut cluster, &node("n7", NodeOperation::Online)).expect_err("no such node");
+    assert_eq!(unknown_node.exit, CrmExit::NO_SUCH);
 }
 
 #[test]
 fn text_updates_or_replaces_and_errors_have_a_location() {
-    let text = |text: &str, how: LoadMode| ChangeRequest::Text {
+    let text = |text: &str, mode: LoadMode| ChangeRequest::Text {
         text: text.to_owned(),
         language: None,
-        how,
+        how: mode,
     };
     let mut cluster = cluster();
     let more = text("primitive web ocf:systole:Dummy", LoadMode::Update);
-    let told = plan(&mut cluster, &more).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &more).expect("it can be foreseen");
     assert!(
-        told.summary.iter().any(|line| line.contains("web")),
-        "{told:?}"
+        preview.summary.iter().any(|line| line.contains("web")),
+        "{preview:?}"
     );
-    assert_eq!(told.guard_rails, []);
+    assert_eq!(preview.guard_rails, []);
     let less = text("primitive web ocf:systole:Dummy", LoadMode::Replace);
-    let told = plan(&mut cluster, &less).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &less).expect("it can be foreseen");
     assert!(
-        told.guard_rails
+        preview
+            .guard_rails
             .iter()
-            .any(|rail| rail.kind == "deletes-running"),
-        "{told:?}"
+            .any(|warning| warning.kind == "deletes-running"),
+        "{preview:?}"
     );
-    let wrong = plan(
+    let error = plan(
         &mut cluster,
         &text("primitive web\nprimitve x y", LoadMode::Update),
     );
-    let wrong = wrong.expect_err("no such word");
-    assert_eq!(wrong.exit, CrmExit::CONFIG);
-    assert!(wrong.source.is_some());
+    let error = error.expect_err("no such word");
+    assert_eq!(error.exit, CrmExit::CONFIG);
+    assert!(error.source.is_some());
 }
 
 #[test]
 fn daemon_actions_reject_confirmation_timeout() {
     let mut cluster = cluster();
-    let terms = CommitOptions {
+    let options = CommitOptions {
         confirm_within_s: Some(300),
         ..CommitOptions::default()
     };
-    let refused = commit(&mut cluster, &to("vip", ResourceOperation::Restart), &terms);
-    let refused = failed(refused.expect_err("a restart"));
-    assert_eq!(refused.exit, CrmExit::USAGE);
-    assert!(refused.message.contains("crm resource restart vip"));
+    let rejected = commit(
+        &mut cluster,
+        &resource_change("vip", ResourceOperation::Restart),
+        &options,
+    );
+    let rejected = into_failure(rejected.expect_err("a restart"));
+    assert_eq!(rejected.exit, CrmExit::USAGE);
+    assert!(rejected.message.contains("crm resource restart vip"));
 }
 
 const DATABASE: &str = "primitive db ocf:systole:Dummy\nlocation near db 5: n1\n";
 const AGENT_STATE: &str = "location drbd-fence-by-handler-r0-db db -inf: n2\n\
     property redis_replication: db_REPL_INFO=n1\nnode n2 attributes db-data-status=DISCONNECT\n";
 
-fn load(cluster: &mut InMemoryCib, source: &str, how: LoadMode) -> CommitOutcome {
+fn load(cluster: &mut InMemoryCib, source: &str, mode: LoadMode) -> CommitOutcome {
     let change = ChangeRequest::Text {
         text: source.to_owned(),
         language: None,
-        how,
+        how: mode,
     };
     commit(cluster, &change, &CommitOptions::default()).expect("it is valid")
 }
@@ -292,22 +326,22 @@ fn an_earlier_configuration_gets_the_current_agent_state() {
     let with = configuration(&cluster);
     assert!(is_only_difference(&without, &with));
     for (then, now) in [(&without, &with), (&with, &without)] {
-        let mut recalled = then.clone();
-        synchronize(&mut recalled, now, &Default::default());
-        assert_eq!(&recalled, now);
+        let mut restored = then.clone();
+        synchronize(&mut restored, now, &Default::default());
+        assert_eq!(&restored, now);
         // Undoing an operator's own change to agent state restores it.
-        let mut recalled = then.clone();
-        synchronize(&mut recalled, now, &changed_keys(then, now));
-        assert_eq!(&recalled, then);
+        let mut restored = then.clone();
+        synchronize(&mut restored, now, &changed_keys(then, now));
+        assert_eq!(&restored, then);
     }
 }
 
 #[test]
 fn dropped_maintenance_and_bans_are_reported() {
     let mut cluster = cluster();
-    let holds = "primitive db ocf:systole:Dummy meta maintenance=true\n\
+    let safeguards = "primitive db ocf:systole:Dummy meta maintenance=true\n\
         property maintenance-mode=true\nlocation cli-ban-db-on-n2 db -inf: n2\n";
-    load(&mut cluster, holds, LoadMode::Replace);
+    load(&mut cluster, safeguards, LoadMode::Replace);
     let notes = load(&mut cluster, DATABASE, LoadMode::Replace)
         .notes
         .concat();
@@ -321,25 +355,25 @@ fn dropped_maintenance_and_bans_are_reported() {
 }
 
 /// A cluster that converges after every write, and records where `web` then runs.
-struct Settling(InMemoryCib, Vec<Vec<String>>);
+struct ConvergingCluster(InMemoryCib, Vec<Vec<String>>);
 
-impl Access for Settling {
+impl Access for ConvergingCluster {
     fn cib(&mut self) -> Result<Cib, Failure> {
         self.0.cib()
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
         use crate::ops::facts::{active_locations, facts_of};
-        let answer = self.0.write(command)?;
-        let played =
+        let result = self.0.write(command)?;
+        let run =
             forecast::simulate_until_stable(self.0.0.root(), &clock::input_at(clock::wall_s()));
-        self.0.0 = Cib::new(played.expect("it can be played").cib);
+        self.0.0 = Cib::new(run.expect("it can be played").cib);
         let facts = facts_of(&self.0.0);
         let nodes = active_locations(&facts, "web").into_iter();
         let mut nodes: Vec<_> = nodes.map(|it| facts.nodes[it.0].name.to_string()).collect();
         nodes.sort();
         self.1.push(nodes);
-        Ok(answer)
+        Ok(result)
     }
 
     fn ask(
@@ -360,7 +394,7 @@ fn a_clone_restarts_on_one_node_only() {
     let mut cluster = cluster();
     let text = "primitive web ocf:systole:Dummy\nclone webs web\n";
     load(&mut cluster, text, LoadMode::Update);
-    let mut cluster = Settling(cluster, Vec::new());
+    let mut cluster = ConvergingCluster(cluster, Vec::new());
     moves::add_move_constraint(&mut cluster, "vip", "n1", true, None).expect("it is valid");
     let before = configuration(&cluster.0);
     for id in ["webs", "web"] {
@@ -369,6 +403,6 @@ fn a_clone_restarts_on_one_node_only() {
         assert_eq!(cluster.1, [vec!["n1"], vec!["n1", "n2"]]);
         assert_eq!(configuration(&cluster.0), before);
     }
-    let refused = restart_on(&mut cluster, "vip", "n2").expect_err("it runs on n1");
-    assert_eq!(refused.exit, CrmExit::NO_SUCH);
+    let rejected = restart_on(&mut cluster, "vip", "n2").expect_err("it runs on n1");
+    assert_eq!(rejected.exit, CrmExit::NO_SUCH);
 }

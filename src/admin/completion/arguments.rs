@@ -14,9 +14,9 @@ use crate::{
 };
 
 /// Keywords that start a section of a resource definition.
-const PARTS: [&str; 4] = ["params", "meta", "op", "utilization"];
+const SECTION_KEYWORDS: [&str; 4] = ["params", "meta", "op", "utilization"];
 /// Help texts for `PARTS`.
-const OF_PARTS: [&str; 4] = [
+const SECTION_HELP: [&str; 4] = [
     "parameters passed to the agent",
     "how the cluster manages the resource",
     "an operation, with its interval and timeout",
@@ -45,7 +45,7 @@ pub struct Names {
 
 /// Returns the names of the configured objects.
 pub fn names_in(cib: &Cib) -> Names {
-    let of = |sections: &[&str]| named(cib.configuration(), sections);
+    let of = |sections: &[&str]| configured_names(cib.configuration(), sections);
     Names {
         all: of(&["resources", "nodes", "constraints", "tags"]),
         nodes: of(&["nodes"]),
@@ -53,7 +53,7 @@ pub fn names_in(cib: &Cib) -> Names {
     }
 }
 
-fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
+fn configured_names(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
     let configuration = configuration.into_iter().flat_map(Element::children);
     let mut found: Vec<String> = configuration
         .filter(|section| sections.contains(&section.tag()))
@@ -77,20 +77,20 @@ fn named(configuration: Option<&Element>, sections: &[&str]) -> Vec<String> {
 
 /// Returns the candidates for the argument of `command` that follows `given`.
 pub fn arguments(names: &Names, command: &str, given: &[&str], prefix: &str) -> Vec<Candidate> {
-    of_place_in(command, given, prefix).unwrap_or_else(|| bare(&names.all))
+    candidates_at(command, given, prefix).unwrap_or_else(|| bare(&names.all))
 }
 
 /// Keeps the candidates that start with `prefix`. After `name=`, returns that parameter's values.
 pub fn matching(mut candidates: Vec<Candidate>, prefix: &str) -> Vec<Candidate> {
     if let Some((name, _)) = prefix.split_once('=') {
-        let is_named = |word: &&Candidate| word.text.strip_suffix('=') == Some(name);
+        let is_named = |candidate: &&Candidate| candidate.text.strip_suffix('=') == Some(name);
         candidates = candidates
             .iter()
             .filter(is_named)
             .flat_map(Candidate::chosen)
             .collect();
     }
-    candidates.retain(|word| word.text.starts_with(prefix));
+    candidates.retain(|candidate| candidate.text.starts_with(prefix));
     candidates
 }
 
@@ -101,56 +101,65 @@ pub fn bare(names: &[String]) -> Vec<Candidate> {
 
 /// Returns the candidates for the next word of a statement; `None` if the names of configured
 /// objects should be offered instead.
-fn of_place_in(statement: &str, given: &[&str], begun: &str) -> Option<Vec<Candidate>> {
+fn candidates_at(statement: &str, given: &[&str], prefix: &str) -> Option<Vec<Candidate>> {
     let parts = || {
-        let parts = PARTS.iter().zip(OF_PARTS);
+        let parts = SECTION_KEYWORDS.iter().zip(SECTION_HELP);
         parts.map(|(part, help)| Candidate::with(*part, help))
     };
     match statement {
-        "property" => Some(described(parameters(OPTIONS))),
+        "property" => Some(parameter_candidates(parameters(OPTIONS))),
         "get_property" => {
-            let mut found = described(parameters(OPTIONS));
-            for word in &mut found {
-                word.text.truncate(word.text.len() - 1);
+            let mut found = parameter_candidates(parameters(OPTIONS));
+            for candidate in &mut found {
+                candidate.text.truncate(candidate.text.len() - 1);
             }
             Some(found)
         }
-        "rsc_defaults" => Some(metas()),
-        "op_defaults" => Some(of_operations()),
+        "rsc_defaults" => Some(meta_attribute_candidates()),
+        "op_defaults" => Some(operation_attributes()),
         "primitive" | "rsc_template" => match given {
             [] => Some(Vec::new()),
-            [_] => Some(agents(begun)),
+            [_] => Some(agents(prefix)),
             [_, agent, rest @ ..] => {
-                let mut found = match rest.iter().rev().find(|word| PARTS.contains(word)) {
+                let mut found = match rest
+                    .iter()
+                    .rev()
+                    .find(|candidate| SECTION_KEYWORDS.contains(candidate))
+                {
                     Some(&"params") => params(agent),
-                    Some(&"meta") => metas(),
+                    Some(&"meta") => meta_attribute_candidates(),
                     Some(&"op") if rest.last() == Some(&"op") => {
                         let operations = OPERATIONS.iter();
                         let words = operations.map(|(name, help)| Candidate::with(*name, help));
                         return Some(words.collect());
                     }
-                    Some(&"op") => of_operations(),
+                    Some(&"op") => operation_attributes(),
                     _ => Vec::new(),
                 };
-                let is_given = |word: &Candidate| {
-                    word.text.ends_with('=') && rest.iter().any(|it| it.starts_with(&word.text))
+                let is_given = |candidate: &Candidate| {
+                    candidate.text.ends_with('=')
+                        && rest.iter().any(|it| it.starts_with(&candidate.text))
                 };
-                found.retain(|word| rest.contains(&"op") || !is_given(word));
+                found.retain(|candidate| rest.contains(&"op") || !is_given(candidate));
                 found.extend(parts());
                 Some(found)
             }
         },
-        "group" | "clone" | "ms" => match given.iter().rev().find(|word| PARTS.contains(word)) {
-            Some(&"meta") => Some(metas()),
+        "group" | "clone" | "ms" => match given
+            .iter()
+            .rev()
+            .find(|candidate| SECTION_KEYWORDS.contains(candidate))
+        {
+            Some(&"meta") => Some(meta_attribute_candidates()),
             _ => None,
         },
-        "info" | "validate" | "list" => Some(agents(begun)),
+        "info" | "validate" | "list" => Some(agents(prefix)),
         _ => None,
     }
 }
 
 /// Completes the agent class first, then full agent names.
-fn agents(begun: &str) -> Vec<Candidate> {
+fn agents(prefix: &str) -> Vec<Candidate> {
     let of = |class: &str, provider: Option<&str>| -> Vec<Candidate> {
         let kind = match provider {
             Some(provider) => format!("{class}:{provider}"),
@@ -160,7 +169,7 @@ fn agents(begun: &str) -> Vec<Candidate> {
         let names = types.into_iter().map(|it| format!("{kind}:{it}"));
         names.map(Candidate::bare).collect()
     };
-    match begun.split(':').collect::<Vec<_>>().as_slice() {
+    match prefix.split(':').collect::<Vec<_>>().as_slice() {
         ["ocf", provider, _] => of("ocf", Some(provider)),
         ["ocf", _] => {
             let providers = agents::ocf_providers();
@@ -193,71 +202,72 @@ fn params(agent: &str) -> Vec<Candidate> {
     let root = root.ok();
     let own = root.iter().filter_map(|root| root.child("parameters"));
     let own = own.flat_map(|it| it.children_named("parameter"));
-    let mut found = described(own.cloned());
+    let mut found = parameter_candidates(own.cloned());
     if standard == Standard::Stonith {
-        let mut of_all = described(parameters(device::PARAMETERS));
-        of_all.retain(|word| found.iter().all(|it| it.text != word.text));
-        found.extend(of_all);
+        let mut common = parameter_candidates(parameters(device::PARAMETERS));
+        common.retain(|candidate| found.iter().all(|it| it.text != candidate.text));
+        found.extend(common);
     }
     found
 }
 
 /// Converts metadata parameters to candidates.
-fn described(parameters: impl Iterator<Item = Element>) -> Vec<Candidate> {
+fn parameter_candidates(parameters: impl Iterator<Item = Element>) -> Vec<Candidate> {
     parameters
         .filter_map(|it| Candidate::of_parameter(&it))
         .collect()
 }
 
 /// Returns the resource meta attributes.
-fn metas() -> Vec<Candidate> {
-    described(meta_attributes())
+fn meta_attribute_candidates() -> Vec<Candidate> {
+    parameter_candidates(meta_attributes())
 }
 
 /// Returns the attributes of an operation.
-fn of_operations() -> Vec<Candidate> {
-    let word = |name: &str, help: &str, default: Option<&str>, unit, values: &[&str]| Candidate {
-        text: format!("{name}="),
-        help: help.to_owned(),
-        default: default.map(str::to_owned),
-        unit,
-        values: values.iter().map(ToString::to_string).collect(),
-        required: false,
-    };
+fn operation_attributes() -> Vec<Candidate> {
+    let candidate =
+        |name: &str, help: &str, default: Option<&str>, unit, values: &[&str]| Candidate {
+            text: format!("{name}="),
+            help: help.to_owned(),
+            default: default.map(str::to_owned),
+            unit,
+            values: values.iter().map(ToString::to_string).collect(),
+            required: false,
+        };
     let on_fail = [
         "ignore", "block", "demote", "stop", "restart", "fence", "standby",
     ];
     let roles = ["Started", "Stopped", "Promoted", "Unpromoted"];
     vec![
-        word(
+        candidate(
             "interval",
             "how often the operation runs; 0 means once",
             Some("0s"),
             Some("s"),
             &[],
         ),
-        word(
+        candidate(
             "timeout",
             "maximum duration of the operation",
             Some("20s"),
             Some("s"),
             &[],
         ),
-        word(
+        candidate(
             "on-fail",
             "recovery action if the operation fails",
             Some("restart"),
             None,
             &on_fail,
         ),
-        word(
+        candidate(
             "role",
             "run the operation only in this role",
             None,
             None,
             &roles,
         ),
-        word(
+        candidate(
             "enabled",
             "whether the operation is enabled",
             Some("true"),

@@ -62,20 +62,20 @@ pub struct Offer {
 
 /// Returns the completions at offset `at` in a text of `crm configure` statements.
 pub fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
-    let written = &text[..at];
-    let statement = begin(written);
-    let from = written.trim_end_matches(|c: char| !c.is_whitespace()).len();
-    let begun = &written[from..];
-    let nothing = Offer {
+    let typed = &text[..at];
+    let statement = last_statement_start(typed);
+    let from = typed.trim_end_matches(|c: char| !c.is_whitespace()).len();
+    let prefix = &typed[from..];
+    let empty = Offer {
         from,
         words: Vec::new(),
     };
     // Offer nothing inside quotes or comments.
-    let Ok(before) = statements(&written[statement..from]) else {
-        return nothing;
+    let Ok(before) = statements(&typed[statement..from]) else {
+        return empty;
     };
-    if written[statement..].trim_start().starts_with('#') {
-        return nothing;
+    if typed[statement..].trim_start().starts_with('#') {
+        return empty;
     }
     let before = before.last().map(|it| it.words.as_slice());
     let before: Vec<&str> = before
@@ -89,21 +89,21 @@ pub fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
         [] => STATEMENTS
             .map(|(keyword, help)| Candidate::with(keyword, help))
             .into(),
-        ["master", given @ ..] => arguments(&names, "ms", given, begun),
-        ["collocation", given @ ..] => arguments(&names, "colocation", given, begun),
+        ["master", given @ ..] => arguments(&names, "ms", given, prefix),
+        ["collocation", given @ ..] => arguments(&names, "colocation", given, prefix),
         [keyword, given @ ..] if KEYWORDS.contains(keyword) => {
-            arguments(&names, keyword, given, begun)
+            arguments(&names, keyword, given, prefix)
         }
-        _ => return nothing,
+        _ => return empty,
     };
     Offer {
         from,
-        words: matching(candidates, begun),
+        words: matching(candidates, prefix),
     }
 }
 
 /// Returns the start offset of the last statement; a backslash joins lines.
-fn begin(text: &str) -> usize {
+fn last_statement_start(text: &str) -> usize {
     let mut ends = text.rmatch_indices('\n').map(|(at, _)| at);
     let end = ends.find(|at| {
         !text[..*at]
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use crate::xml::{Limits, parse};
 
-    fn offered(text: &str) -> (usize, Vec<String>) {
+    fn complete(text: &str) -> (usize, Vec<String>) {
         let cib = "<cib><configuration><nodes><node id='1' uname='host1'/></nodes><resources><primitive id='vip'/></resources></configuration></cib>";
         let cib = Cib::new(parse(cib, &Limits::CIB).expect("well-formed"));
         let at = text.find('|').expect("a place");
@@ -163,11 +163,11 @@ mod tests {
 
     #[test]
     fn completes_names_defined_in_the_text() {
-        let words = |text: &str| offered(text).1;
+        let words = |text: &str| complete(text).1;
         assert_eq!(words("prim|"), ["primitive"]);
         assert_eq!(words("com|"), [""; 0], "no statement of a text");
         let text = "primitive web systemd:nginx\ngroup all vip w|\nprimitive wait a:b";
-        assert_eq!(offered(text), (42, vec!["wait".into(), "web".into()]));
+        assert_eq!(complete(text), (42, vec!["wait".into(), "web".into()]));
         assert_eq!(
             words("primitive a systemd:b \\\n  meta \\\n  target-role=P|"),
             ["target-role=Promoted"]

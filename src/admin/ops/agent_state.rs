@@ -67,15 +67,16 @@ pub fn is_only_difference(before: &Element, after: &Element) -> bool {
 }
 
 /// Removes matching agent state from a configuration, and the sets that this leaves empty.
-fn remove(parent: &mut Element, is_gone: &dyn Fn(&Element) -> bool) {
-    let is_emptied =
-        |it: &Element| is_attribute_set(it) && it.has_children() && it.children().all(is_gone);
-    parent.retain_children(|child| !is_gone(child) && !is_emptied(child));
+fn remove(parent: &mut Element, should_remove: &dyn Fn(&Element) -> bool) {
+    let is_emptied = |it: &Element| {
+        is_attribute_set(it) && it.has_children() && it.children().all(should_remove)
+    };
+    parent.retain_children(|child| !should_remove(child) && !is_emptied(child));
     for child in parent.children_mut() {
         if is_attribute_set(child)
             || matches!(child.tag(), "crm_config" | "nodes" | "node" | "constraints")
         {
-            remove(child, is_gone);
+            remove(child, should_remove);
         }
     }
 }
@@ -108,9 +109,9 @@ pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<St
     }
     let nodes = new.child_mut("nodes").into_iter();
     for node in nodes.flat_map(Element::children_mut) {
-        let mut known = live.child("nodes").into_iter().flat_map(Element::children);
-        if let Some(known) = known.find(|it| it.get("uname") == node.get("uname")) {
-            carry_attributes(node, known, &is_kept);
+        let mut live_node = live.child("nodes").into_iter().flat_map(Element::children);
+        if let Some(live_node) = live_node.find(|it| it.get("uname") == node.get("uname")) {
+            carry_attributes(node, live_node, &is_kept);
         }
     }
 }
@@ -125,12 +126,12 @@ fn carry_attributes(new: &mut Element, live: &Element, is_kept: &dyn Fn(&Element
                 continue;
             }
             drop(pairs);
-            let is_home = |it: &Element| is_attribute_set(it) && it.id() == set.id();
-            if !new.children().any(is_home) {
+            let is_target_set = |it: &Element| is_attribute_set(it) && it.id() == set.id();
+            if !new.children().any(is_target_set) {
                 upsert_child(new, set_index, &set.without_children());
             }
-            let home = new.children_mut().find(|it| is_home(it));
-            upsert_child(home.expect("inserted above"), index, pair);
+            let target_set = new.children_mut().find(|it| is_target_set(it));
+            upsert_child(target_set.expect("inserted above"), index, pair);
         }
     }
 }
@@ -157,7 +158,7 @@ fn has_resource(configuration: &Element, id: &str) -> bool {
 
 /// The keys of the agent state in `old` that `new` lacks.
 pub(crate) fn dropped_keys<'a>(old: &'a Element, new: &Element) -> BTreeSet<&'a str> {
-    let kept: BTreeSet<&str> = state_elements(new).filter_map(state_key).collect();
+    let new_keys: BTreeSet<&str> = state_elements(new).filter_map(state_key).collect();
     let all = state_elements(old).filter_map(state_key);
-    all.filter(|key| !kept.contains(key)).collect()
+    all.filter(|key| !new_keys.contains(key)).collect()
 }

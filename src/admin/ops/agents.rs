@@ -116,7 +116,7 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
 
 /// Returns the local agent search paths, the same as the daemon uses.
 pub fn agent_search_paths() -> AgentEnvironment {
-    let folder = |name: &str, default: &str| {
+    let dir = |name: &str, default: &str| {
         PathBuf::from(std::env::var_os(name).unwrap_or_else(|| default.into()))
     };
     // The daemon installs its agents and tools in its data directory. Default to those paths,
@@ -130,7 +130,7 @@ pub fn agent_search_paths() -> AgentEnvironment {
     let fence = own_agents.join("fence");
     AgentEnvironment {
         node: "localhost".into(),
-        ocf_root: folder("OCF_ROOT", "/usr/lib/ocf"),
+        ocf_root: dir("OCF_ROOT", "/usr/lib/ocf"),
         own_agents,
         tools: own("HA_SBIN_DIR", "tools"),
         rsctmp: std::env::var_os("HA_RSCTMP").map_or_else(|| paths.agent_state(), PathBuf::from),
@@ -144,11 +144,13 @@ pub fn agent_search_paths() -> AgentEnvironment {
 
 /// Lists installed and built-in fence agents.
 pub fn fence_agents() -> BTreeSet<String> {
-    let place = agent_search_paths();
-    let own = place.own_agents.join("fence");
-    let folders = place.fence_agents.iter().chain(std::iter::once(&own));
-    folders
-        .flat_map(|folder| list_executables(folder))
+    let search_paths = agent_search_paths();
+    let own = search_paths.own_agents.join("fence");
+    let dirs = search_paths
+        .fence_agents
+        .iter()
+        .chain(std::iter::once(&own));
+    dirs.flat_map(|dir| list_executables(dir))
         .filter(|name| name.starts_with("fence_"))
         .collect()
 }
@@ -160,12 +162,12 @@ pub fn validate_fence_agent(
     params: &BTreeMap<String, String>,
     timeout_ms: u64,
 ) -> Result<(Result<i32, String>, String), Failure> {
-    let place = agent_search_paths();
-    let place = fencer::agent::FenceAgentEnv {
-        agents: place.fence_agents.clone(),
-        path: place.path(),
-        secrets: place.secrets.clone(),
-        extra_env: place.extra_env.clone(),
+    let search_paths = agent_search_paths();
+    let search_paths = fencer::agent::FenceAgentEnv {
+        agents: search_paths.fence_agents.clone(),
+        path: search_paths.path(),
+        secrets: search_paths.secrets.clone(),
+        extra_env: search_paths.extra_env.clone(),
     };
     let device = fencer::Device {
         id: "validate".into(),
@@ -176,19 +178,19 @@ pub fn validate_fence_agent(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let asked = fencer::agent::ask(&place, &device, "validate-all", timeout_ms);
-    let (result, said) = runtime.block_on(asked);
-    Ok((result.map_err(|why| why.to_string()), said))
+    let validation = fencer::agent::ask(&search_paths, &device, "validate-all", timeout_ms);
+    let (result, output) = runtime.block_on(validation);
+    Ok((result.map_err(|why| why.to_string()), output))
 }
 
 /// Returns the directories that contain OCF providers: the system's `resource.d`, and the built-in
 /// agent directory with and without an `ocf` subdirectory.
 fn ocf_dirs() -> [std::path::PathBuf; 3] {
-    let place = agent_search_paths();
+    let search_paths = agent_search_paths();
     [
-        place.ocf_root.join("resource.d"),
-        place.own_agents.join("ocf"),
-        place.own_agents,
+        search_paths.ocf_root.join("resource.d"),
+        search_paths.own_agents.join("ocf"),
+        search_paths.own_agents,
     ]
 }
 
@@ -197,7 +199,7 @@ pub fn ocf_providers() -> BTreeSet<String> {
     let mut names = BTreeSet::from([BUILTIN_PROVIDER.to_owned()]);
     for entry in ocf_dirs()
         .iter()
-        .filter_map(|folder| std::fs::read_dir(folder).ok())
+        .filter_map(|dir| std::fs::read_dir(dir).ok())
     {
         for entry in entry.flatten().filter(|entry| entry.path().is_dir()) {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -214,11 +216,9 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
     if provider.contains('/') {
         return BTreeSet::new();
     }
-    let folders = ocf_dirs();
-    let folders = folders.iter().map(|folder| folder.join(provider));
-    let mut names: BTreeSet<String> = folders
-        .flat_map(|folder| list_executables(&folder))
-        .collect();
+    let dirs = ocf_dirs();
+    let dirs = dirs.iter().map(|dir| dir.join(provider));
+    let mut names: BTreeSet<String> = dirs.flat_map(|dir| list_executables(&dir)).collect();
     if provider == BUILTIN_PROVIDER {
         // Built-in agents are part of this binary, even if they are not installed on disk.
         names.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
@@ -228,8 +228,8 @@ fn ocf_agents(provider: &str) -> BTreeSet<String> {
 }
 
 /// Lists the executables in a directory.
-fn list_executables(folder: &Path) -> BTreeSet<String> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn list_executables(dir: &Path) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
             std::fs::metadata(entry.path())
@@ -242,14 +242,14 @@ fn list_executables(folder: &Path) -> BTreeSet<String> {
 
 /// Lists systemd services, based on their unit files.
 fn systemd_services() -> BTreeSet<String> {
-    let folders = [
+    let dirs = [
         "/etc/systemd/system",
         "/run/systemd/system",
         "/usr/lib/systemd/system",
     ];
-    let entries = folders
+    let entries = dirs
         .iter()
-        .filter_map(|folder| std::fs::read_dir(folder).ok())
+        .filter_map(|dir| std::fs::read_dir(dir).ok())
         .flat_map(Iterator::flatten);
     entries
         .filter_map(|entry| {

@@ -25,7 +25,7 @@ pub struct AttributeLocation {
     /// Node name and id, for node attributes.
     node: Option<(String, String)>,
     set: AttributeSetKind,
-    named: Option<String>,
+    set_name: Option<String>,
     /// Whether the node is a remote one that has no entry yet.
     new_remote: bool,
 }
@@ -47,7 +47,7 @@ impl AttributeLocation {
         section: &str,
         node: Option<(String, String)>,
         set: AttributeSetKind,
-        named: Option<String>,
+        set_name: Option<String>,
     ) -> Result<AttributeLocation, Failure> {
         const SECTIONS: [&str; 6] = [
             "crm_config",
@@ -70,7 +70,7 @@ impl AttributeLocation {
             section,
             node,
             set,
-            named,
+            set_name,
             new_remote: false,
         })
     }
@@ -92,7 +92,7 @@ impl AttributeLocation {
 
     /// Returns the attribute set that the caller named.
     pub fn named_set(&self) -> Option<&str> {
-        self.named.as_deref()
+        self.set_name.as_deref()
     }
 
     /// Returns all attributes in this location, in document order.
@@ -118,7 +118,11 @@ impl AttributeLocation {
                 .map(|section| section.children().collect())
                 .unwrap_or_default(),
         };
-        let named = |set: &&Element| self.named.as_deref().is_none_or(|id| set.id() == Some(id));
+        let named = |set: &&Element| {
+            self.set_name
+                .as_deref()
+                .is_none_or(|id| set.id() == Some(id))
+        };
         let text = |value: Option<&str>| value.unwrap_or_default().to_owned();
         sets.into_iter()
             .filter(named)
@@ -153,7 +157,7 @@ impl AttributeLocation {
             AttributeSetKind::Utilization => format!("{own}-utilization"),
             _ => own,
         };
-        let set = self.named.clone().unwrap_or(own);
+        let set = self.set_name.clone().unwrap_or(own);
         let id = match id {
             Some(id) => id.to_owned(),
             None => id_of(&format!("{set}-{name}")),
@@ -255,15 +259,15 @@ pub fn single_match<'a>(
 /// Sets an attribute, updating the existing one (`found`) or creating it.
 pub fn set(
     access: &mut dyn Access,
-    place: &AttributeLocation,
+    location: &AttributeLocation,
     found: &[AttributeMatch],
     name: &str,
     id: Option<&str>,
     value: &str,
 ) -> Result<(), Failure> {
     let command = match single_match(name, found)? {
-        Some(pair) => place.update_command(pair, value),
-        None => place.update_command(&place.new_attribute(name, id)?, value),
+        Some(pair) => location.update_command(pair, value),
+        None => location.update_command(&location.new_attribute(name, id)?, value),
     };
     access.write(command).map(|_| ())
 }
@@ -311,8 +315,8 @@ pub fn set_transient(
     name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    let place = node_state::NodeIdentity::new(id, uname);
-    let mut command = status::attribute::set(&place, None, name, value);
+    let identity = node_state::NodeIdentity::new(id, uname);
+    let mut command = status::attribute::set(&identity, None, name, value);
     command.flags.score = value.is_some();
     command.origin.client = "attrd_updater".to_owned();
     access.write(command).map(|_| ())
@@ -334,7 +338,7 @@ pub fn get_transient_utilization<'a>(root: &'a Element, id: &str, name: &str) ->
 #[doc(hidden)]
 pub fn set_transient_utilization(
     access: &mut dyn Access,
-    place: &node_state::NodeIdentity,
+    identity: &node_state::NodeIdentity,
     set_id: Option<&str>,
     name: &str,
     value: Option<&str>,
@@ -343,15 +347,17 @@ pub fn set_transient_utilization(
     use crate::xml::{id_of, xpath::literal};
 
     let mut command = if let Some(value) = value {
-        let set_id =
-            set_id.map_or_else(|| format!("status-{}-utilization", place.id), str::to_owned);
+        let set_id = set_id.map_or_else(
+            || format!("status-{}-utilization", identity.id),
+            str::to_owned,
+        );
         let pair = Element::new("nvpair")
             .with("id", id_of(&format!("{set_id}-{name}")))
             .with("name", name)
             .with("value", value);
         let set = Element::new("utilization").with("id", set_id);
-        let owner = Element::new("transient_attributes").with("id", &place.id);
-        let state = place
+        let owner = Element::new("transient_attributes").with("id", &identity.id);
+        let state = identity
             .element()
             .with_child(owner.with_child(set.with_child(pair)));
         Command::modify("status", state).or_create()
@@ -362,7 +368,7 @@ pub fn set_transient_utilization(
         );
         Command {
             op: Op::DeleteAll,
-            ..Command::delete_xpath(&place.xpath(&pair))
+            ..Command::delete_xpath(&identity.xpath(&pair))
         }
     };
     command.flags.score = value.is_some();
@@ -379,11 +385,11 @@ mod tests {
     fn only_new_remote_node_entry_has_type_remote() {
         let kind = |name: &str, id: &str, new_remote| {
             let node = Some((name.to_owned(), id.to_owned()));
-            let place = AttributeLocation::new("nodes", node, AttributeSetKind::Params, None)
+            let location = AttributeLocation::new("nodes", node, AttributeSetKind::Params, None)
                 .expect("a section");
-            let place = place.with_remote(new_remote);
-            let pair = place.new_attribute("a", None).expect("a pair");
-            let entry = place.update_command(&pair, "1").input.expect("an entry");
+            let location = location.with_remote(new_remote);
+            let pair = location.new_attribute("a", None).expect("a pair");
+            let entry = location.update_command(&pair, "1").input.expect("an entry");
             entry.get("type").map(str::to_owned)
         };
         assert_eq!(kind("r", "r", true).as_deref(), Some("remote"));

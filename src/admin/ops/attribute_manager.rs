@@ -39,7 +39,7 @@ pub fn set(
         wait: AckMode::Written,
     };
     match send_attribute_request(access, &request) {
-        Ok(answer) => check_response(answer).map(|()| true),
+        Ok(response) => check_response(response).map(|()| true),
         Err(failure) if failure.exit == CrmExit::INSUFFICIENT_PRIV => Ok(false),
         Err(failure) => Err(failure),
     }
@@ -52,11 +52,11 @@ pub fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<String> {
         node: Some(node.into()),
         all: false,
     };
-    let answer = access
+    let response = access
         .live()
         .then(|| send_attribute_request(access, &request).ok())
         .flatten();
-    match answer {
+    match response {
         // Deleted attributes read as empty; treat them as unset so that the tool's default applies.
         Some(AttributeResponse::Values(values)) => values
             .into_iter()
@@ -67,8 +67,8 @@ pub fn get(access: &mut dyn Access, node: &str, name: &str) -> Option<String> {
 }
 
 /// Converts a rejected request into an error.
-pub fn check_response(answer: AttributeResponse) -> Result<(), Failure> {
-    match answer {
+pub fn check_response(response: AttributeResponse) -> Result<(), Failure> {
+    match response {
         AttributeResponse::Refused(why) => Err(rejection_error(&why)),
         AttributeResponse::Done | AttributeResponse::Values(_) => Ok(()),
     }

@@ -36,9 +36,9 @@ pub fn fetch_entries(
         .filter_map(|node| Some((node.id()?, node.get("uname")?)))
         .collect();
     let objects = entries.iter_mut().flat_map(|entry| &mut entry.objects);
-    for touched in objects {
-        if let Some(name) = names.get(touched.id.as_str()) {
-            touched.id = (*name).to_owned();
+    for object in objects {
+        if let Some(name) = names.get(object.id.as_str()) {
+            object.id = (*name).to_owned();
         }
     }
     Ok(entries)
@@ -74,38 +74,40 @@ pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
 
 /// Gives an earlier configuration the current node list. A rollback must not change membership, so
 /// it restores node attributes but neither adds nor removes nodes.
-pub fn with_nodes_of(mut then: Element, now: &Element) -> Element {
-    let old = then.child("nodes").cloned();
-    let mut nodes = now
+pub fn with_nodes_of(mut earlier: Element, current: &Element) -> Element {
+    let old = earlier.child("nodes").cloned();
+    let mut nodes = current
         .child("nodes")
         .cloned()
         .unwrap_or_else(|| Element::new("nodes"));
     for node in nodes.children_mut() {
-        let known = old
+        let earlier_node = old
             .as_ref()
             .and_then(|old| node.id().and_then(|id| old.child_by_id("node", id)));
-        if let Some(known) = known.filter(|known| known.get("uname") == node.get("uname")) {
-            *node = known.clone();
+        if let Some(earlier_node) =
+            earlier_node.filter(|earlier_node| earlier_node.get("uname") == node.get("uname"))
+        {
+            *node = earlier_node.clone();
         }
     }
-    *then.child_or_new("nodes") = nodes;
-    then
+    *earlier.child_or_new("nodes") = nodes;
+    earlier
 }
 
 /// Replaces the session's configuration with an earlier one, keeping the current nodes and the
 /// current agent state, except for the keys in `reverted`.
 pub fn restore_configuration(
     session: &mut ConfigSession,
-    then: Element,
+    earlier: Element,
     reverted: &BTreeSet<String>,
 ) {
-    let now = session.document.configuration().clone();
+    let current = session.document.configuration().clone();
     let mut whole = session.base.root().clone();
-    *whole.child_or_new("configuration") = with_nodes_of(then, &now);
-    let then = upgrade::recalled(&whole).child("configuration").cloned();
-    let mut then = then.unwrap_or_else(|| now.clone());
-    agent_state::synchronize(&mut then, &now, reverted);
-    session.document = Document::new(then);
+    *whole.child_or_new("configuration") = with_nodes_of(earlier, &current);
+    let earlier = upgrade::recalled(&whole).child("configuration").cloned();
+    let mut earlier = earlier.unwrap_or_else(|| current.clone());
+    agent_state::synchronize(&mut earlier, &current, reverted);
+    session.document = Document::new(earlier);
 }
 
 /// Formats the author of a change, with the uid reported by the kernel.
@@ -162,20 +164,20 @@ mod tests {
 
     #[test]
     fn restore_keeps_current_nodes_and_restores_their_attributes() {
-        let then = read(
+        let earlier = read(
             "<configuration><nodes><node id='1' uname='a'><x/></node><node id='2' uname='b'/></nodes><tags/></configuration>",
         );
-        let now = read(
+        let current = read(
             "<configuration><nodes><node id='1' uname='a'/><node id='3' uname='c'/></nodes></configuration>",
         );
-        let mixed = with_nodes_of(then, &now);
-        let nodes = mixed.child("nodes").expect("there");
-        let known: Vec<_> = nodes
+        let restored = with_nodes_of(earlier, &current);
+        let nodes = restored.child("nodes").expect("there");
+        let earlier_node: Vec<_> = nodes
             .children()
             .map(|node| (node.get("uname"), node.has_children()))
             .collect();
-        assert_eq!(known, [(Some("a"), true), (Some("c"), false)]);
-        assert!(mixed.child("tags").is_some());
+        assert_eq!(earlier_node, [(Some("a"), true), (Some("c"), false)]);
+        assert!(restored.child("tags").is_some());
     }
 
     fn read(text: &str) -> Element {

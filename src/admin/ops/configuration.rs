@@ -66,7 +66,7 @@ impl ConfigSession {
 /// `cidr-netmask`.
 pub(crate) fn parse_statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
     let mut objects = parse_all(source)?;
-    let mut known = BTreeMap::new();
+    let mut parameter_cache = BTreeMap::new();
     for object in &mut objects {
         let (class, kind) = (object.element.get("class"), object.element.get("type"));
         let (Some(class), Some(kind)) = (class, kind) else {
@@ -81,7 +81,9 @@ pub(crate) fn parse_statements(source: &str) -> Result<Vec<Object>, SyntaxError>
             };
             let name = dashed.replace('-', "_");
             // Fencer parameters are recognized without agent metadata.
-            if name.starts_with("pcmk_") || has_only_parameter(&mut known, &agent, &name, dashed) {
+            if name.starts_with("pcmk_")
+                || has_only_parameter(&mut parameter_cache, &agent, &name, dashed)
+            {
                 pair.set("name", &name);
             }
         }
@@ -91,25 +93,25 @@ pub(crate) fn parse_statements(source: &str) -> Result<Vec<Object>, SyntaxError>
 
 /// Whether an agent has a parameter `name` and no parameter `other`.
 fn has_only_parameter(
-    asked: &mut BTreeMap<String, Vec<String>>,
+    cache: &mut BTreeMap<String, Vec<String>>,
     agent: &AgentName,
     name: &str,
     other: &str,
 ) -> bool {
     let agent = agent.to_string();
-    let known = asked.entry(agent.clone()).or_insert_with(|| {
+    let names = cache.entry(agent.clone()).or_insert_with(|| {
         let metadata = agents::metadata(&agent).ok();
         let metadata = metadata.and_then(|(_, text)| executor::agent::metadata::parse(&text).ok());
         let parameters = metadata.into_iter().flat_map(|it| it.parameters);
         parameters.map(|parameter| parameter.name).collect()
     });
-    known.iter().any(|it| it == name) && !known.iter().any(|it| it == other)
+    names.iter().any(|it| it == name) && !names.iter().any(|it| it == other)
 }
 
 /// Parses statements and adds them to the document atomically.
 pub fn add_statements(document: &mut Document, source: &str, mode: Mode) -> Result<(), Failure> {
-    let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-    let objects = parse_statements(source).map_err(wrong)?;
+    let syntax_failure = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+    let objects = parse_statements(source).map_err(syntax_failure)?;
     let mut changed = document.clone();
     changed.put_all(objects, mode).map_err(|error| {
         let exit = if error.message.starts_with("there is already") {
@@ -130,44 +132,46 @@ pub fn replace_objects(
     ids: &[String],
     source: &str,
 ) -> Result<Vec<String>, Failure> {
-    let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-    let objects = parse_statements(source).map_err(wrong)?;
+    let syntax_failure = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+    let objects = parse_statements(source).map_err(syntax_failure)?;
     let mut changed = document.clone();
     if ids.is_empty() {
-        changed.replace_all(objects).map_err(wrong)?;
+        changed.replace_all(objects).map_err(syntax_failure)?;
         *document = changed;
         return Ok(Vec::new());
     }
-    let kept: Vec<String> = objects.iter().map(|it| it.id().to_owned()).collect();
-    changed.put_all(objects, Mode::Define).map_err(wrong)?;
-    let out = ids.iter().filter(|id| !kept.contains(id));
-    let beside = delete_all(&mut changed, out.cloned().collect())?;
+    let retained: Vec<String> = objects.iter().map(|it| it.id().to_owned()).collect();
+    changed
+        .put_all(objects, Mode::Define)
+        .map_err(syntax_failure)?;
+    let deleted = ids.iter().filter(|id| !retained.contains(id));
+    let dependents = delete_all(&mut changed, deleted.cloned().collect())?;
     *document = changed;
-    Ok(beside)
+    Ok(dependents)
 }
 
 /// Deletes objects in dependency order, e.g. a template after its users. Returns the dependent
 /// objects that were also removed.
 fn delete_all(document: &mut Document, mut ids: Vec<String>) -> Result<Vec<String>, Failure> {
-    let mut beside = Vec::new();
+    let mut dependents = Vec::new();
     while !ids.is_empty() {
-        let (before, mut refused) = (ids.len(), None);
+        let (before, mut last_error) = (ids.len(), None);
         ids.retain(|id| {
             // Already deleted together with another object.
             if document.find(id).is_none() {
                 return false;
             }
             match document.delete(id) {
-                Ok(gone) => beside.extend(gone),
-                Err(message) => refused = Some(message),
+                Ok(removed) => dependents.extend(removed),
+                Err(message) => last_error = Some(message),
             }
-            refused.is_some() && document.find(id).is_some()
+            last_error.is_some() && document.find(id).is_some()
         });
-        if let Some(message) = refused.filter(|_| ids.len() == before) {
+        if let Some(message) = last_error.filter(|_| ids.len() == before) {
             return Err(Failure::new(CrmExit::CONFIG, message));
         }
     }
-    Ok(beside)
+    Ok(dependents)
 }
 
 /// Applies an edit immediately, without safety checks. Returns whether anything changed.

@@ -44,46 +44,49 @@ pub enum RequestedAttribute<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConflictingAttribute {
     /// The resource or node that has it.
-    pub(crate) whose: String,
+    pub(crate) owner: String,
     /// The attribute name.
     pub(crate) name: String,
     /// The attribute value.
     pub(crate) value: String,
-    of_node: bool,
+    is_node_attribute: bool,
 }
 
 impl ConflictingAttribute {
     /// Describes the attribute's effect and the command that clears it.
     fn describe(&self) -> String {
         let ConflictingAttribute {
-            whose, name, value, ..
+            owner, name, value, ..
         } = self;
-        let alone = || "unmanaged".to_owned();
-        let (state, end) = match name.as_str() {
-            "target-role" => (value.to_lowercase(), format!("start {whose}")),
-            "maintenance" => (alone(), format!("maintenance {whose} off")),
-            _ => (alone(), format!("manage {whose}")),
+        let unmanaged = || "unmanaged".to_owned();
+        let (state, command) = match name.as_str() {
+            "target-role" => (value.to_lowercase(), format!("start {owner}")),
+            "maintenance" => (unmanaged(), format!("maintenance {owner} off")),
+            _ => (unmanaged(), format!("manage {owner}")),
         };
         format!(
-            "{whose} stays {state} because of its own {name}={value}; to change that, run: crm \
-             resource {end}"
+            "{owner} stays {state} because of its own {name}={value}; to change that, run: crm \
+             resource {command}"
         )
     }
 }
 
 impl fmt::Display for ConflictingAttribute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={} of {}", self.name, self.value, self.whose)
+        write!(f, "{}={} of {}", self.name, self.value, self.owner)
     }
 }
 
 /// Returns the attributes that conflict with the requested one.
-pub fn find_conflicts(root: &Element, asked: RequestedAttribute<'_>) -> Vec<ConflictingAttribute> {
+pub fn find_conflicts(
+    root: &Element,
+    requested: RequestedAttribute<'_>,
+) -> Vec<ConflictingAttribute> {
     let mut found = Vec::new();
-    match asked {
+    match requested {
         RequestedAttribute::Resource { id, name, value } => {
-            let ruling = meta_attribute_owner(root, id).ok();
-            let element = ruling.and_then(|id| object::find_resource_element(root, &id));
+            let owner_id = meta_attribute_owner(root, id).ok();
+            let element = owner_id.and_then(|id| object::find_resource_element(root, &id));
             if let Some((element, _)) = element {
                 collect_resource_conflicts(element, name, value, &mut found);
             }
@@ -92,10 +95,12 @@ pub fn find_conflicts(root: &Element, asked: RequestedAttribute<'_>) -> Vec<Conf
             // Resources running on other nodes are unmanaged for unrelated reasons.
             let facts = facts_of(&Cib::new(root.clone()));
             collect_all_conflicts(root, &mut found);
-            found.retain(|rival| {
-                let places = active_locations(&facts, &rival.whose);
-                let mut names = places.iter().map(|(at, _)| facts.nodes[*at].name.as_str());
-                places.is_empty() || names.any(|name| name.eq_ignore_ascii_case(node))
+            found.retain(|conflict| {
+                let locations = active_locations(&facts, &conflict.owner);
+                let mut names = locations
+                    .iter()
+                    .map(|(at, _)| facts.nodes[*at].name.as_str());
+                locations.is_empty() || names.any(|name| name.eq_ignore_ascii_case(node))
             });
         }
         RequestedAttribute::Cluster => {
@@ -104,10 +109,10 @@ pub fn find_conflicts(root: &Element, asked: RequestedAttribute<'_>) -> Vec<Conf
             for node in nodes.flat_map(Element::children) {
                 let own = object::get_nvpair(node, AttributeSetKind::Params, "maintenance");
                 found.extend(own.map(|value| ConflictingAttribute {
-                    whose: node.get("uname").unwrap_or_default().to_owned(),
+                    owner: node.get("uname").unwrap_or_default().to_owned(),
                     name: "maintenance".to_owned(),
                     value: value.to_owned(),
-                    of_node: true,
+                    is_node_attribute: true,
                 }));
             }
         }
@@ -116,29 +121,31 @@ pub fn find_conflicts(root: &Element, asked: RequestedAttribute<'_>) -> Vec<Conf
 }
 
 /// Describes other attributes that keep the requested change from taking effect.
-fn describe_blockers(cib: &Cib, asked: RequestedAttribute<'_>) -> Vec<String> {
-    let RequestedAttribute::Resource { id, name, value } = asked else {
+fn describe_blockers(cib: &Cib, requested: RequestedAttribute<'_>) -> Vec<String> {
+    let RequestedAttribute::Resource { id, name, value } = requested else {
         return Vec::new();
     };
     let root = cib.root();
-    let mut found = find_conflicts(root, asked);
+    let mut found = find_conflicts(root, requested);
     // Only a permissive change can be blocked.
-    let wanted = match name {
+    let is_permissive = match name {
         "target-role" => Role::parse(value) != Some(Role::Stopped),
         _ => allows_management(name, value),
     };
-    found.retain(|it| wanted && (it.name == name || !allows_management(&it.name, &it.value)));
+    found
+        .retain(|it| is_permissive && (it.name == name || !allows_management(&it.name, &it.value)));
     let mut lines: Vec<String> = found.iter().map(ConflictingAttribute::describe).collect();
-    if name == "target-role" || !wanted {
+    if name == "target-role" || !is_permissive {
         return lines;
     }
     // An ancestor may be unmanaged as a whole; for each attribute, the nearest value applies.
-    let family = self_and_ancestors(root, id);
+    let lineage = self_and_ancestors(root, id);
     for name in MANAGEMENT_ATTRIBUTES {
-        let mut said = family.iter().enumerate();
-        let nearest = said.find_map(|(at, element)| Some((at, own_conflict(element, name)?)));
-        let held = nearest.filter(|(at, it)| *at > 0 && !allows_management(&it.name, &it.value));
-        lines.extend(held.map(|(_, it)| it.describe()));
+        let mut ancestors = lineage.iter().enumerate();
+        let nearest = ancestors.find_map(|(at, element)| Some((at, own_conflict(element, name)?)));
+        let blockers =
+            nearest.filter(|(at, it)| *at > 0 && !allows_management(&it.name, &it.value));
+        lines.extend(blockers.map(|(_, it)| it.describe()));
     }
     if facts_of(cib).options.maintenance_mode {
         let line = "the cluster is in maintenance mode and manages no resources; to change that, run: \
@@ -151,8 +158,8 @@ fn describe_blockers(cib: &Cib, asked: RequestedAttribute<'_>) -> Vec<String> {
 /// Returns a resource (or its clone) and its ancestors, nearest first.
 fn self_and_ancestors<'a>(root: &'a Element, id: &str) -> Vec<&'a Element> {
     let mut found = Vec::new();
-    let ruling = meta_attribute_owner(root, id).unwrap_or_default();
-    let mut next = object::find_resource_element(root, &ruling);
+    let owner_id = meta_attribute_owner(root, id).unwrap_or_default();
+    let mut next = object::find_resource_element(root, &owner_id);
     while let Some((element, parent)) = next {
         found.push(element);
         next = parent.and_then(|parent| object::find_resource_element(root, parent.id()?));
@@ -169,29 +176,29 @@ pub struct SetMetaOutcome {
     pub held: Vec<String>,
 }
 
-/// Sets a meta attribute on resources and removes the conflicting attributes in `gone`.
+/// Sets a meta attribute on resources and removes the conflicting attributes in `to_remove`.
 pub fn set_meta(
     access: &mut dyn Access,
     ids: &[String],
     name: &str,
     value: &str,
-    gone: &[ConflictingAttribute],
+    to_remove: &[ConflictingAttribute],
 ) -> Result<SetMetaOutcome, Failure> {
     let mut after = None;
     let changed = edit(access, |root| {
         let mut each = ids.iter();
         each.try_for_each(|id| put_meta(root, id, name, Some(value)))?;
-        remove_conflicts(root, gone);
+        remove_conflicts(root, to_remove);
         after = Some(Cib::new(root.clone()));
         Ok(())
     })?;
     let all = ids.iter().zip(after.iter().cycle());
-    let held = all.flat_map(|(id, cib)| {
+    let blockers = all.flat_map(|(id, cib)| {
         describe_blockers(cib, RequestedAttribute::Resource { id, name, value })
     });
     Ok(SetMetaOutcome {
         changed,
-        held: held.collect(),
+        held: blockers.collect(),
     })
 }
 
@@ -200,7 +207,7 @@ pub fn set_maintenance(
     access: &mut dyn Access,
     node: &str,
     on: bool,
-    gone: &[ConflictingAttribute],
+    to_remove: &[ConflictingAttribute],
 ) -> Result<bool, Failure> {
     let value = if on { "on" } else { "off" };
     edit(access, |root| {
@@ -211,21 +218,27 @@ pub fn set_maintenance(
             "maintenance",
             Some(value),
         );
-        remove_conflicts(root, gone);
+        remove_conflicts(root, to_remove);
         Ok(())
     })
 }
 
 /// Removes conflicting attributes.
-pub fn remove_conflicts(root: &mut Element, rivals: &[ConflictingAttribute]) {
+pub fn remove_conflicts(root: &mut Element, conflicts: &[ConflictingAttribute]) {
     let none = Default::default();
-    for ConflictingAttribute { whose, name, .. } in rivals.iter().filter(|rival| !rival.of_node) {
-        object::with_resource(root, whose, &mut |element| {
+    for ConflictingAttribute { owner, name, .. } in conflicts
+        .iter()
+        .filter(|conflict| !conflict.is_node_attribute)
+    {
+        object::with_resource(root, owner, &mut |element| {
             object::put_nvpair(element, AttributeSetKind::Meta, name, None, "", &none);
         });
     }
-    for ConflictingAttribute { whose, name, .. } in rivals.iter().filter(|rival| rival.of_node) {
-        put_attribute(root, AttributeSetKind::Params, whose, name, None);
+    for ConflictingAttribute { owner, name, .. } in conflicts
+        .iter()
+        .filter(|conflict| conflict.is_node_attribute)
+    {
+        put_attribute(root, AttributeSetKind::Params, owner, name, None);
     }
 }
 
@@ -275,9 +288,9 @@ fn members(element: &Element) -> impl Iterator<Item = &Element> {
 fn own_conflict(element: &Element, name: &str) -> Option<ConflictingAttribute> {
     let value = object::get_nvpair(element, AttributeSetKind::Meta, name)?;
     Some(ConflictingAttribute {
-        whose: element.id().unwrap_or_default().to_owned(),
+        owner: element.id().unwrap_or_default().to_owned(),
         name: name.to_owned(),
         value: value.to_owned(),
-        of_node: false,
+        is_node_attribute: false,
     })
 }

@@ -21,13 +21,13 @@ pub fn facts_of(cib: &Cib) -> Facts {
 /// The first node on which a resource (or anything inside it) is active.
 pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
     let rsc = facts.rsc_named(id)?;
-    let mut open = vec![rsc];
-    while let Some(rsc) = open.pop() {
+    let mut stack = vec![rsc];
+    while let Some(rsc) = stack.pop() {
         let it = &facts.rscs[rsc];
         if let Some(node) = it.active.first() {
             return Some(facts.nodes[*node].name.to_string());
         }
-        open.extend(&it.children);
+        stack.extend(&it.children);
     }
     None
 }
@@ -91,10 +91,10 @@ pub fn active_locations(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
     let shared = it.id != id && it.xml_id == id && is_recorded_as(facts, rsc, id);
     let instances = if shared || it.clone_facts().is_some() {
         let clone = if shared { facts.top_of(rsc) } else { rsc };
-        let depth_of = |instance: &RscIdx| member_named(facts, *instance, id);
+        let member_of = |instance: &RscIdx| member_named(facts, *instance, id);
         let instances = facts.rscs[clone].children.iter();
         match shared {
-            true => instances.filter_map(depth_of).collect(),
+            true => instances.filter_map(member_of).collect(),
             false => instances.copied().collect(),
         }
     } else {
@@ -151,6 +151,6 @@ fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
 /// Whether the operation history records an instance under this name. Old histories include the
 /// instance number, in which case the name matches the first instance.
 fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
-    let mut known = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
-    known.all(|entry| entry.recorded.id() == id)
+    let mut entries = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
+    entries.all(|entry| entry.recorded.id() == id)
 }

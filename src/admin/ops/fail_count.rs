@@ -120,20 +120,20 @@ impl FailCountSelector {
         let state = states
             .flat_map(Element::children_mut)
             .find(|state| state.id() == Some(id));
-        let known = state
+        let resources = state
             .and_then(|state| state.child_mut("lrm"))
             .and_then(|lrm| lrm.child_mut("lrm_resources"));
-        let meant = |result: &Element| {
+        let is_selected = |result: &Element| {
             result
                 .id()
                 .is_some_and(|id| id.ends_with("_last_failure_0"))
                 && result.get("operation") == Some(name)
                 && result.get("interval") == Some(&ms.to_string())
         };
-        let is_ours = |entry: &&mut Element| entry.id() == Some(&self.rsc);
-        let entries = known.into_iter().flat_map(Element::children_mut);
-        for entry in entries.filter(is_ours) {
-            let failed = entry.children().find(|result| meant(result));
+        let is_selected_resource = |entry: &&mut Element| entry.id() == Some(&self.rsc);
+        let entries = resources.into_iter().flat_map(Element::children_mut);
+        for entry in entries.filter(is_selected_resource) {
+            let failed = entry.children().find(|result| is_selected(result));
             if let Some(call) = failed.and_then(|result| result.get("call-id").map(str::to_owned)) {
                 // Remove by call id, because the same call may also be recorded as the last
                 // operation.

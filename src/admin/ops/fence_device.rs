@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Runs the fence agent for a resource action.
-pub(super) async fn run(place: &AgentEnvironment, call: &Invocation) -> Outcome {
+pub(super) async fn run(environment: &AgentEnvironment, call: &Invocation) -> Outcome {
     let action = match call.task.as_str() {
         "start" | "monitor" => "monitor",
         "validate-all" => "validate-all",
@@ -25,13 +25,13 @@ pub(super) async fn run(place: &AgentEnvironment, call: &Invocation) -> Outcome 
         params: call.params.iter().cloned().collect(),
         provides_unfencing: false,
     };
-    let fences = fencer::agent::FenceAgentEnv {
-        agents: place.fence_agents.clone(),
-        path: place.path(),
-        secrets: place.secrets.clone(),
+    let fence_env = fencer::agent::FenceAgentEnv {
+        agents: environment.fence_agents.clone(),
+        path: environment.path(),
+        secrets: environment.secrets.clone(),
         extra_env: Vec::new(),
     };
-    let (result, text) = fencer::agent::ask(&fences, &device, action, call.timeout_ms).await;
+    let (result, text) = fencer::agent::ask(&fence_env, &device, action, call.timeout_ms).await;
     let failed = |status, reason| Outcome::failed(status, OcfExit::ERROR, reason);
     match result {
         Ok(0) => Outcome::done(OcfExit::OK.0),

@@ -104,11 +104,11 @@ pub fn replacement_for(kind: &str) -> Option<&'static str> {
     if kind.starts_with("fence_") {
         return None;
     }
-    let known = REPLACEMENTS
+    let entry = REPLACEMENTS
         .iter()
-        .find(|(begin, _)| kind.starts_with(begin));
-    Some(known.map_or(
+        .find(|(prefix, _)| kind.starts_with(prefix));
+    Some(entry.map_or(
         "a fence agent for the same hardware: crm ra list stonith",
-        |(_, instead)| instead,
+        |(_, replacement)| replacement,
     ))
 }

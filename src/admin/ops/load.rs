@@ -61,19 +61,19 @@ pub struct LoadInput<'a> {
 pub fn load(
     session: &mut ConfigSession,
     text: &LoadInput<'_>,
-    how: LoadMode,
+    mode: LoadMode,
     live: bool,
 ) -> Result<Vec<String>, Failure> {
     let LoadInput { name, source, .. } = *text;
     let old = session.document.configuration().clone();
-    let mut strangers = Vec::new();
-    match (text.language, how) {
+    let mut non_members = Vec::new();
+    match (text.language, mode) {
         (InputFormat::Xml, LoadMode::Update) => {
             let mut objects = xml_objects(source, name)?;
             let mut changed = session.document.clone();
             if live {
                 let known = changed.nodes();
-                strangers =
+                non_members =
                     names_of(objects.extract_if(.., |object| is_non_member_node(object, &known)));
             }
             changed.put_all(objects, Mode::Update).map_err(|error| {
@@ -83,29 +83,30 @@ pub fn load(
             session.document = changed;
         }
         (InputFormat::Xml, LoadMode::Replace) => {
-            strangers = replace_by_xml(session, source, name, live)?
+            non_members = replace_by_xml(session, source, name, live)?
         }
         (InputFormat::Crm, LoadMode::Update) => {
             add_statements(&mut session.document, source, Mode::Update)?
         }
         (InputFormat::Crm, LoadMode::Replace) => {
-            let wrong = |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
-            let objects = parse_statements(source).map_err(wrong)?;
+            let syntax_failure =
+                |error: SyntaxError| Failure::syntax(error, source, CrmExit::CONFIG);
+            let objects = parse_statements(source).map_err(syntax_failure)?;
             let mut changed = session.document.clone();
-            changed.replace_all(objects).map_err(wrong)?;
+            changed.replace_all(objects).map_err(syntax_failure)?;
             keep_nodes(&mut changed, &session.document);
             session.document = changed;
         }
     }
     let mut notes = Vec::new();
-    if !strangers.is_empty() {
-        let strangers = strangers.join(", ");
+    if !non_members.is_empty() {
+        let non_members = non_members.join(", ");
         notes.push(format!(
             "{name} refers to nodes that are not in this cluster; their entries were left out: \
-             {strangers}"
+             {non_members}"
         ));
     }
-    if how == LoadMode::Replace {
+    if mode == LoadMode::Replace {
         notes.extend(keep_agent_state(session, &old));
         let removed =
             safeguards::removed_safeguards(&old, session.document.configuration(), clock::wall_s());
@@ -154,14 +155,14 @@ fn replace_by_xml(
         Failure::new(CrmExit::CONFIG, why).cure(secret::CURE)
     })?;
     let mut changed = Document::new(configuration);
-    let mut strangers = Vec::new();
+    let mut non_members = Vec::new();
     if live {
-        strangers = keep_cluster_members(&mut changed, &session.document);
+        non_members = keep_cluster_members(&mut changed, &session.document);
     } else if changed.nodes().is_empty() {
         keep_nodes(&mut changed, &session.document);
     }
     session.document = changed;
-    Ok(strangers)
+    Ok(non_members)
 }
 
 /// Keeps the nodes that the input does not mention: nodes belong to the cluster, not to the file.
@@ -184,20 +185,24 @@ fn keep_cluster_members(changed: &mut Document, old: &Document) -> Vec<String> {
     let mut configuration = changed.configuration().clone();
     let new = configuration.child("nodes").cloned();
     let is_remote = |node: &Element| node.get("type") == Some("remote");
-    let fits = nodes_of(old).filter(|node| !is_remote(node)).all(|node| {
+    let has_all_members = nodes_of(old).filter(|node| !is_remote(node)).all(|node| {
         let id = node.id().unwrap_or_default();
         let name = node.get("uname").unwrap_or(id);
         members::left_out(new.as_ref(), id, name).is_none()
     });
-    let Some(now) = old.configuration().child("nodes").filter(|_| !fits) else {
+    let Some(now) = old
+        .configuration()
+        .child("nodes")
+        .filter(|_| !has_all_members)
+    else {
         return Vec::new();
     };
     let before = changed.nodes();
     *configuration.child_or_new("nodes") = members::kept(now, new.as_ref());
     *changed = Document::new(configuration);
     let after = changed.nodes();
-    let gone = |name: &String| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name));
-    before.into_iter().filter(gone).collect()
+    let is_dropped = |name: &String| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name));
+    before.into_iter().filter(is_dropped).collect()
 }
 
 fn nodes_of(document: &Document) -> impl Iterator<Item = &Element> {
@@ -244,8 +249,8 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             Element::new("configuration").with_child(root)
         }
         tag => match ObjectSection::of_tag(tag) {
-            Some(place) => Element::new("configuration")
-                .with_child(Element::new(place.section()).with_child(root)),
+            Some(object_section) => Element::new("configuration")
+                .with_child(Element::new(object_section.section()).with_child(root)),
             None => {
                 return Err(Failure::new(
                     CrmExit::DATA,
@@ -273,14 +278,13 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             continue;
         }
         for element in section.children() {
-            let place = match section.tag() {
+            let object_section = match section.tag() {
                 "rsc_defaults" => Some(ObjectSection::RscDefaults),
                 "op_defaults" => Some(ObjectSection::OpDefaults),
-                _ => {
-                    ObjectSection::of_tag(element.tag()).filter(|place| section.is(place.section()))
-                }
+                _ => ObjectSection::of_tag(element.tag())
+                    .filter(|object_section| section.is(object_section.section())),
             };
-            let Some(place) = place else {
+            let Some(object_section) = object_section else {
                 return Err(Failure::new(
                     CrmExit::CONFIG,
                     format!(
@@ -294,10 +298,10 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             };
             let mut element = element.clone();
             // Schemas before 2.0 used this type for members.
-            if place == ObjectSection::Node && element.get("type") == Some("normal") {
+            if object_section == ObjectSection::Node && element.get("type") == Some("normal") {
                 element.unset("type");
             }
-            found.push(Object::of(place, element));
+            found.push(Object::of(object_section, element));
         }
     }
     Ok(found)

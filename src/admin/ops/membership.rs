@@ -80,11 +80,11 @@ impl MembershipView {
                 .iter()
                 .filter(|member| !self.is_local(member))
         };
-        let mut here = others()
+        let mut reachable = others()
             .filter(|member| self.is_in_partition(member))
             .peekable();
-        match here.peek() {
-            Some(_) => here.all(|member| self.is_linked(member, number)),
+        match reachable.peek() {
+            Some(_) => reachable.all(|member| self.is_linked(member, number)),
             None => others().next().is_none(),
         }
     }
@@ -92,8 +92,8 @@ impl MembershipView {
     /// Returns the total votes and the votes in this partition.
     pub fn votes(&self) -> (usize, usize) {
         let voters = self.members().iter().filter(|member| member.role.votes());
-        let here = voters.clone().filter(|member| self.is_in_partition(member));
-        (voters.count(), here.count())
+        let reachable = voters.clone().filter(|member| self.is_in_partition(member));
+        (voters.count(), reachable.count())
     }
 
     /// Returns the ring id, made of the leader and the term. It changes whenever the membership

@@ -45,7 +45,7 @@ pub struct MoveOutcome {
 pub fn relocate(
     access: &mut dyn Access,
     id: &str,
-    aim: &MoveRequest,
+    request: &MoveRequest,
     force: bool,
 ) -> Result<MoveOutcome, Failure> {
     let cib = access.cib()?;
@@ -55,8 +55,8 @@ pub fn relocate(
     let cloned = matches!(element.tag(), "clone" | "master" | "bundle");
     let facts = facts_of(&cib);
     let current = running_on(&facts, id);
-    let (prefer, node) = match (&aim.node, &current) {
-        (Some(node), _) => (aim.prefer, node.clone()),
+    let (prefer, node) = match (&request.node, &current) {
+        (Some(node), _) => (request.prefer, node.clone()),
         (None, Some(node)) if !cloned => (false, node.clone()),
         (None, Some(_)) => {
             return Err(
@@ -77,14 +77,14 @@ pub fn relocate(
                 .cure("name another node, or use --force to keep it there"),
         );
     }
-    let changed = add_move_constraint(access, id, &node, prefer, aim.until.as_deref())?;
-    let waits = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {
+    let changed = add_move_constraint(access, id, &node, prefer, request.until.as_deref())?;
+    let pending_note = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {
         format!(
             "{node} {state}: {id} will move there when the node is available, unless you run crm \
              resource clear {id} first"
         )
     });
-    let until = aim
+    let until = request
         .until
         .as_ref()
         .map(|until| format!("{until}, or until "));
@@ -92,7 +92,7 @@ pub fn relocate(
     let banned = || format!("{id} is banned from {node} until {until}crm resource clear {id}");
     Ok(MoveOutcome {
         changed,
-        waits,
+        waits: pending_note,
         banned: (!prefer).then(banned),
     })
 }
@@ -158,8 +158,8 @@ pub fn clear(access: &mut dyn Access, id: &str, node: Option<&str>) -> Result<bo
 
 /// Returns the default expiry time of a move (`move-lifetime`); `None` if moves are permanent.
 pub fn default_expiry(root: &Element) -> Option<String> {
-    let usual = options::span_ms(&Cib::new(root.clone()), "move-lifetime") / 1000;
-    (usual > 0).then(|| expiry_after(usual))
+    let lifetime_s = options::span_ms(&Cib::new(root.clone()), "move-lifetime") / 1000;
+    (lifetime_s > 0).then(|| expiry_after(lifetime_s))
 }
 
 /// Builds the constraint that `crm_resource --move` and `--ban` create.
@@ -209,17 +209,17 @@ pub fn is_move_constraint(constraint: &Element, rsc: &str, node: Option<&str>) -
     let Some(id) = constraint.id() else {
         return false;
     };
-    let ours = constraint.is("rsc_location")
+    let is_for_resource = constraint.is("rsc_location")
         && (id == format!("cli-prefer-{rsc}")
             || id == format!("cli-standby-{rsc}")
             || id.strip_prefix(&format!("cli-ban-{rsc}-on-")).is_some());
-    let about = |node: &str| {
+    let refers_to = |node: &str| {
         constraint.get("node") == Some(node)
             || constraint.descendants().any(|part| {
                 part.get("attribute") == Some("#uname") && part.get("value") == Some(node)
             })
     };
-    ours && node.is_none_or(about)
+    is_for_resource && node.is_none_or(refers_to)
 }
 
 /// Returns the time `seconds` from now, formatted for a constraint.

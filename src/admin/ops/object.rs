@@ -66,17 +66,17 @@ pub fn get_nvpair<'a>(owner: &'a Element, set: AttributeSetKind, name: &str) -> 
 }
 
 /// Modifies the resource with this id in place.
-pub fn with_resource(root: &mut Element, id: &str, work: &mut dyn FnMut(&mut Element)) -> bool {
-    fn below(parent: &mut Element, id: &str, work: &mut dyn FnMut(&mut Element)) -> bool {
+pub fn with_resource(root: &mut Element, id: &str, modify: &mut dyn FnMut(&mut Element)) -> bool {
+    fn below(parent: &mut Element, id: &str, modify: &mut dyn FnMut(&mut Element)) -> bool {
         for child in parent
             .children_mut()
             .filter(|child| is_resource(child.tag()))
         {
             if child.id() == Some(id) {
-                work(child);
+                modify(child);
                 return true;
             }
-            if child.children().any(|inner| is_resource(inner.tag())) && below(child, id, work) {
+            if child.children().any(|inner| is_resource(inner.tag())) && below(child, id, modify) {
                 return true;
             }
         }
@@ -88,7 +88,7 @@ pub fn with_resource(root: &mut Element, id: &str, work: &mut dyn FnMut(&mut Ele
     else {
         return false;
     };
-    below(resources, id, work)
+    below(resources, id, modify)
 }
 
 /// Sets or removes an nvpair.
@@ -100,29 +100,32 @@ pub(crate) fn put_nvpair(
     prefix: &str,
     used: &BTreeSet<String>,
 ) {
-    let holds = |child: &Element| {
+    let is_plain_set = |child: &Element| {
         child.is(set.tag()) && child.child("rule").is_none() && !child.has("id-ref")
     };
     let Some(value) = value else {
-        for found in owner.children_mut().filter(|child| holds(child)) {
+        for found in owner.children_mut().filter(|child| is_plain_set(child)) {
             found.retain_children(|pair| pair.get("name") != Some(name));
         }
-        owner.retain_children(|child| !holds(child) || child.has_children());
+        owner.retain_children(|child| !is_plain_set(child) || child.has_children());
         return;
     };
-    let held = owner
+    let pairs = owner
         .children_mut()
-        .filter(|child| holds(child))
+        .filter(|child| is_plain_set(child))
         .flat_map(Element::children_mut);
-    if let Some(pair) = held.into_iter().find(|pair| pair.get("name") == Some(name)) {
+    if let Some(pair) = pairs
+        .into_iter()
+        .find(|pair| pair.get("name") == Some(name))
+    {
         pair.set("value", value);
         return;
     }
-    if !owner.children().any(holds) {
+    if !owner.children().any(is_plain_set) {
         let id = unused_id(format!("{prefix}-{}", set.tag()), used);
         owner.push(Element::new(set.tag()).with("id", id));
     }
-    if let Some(found) = owner.children_mut().find(|child| holds(child)) {
+    if let Some(found) = owner.children_mut().find(|child| is_plain_set(child)) {
         let id = unused_id(format!("{}-{name}", found.id().unwrap_or(prefix)), used);
         found.push(
             Element::new("nvpair")
@@ -133,12 +136,12 @@ pub(crate) fn put_nvpair(
     }
 }
 
-fn unused_id(wanted: String, used: &BTreeSet<String>) -> String {
-    let wanted = id_of(&wanted);
-    let mut id = wanted.clone();
+fn unused_id(preferred: String, used: &BTreeSet<String>) -> String {
+    let preferred = id_of(&preferred);
+    let mut id = preferred.clone();
     let mut number = 0;
     while used.contains(&id) {
-        id = format!("{wanted}-{number}");
+        id = format!("{preferred}-{number}");
         number += 1;
     }
     id
@@ -164,14 +167,14 @@ pub fn find_node_element<'a>(root: &'a Element, name: &str) -> Option<&'a Elemen
 }
 
 /// Modifies a node entry in place.
-pub(crate) fn with_node(root: &mut Element, name: &str, work: impl FnOnce(&mut Element)) {
+pub(crate) fn with_node(root: &mut Element, name: &str, modify: impl FnOnce(&mut Element)) {
     let nodes = root.child_or_new("configuration").child_or_new("nodes");
     let found = nodes.children_mut().find(|node| {
         node.get("uname")
             .is_some_and(|known| known.eq_ignore_ascii_case(name))
     });
     if let Some(node) = found {
-        work(node);
+        modify(node);
     }
 }
 

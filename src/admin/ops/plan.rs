@@ -23,7 +23,7 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
         .filter(|action| action.kind != ActionKind::Pseudo)
         .count();
     let facts = &outcome.facts;
-    let mut told: Vec<String> = facts
+    let mut lines: Vec<String> = facts
         .rscs
         .iter()
         .filter_map(|rsc| {
@@ -32,17 +32,17 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
             Some(format!("{} of {} on {node}", pending.task, rsc.id))
         })
         .collect();
-    if actions == 0 && told.is_empty() {
+    if actions == 0 && lines.is_empty() {
         return None;
     }
-    if told.is_empty() {
-        told = summary(&outcome);
+    if lines.is_empty() {
+        lines = summary(&outcome);
     }
-    if told.is_empty() {
+    if lines.is_empty() {
         let s = if actions == 1 { "" } else { "s" };
         return Some(format!("{actions} action{s}"));
     }
-    Some(told.join(", "))
+    Some(lines.join(", "))
 }
 
 /// Returns the transition summary lines with whitespace collapsed.

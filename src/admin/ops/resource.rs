@@ -76,15 +76,15 @@ pub(crate) fn put_meta(
     Ok(())
 }
 
-fn remove_member_overrides(element: &mut Element, name: &str, asked: &str) {
+fn remove_member_overrides(element: &mut Element, name: &str, requested: &str) {
     // A clone and its child are treated as one resource, whichever is named.
-    let one = !element.is("group");
+    let is_clone = !element.is("group");
     for member in element
         .children_mut()
         .filter(|child| object::is_resource(child.tag()))
     {
         let own = object::get_nvpair(member, AttributeSetKind::Meta, name);
-        if own.is_some_and(|own| one || is_more_permissive(name, own, asked)) {
+        if own.is_some_and(|own| is_clone || is_more_permissive(name, own, requested)) {
             object::put_nvpair(
                 member,
                 AttributeSetKind::Meta,
@@ -94,23 +94,23 @@ fn remove_member_overrides(element: &mut Element, name: &str, asked: &str) {
                 &Default::default(),
             );
         }
-        remove_member_overrides(member, name, asked);
+        remove_member_overrides(member, name, requested);
     }
 }
 
 /// Whether a member's own value is more restrictive than the value requested for its parent.
-pub(crate) fn is_more_restrictive(name: &str, own: &str, asked: &str) -> bool {
+pub(crate) fn is_more_restrictive(name: &str, own: &str, requested: &str) -> bool {
     match name {
-        "target-role" => target_role_rank(own) < target_role_rank(asked),
-        _ => !allows_management(name, own) && allows_management(name, asked),
+        "target-role" => target_role_rank(own) < target_role_rank(requested),
+        _ => !allows_management(name, own) && allows_management(name, requested),
     }
 }
 
 /// Whether a member's own value is more permissive, so that the group as a whole would not follow
 /// the request.
-fn is_more_permissive(name: &str, own: &str, asked: &str) -> bool {
+fn is_more_permissive(name: &str, own: &str, requested: &str) -> bool {
     match name {
-        "target-role" | "is-managed" | "maintenance" => is_more_restrictive(name, asked, own),
+        "target-role" | "is-managed" | "maintenance" => is_more_restrictive(name, requested, own),
         _ => true,
     }
 }
@@ -158,12 +158,12 @@ fn offline_cleanup_commands(
 ) -> Vec<Command> {
     let mut states = NodeState::all(cib);
     states.retain(|state| node.is_none_or(|node| state.name == node));
-    let places = states
+    let identities = states
         .iter()
         .map(|state| NodeIdentity::new(&state.id, state.name.as_str()));
-    let cleaned = places.flat_map(|place| {
-        let known = cleanup::to_forget(cib, &place.id, id, refresh).into_iter();
-        known.map(move |rsc| record::cleaned(&place, &rsc))
+    let cleaned = identities.flat_map(|identity| {
+        let resources = cleanup::to_forget(cib, &identity.id, id, refresh).into_iter();
+        resources.map(move |rsc| record::cleaned(&identity, &rsc))
     });
     flatten_transactions(cleaned.collect())
 }
@@ -207,8 +207,8 @@ pub fn inject_failure(access: &mut dyn Access, id: &str, node: &str) -> Result<(
         shutdown_lock: None,
         ignore_failure: false,
     };
-    let place = NodeIdentity::new(&node.id, node.name.clone());
-    let command = record::result(&place, &execution, FailCountOffsets::of(&cib));
+    let identity = NodeIdentity::new(&node.id, node.name.clone());
+    let command = record::result(&identity, &execution, FailCountOffsets::of(&cib));
     access.write(command).map(drop)
 }
 
@@ -268,12 +268,12 @@ pub fn clean_up(
             changed,
         });
     }
-    let answer = access.ask(AdminRequest::Cleanup {
+    let response = access.ask(AdminRequest::Cleanup {
         rsc: id.map(str::to_owned),
         node: node.map(str::to_owned),
         refresh,
     })?;
-    let text = match answer {
+    let text = match response {
         AdminResponse::Text(text) => Some(text.to_string()),
         _ => None,
     };
@@ -311,8 +311,8 @@ pub fn clean_up_operation(
     states.retain(|state| node.is_none_or(|node| state.name.as_str().eq_ignore_ascii_case(node)));
     let (mut commands, mut lines) = (Vec::new(), Vec::new());
     for state in &states {
-        let place = NodeIdentity::new(&state.id, state.name.as_str());
-        for rsc in cleanup::to_forget(&cib, &place.id, id, false) {
+        let identity = NodeIdentity::new(&state.id, state.name.as_str());
+        for rsc in cleanup::to_forget(&cib, &identity.id, id, false) {
             let op = OpKey::new(rsc.clone(), operation, interval_ms);
             let names = [
                 attribute::fail_count_name(&op),
@@ -320,13 +320,13 @@ pub fn clean_up_operation(
             ];
             if names
                 .iter()
-                .all(|name| attribute::get(&cib, &place.id, name).is_none())
+                .all(|name| attribute::get(&cib, &identity.id, name).is_none())
             {
                 continue;
             }
-            commands.push(record::forgotten(&place, &rsc));
+            commands.push(record::forgotten(&identity, &rsc));
             commands.push(attribute::clear_failures(
-                &place,
+                &identity,
                 &rsc,
                 Some((&op.task, interval_ms)),
             ));

@@ -25,13 +25,13 @@ use super::{
 pub fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
     require_live(access)?;
     let before = SavedTargetRoles::record(access.cib()?.root(), ids)?;
-    let borrowed = DeferredTermination::begin();
+    let deferral = DeferredTermination::begin();
     let stopped = before
         .stop(access)
         .and_then(|()| wait_until_stopped(access, ids));
     // Restore the target roles even if the stop failed.
     let edited = before.restore(access);
-    drop(borrowed);
+    drop(deferral);
     stopped
         .and(edited)
         .and_then(|()| wait_until_started(access, ids))
@@ -82,10 +82,10 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     };
     let ids = [top];
     let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
-    let borrowed = DeferredTermination::begin();
+    let deferral = DeferredTermination::begin();
     let stopped = set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", has_left));
     let lifted = set_ban(access, false);
-    drop(borrowed);
+    drop(deferral);
     // With more nodes than instances, the instance may have started on another node, so compare the
     // number of instances.
     let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
@@ -163,28 +163,32 @@ fn wait_until_started(access: &mut dyn Access, ids: &[String]) -> Result<(), Fai
     })
 }
 
-/// Waits until `wanted` holds for all resources. Fails early if the cluster becomes idle first.
+/// Waits until `condition` holds for all resources. Fails early if the cluster becomes idle first.
 fn wait_until(
     access: &mut dyn Access,
     ids: &[String],
     what: &str,
-    wanted: impl Fn(&Facts, &str) -> bool,
+    condition: impl Fn(&Facts, &str) -> bool,
 ) -> Result<(), Failure> {
-    let end = clock::Mono::now().plus(WAIT_TIMEOUT_MS);
+    let deadline = clock::Mono::now().plus(WAIT_TIMEOUT_MS);
     let mut waiting = InterruptibleWait::begin();
-    let mut quiet = 0;
+    let mut idle_polls = 0;
     loop {
         let cib = access.cib()?;
         let facts = facts_of(&cib);
         // A pending action has not completed yet.
-        let busy = |id: &&String| !wanted(&facts, id) || is_in_progress(&facts, id);
+        let busy = |id: &&String| !condition(&facts, id) || is_in_progress(&facts, id);
         let Some(busy) = ids.iter().find(busy) else {
             return Ok(());
         };
-        quiet = if plan::is_settled(&cib) { quiet + 1 } else { 0 };
-        let why = if quiet >= MAX_IDLE_POLLS {
+        idle_polls = if plan::is_settled(&cib) {
+            idle_polls + 1
+        } else {
+            0
+        };
+        let why = if idle_polls >= MAX_IDLE_POLLS {
             "the cluster is idle"
-        } else if clock::Mono::now() >= end {
+        } else if clock::Mono::now() >= deadline {
             "timed out after 10 minutes"
         } else {
             waiting.show_progress(&format!("{what} of {busy}"));
@@ -192,7 +196,7 @@ fn wait_until(
             continue;
         };
         let text = format!("failed to {what} {busy:?}: {why}");
-        let exit = if quiet >= MAX_IDLE_POLLS {
+        let exit = if idle_polls >= MAX_IDLE_POLLS {
             CrmExit::ERROR
         } else {
             CrmExit::TIMEOUT

@@ -95,42 +95,47 @@ impl AgentRunResult {
 
 /// Runs the agent and waits for it to exit.
 pub fn run(
-    subject: AgentTarget,
+    target: AgentTarget,
     task: AgentTask,
     timeout_ms: Option<u64>,
 ) -> Result<AgentRunResult, Failure> {
     let timeout_ms = timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS);
     let call = Invocation {
-        agent: subject.agent.clone(),
-        rsc: RscId::from(subject.rsc.as_deref().unwrap_or("test")),
+        agent: target.agent.clone(),
+        rsc: RscId::from(target.rsc.as_deref().unwrap_or("test")),
         task: task.action().into(),
-        params: subject.params.clone(),
+        params: target.params.clone(),
         timeout_ms,
         kill_process_only: false,
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let place = agents::agent_search_paths();
+    let search_paths = agents::agent_search_paths();
     let outcome = runtime.block_on(async {
         let limit = Duration::from_millis(timeout_ms);
         let stop = std::future::pending();
         let run = async {
             match call.agent.is_fencing() {
-                true => (fence_device::run(&place, &call).await, RunOutput::default()),
-                false => executor::driver::run_and_hear(&place, call, None, None, stop).await,
+                true => (
+                    fence_device::run(&search_paths, &call).await,
+                    RunOutput::default(),
+                ),
+                false => {
+                    executor::driver::run_and_hear(&search_paths, call, None, None, stop).await
+                }
             }
         };
         // The agent's own timeout fires first; this one covers an agent that cannot be killed.
         tokio::time::timeout(limit + Duration::from_secs(5), run).await
     });
-    let (outcome, heard) = outcome
-        .map_err(|_| Failure::new(CrmExit::TIMEOUT, format!("{} timed out", subject.agent)))?;
+    let (outcome, output) = outcome
+        .map_err(|_| Failure::new(CrmExit::TIMEOUT, format!("{} timed out", target.agent)))?;
     Ok(AgentRunResult {
-        subject,
+        subject: target,
         task,
         outcome,
-        heard,
+        heard: output,
     })
 }
 
@@ -167,12 +172,12 @@ impl AgentTarget {
             reject_running_clone(access, &facts, id)?;
         }
         let it = &facts.rscs[leaf];
-        let mut words = vec![it.agent.class.to_string()];
-        words.extend(it.agent.provider.as_ref().map(ToString::to_string));
-        words.push(it.agent.kind.to_string());
-        let words = words.join(":");
-        let agent = words.parse().map_err(|_| {
-            Failure::new(CrmExit::NO_SUCH, format!("{id}: agent '{words}' not found"))
+        let mut parts = vec![it.agent.class.to_string()];
+        parts.extend(it.agent.provider.as_ref().map(ToString::to_string));
+        parts.push(it.agent.kind.to_string());
+        let parts = parts.join(":");
+        let agent = parts.parse().map_err(|_| {
+            Failure::new(CrmExit::NO_SUCH, format!("{id}: agent '{parts}' not found"))
         })?;
         let params = facts.params(leaf, None);
         let params = params.iter();
@@ -202,10 +207,10 @@ impl AgentTarget {
         if class == "ocf" && provider.is_none() {
             return Err(unknown());
         }
-        let place = agents::agent_search_paths();
+        let search_paths = agents::agent_search_paths();
         let known = match class {
-            "stonith" => executor::agent::find::find_fence(&place, kind),
-            _ => executor::agent::find::find(&place, &agent),
+            "stonith" => executor::agent::find::find_fence(&search_paths, kind),
+            _ => executor::agent::find::find(&search_paths, &agent),
         };
         known.map_err(|error| unknown().cure(error.to_string()))?;
         Ok(AgentTarget {
@@ -232,14 +237,14 @@ impl AgentTarget {
 fn reject_running_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Result<(), Failure> {
     let cloned = find_resource(facts, id)
         .is_some_and(|rsc| facts.rscs[facts.top_of(rsc)].clone_facts().is_some());
-    let here = local_node(access)?;
+    let local = local_node(access)?;
     let runs = active_locations(facts, id)
         .iter()
-        .any(|(node, _)| facts.nodes[*node].name.as_str() == here);
+        .any(|(node, _)| facts.nodes[*node].name.as_str() == local);
     if cloned && runs {
         return Err(Failure::new(
             CrmExit::UNSAFE,
-            format!("the cluster reports that an instance of {id} is already running on {here}"),
+            format!("the cluster reports that an instance of {id} is already running on {local}"),
         )
         .cure("use --force to override"));
     }

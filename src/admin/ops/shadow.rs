@@ -64,11 +64,11 @@ fn ensure_absent(name: &str, force: bool) -> Result<(), Failure> {
 
 fn store(name: &str, root: &Element) -> Result<(), Failure> {
     let file = shadow_file(OsStr::new(name));
-    if let Some(folder) = file.parent().filter(|folder| !folder.exists()) {
+    if let Some(dir) = file.parent().filter(|dir| !dir.exists()) {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o750)
-            .create(folder)?;
+            .create(dir)?;
     }
     store_file(&file, &write::pretty(root))
 }

@@ -72,12 +72,18 @@ pub fn list(
     data: &Path,
     last: usize,
 ) -> Result<TransitionListing, Failure> {
-    let ask = NodeInputsRequest::List { last: last as u64 };
-    let told = access
-        .live()
-        .then(|| send_request(access, InputsRequest { node: None, ask }));
-    let told = match told {
-        Some(Ok(told)) => told,
+    let query = NodeInputsRequest::List { last: last as u64 };
+    let response = access.live().then(|| {
+        send_request(
+            access,
+            InputsRequest {
+                node: None,
+                ask: query,
+            },
+        )
+    });
+    let response = match response {
+        Some(Ok(response)) => response,
         other => {
             let why = other.and_then(Result::err).map(|failure| failure.message);
             let mut all = list_local(data)?;
@@ -87,7 +93,7 @@ pub fn list(
         }
     };
     let mut all = TransitionListing::default();
-    for node in told {
+    for node in response {
         let name = Some(node.node);
         match node.told {
             NodeInputsResponse::Listed(listed) => {
@@ -123,10 +129,10 @@ impl TransitionListing {
 }
 
 fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
-    let folder = scheduler_inputs::folder(data);
+    let dir = scheduler_inputs::folder(data);
     let names = scheduler_inputs::dated(data).map_err(|error| {
         let failure = Failure::from(error);
-        let text = format!("{}: {failure}", folder.display());
+        let text = format!("{}: {failure}", dir.display());
         Failure::new(failure.exit, text).cure(
             "without a running daemon only root can list transitions; with one, any user who \
                  can read the configuration can",
@@ -151,17 +157,17 @@ fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
 pub fn read(
     access: &mut dyn Access,
     data: &Path,
-    kept: &ArchivedTransition,
+    transition: &ArchivedTransition,
 ) -> Result<SavedInput, Failure> {
-    if kept.own
-        && let Ok(saved) = scheduler_inputs::read(data, kept.name)
+    if transition.own
+        && let Ok(saved) = scheduler_inputs::read(data, transition.name)
     {
         return Ok(saved);
     }
-    match &kept.node {
-        Some(node) => fetch(access, node, kept.name),
-        None => scheduler_inputs::read(data, kept.name)
-            .map_err(|error| unreadable_input_error(kept.name, &error)),
+    match &transition.node {
+        Some(node) => fetch(access, node, transition.name),
+        None => scheduler_inputs::read(data, transition.name)
+            .map_err(|error| unreadable_input_error(transition.name, &error)),
     }
 }
 
@@ -176,8 +182,8 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<Sav
                 offset: packed.len() as u64,
             },
         };
-        let told = send_request(access, request)?.pop().map(|it| it.told);
-        let why = match told {
+        let response = send_request(access, request)?.pop().map(|it| it.told);
+        let why = match response {
             Some(NodeInputsResponse::Piece { of, .. }) if of > MAX_INPUT_BYTES => {
                 format!("input too large ({of} bytes)")
             }

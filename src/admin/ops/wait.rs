@@ -21,16 +21,16 @@ const REPEAT_CHECK_INTERVAL_MS: u64 = 5_000;
 /// Waits until the daemon, which may just have started, responds, and then until the cluster is
 /// idle.
 pub fn until_ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
-    let end = Mono::now().plus(seconds * 1000);
+    let deadline = Mono::now().plus(seconds * 1000);
     let mut waiting = InterruptibleWait::begin();
     loop {
         match access.cib() {
-            Err(failure) if failure.exit == CrmExit::DISCONNECTED && Mono::now() < end => {
+            Err(failure) if failure.exit == CrmExit::DISCONNECTED && Mono::now() < deadline => {
                 waiting.show_progress("the daemon is not responding yet");
                 waiting.pause(POLL_INTERVAL)?;
             }
             Err(failure) => return Err(failure),
-            Ok(_) => return until_idle(access, end.since(Mono::now()).div_ceil(1000)),
+            Ok(_) => return until_idle(access, deadline.since(Mono::now()).div_ceil(1000)),
         }
     }
 }
@@ -43,27 +43,27 @@ pub fn until_idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> 
     if !access.live() {
         return Ok(());
     }
-    let end = Mono::now().plus(seconds * 1000);
-    let mut quiet = 0;
-    let mut doubt = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
+    let deadline = Mono::now().plus(seconds * 1000);
+    let mut idle_polls = 0;
+    let mut next_repeat_check = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
     let mut waiting = InterruptibleWait::begin();
     loop {
         let cib = access.cib()?;
         match describe_remaining_actions(&cib) {
-            None => quiet += 1,
-            Some(left) => {
-                quiet = 0;
-                waiting.show_progress(&left);
-                if Mono::now() >= doubt {
+            None => idle_polls += 1,
+            Some(remaining) => {
+                idle_polls = 0;
+                waiting.show_progress(&remaining);
+                if Mono::now() >= next_repeat_check {
                     ensure_converging(access)?;
-                    doubt = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
+                    next_repeat_check = Mono::now().plus(REPEAT_CHECK_INTERVAL_MS);
                 }
             }
         }
-        if quiet >= 2 {
+        if idle_polls >= 2 {
             return Ok(());
         }
-        if Mono::now().0 >= end.0 {
+        if Mono::now().0 >= deadline.0 {
             return Err(Failure::new(
                 CrmExit::TIMEOUT,
                 format!("the cluster is still busy after {seconds} s"),
@@ -81,11 +81,14 @@ fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
     let Ok(nodes) = cluster::fetch_node_reports(access, HealthReportRequest::default()) else {
         return Ok(());
     };
-    let deeds: Vec<String> = nodes.into_iter().flat_map(|node| node.in_vain).collect();
-    if deeds.is_empty() {
+    let actions: Vec<String> = nodes.into_iter().flat_map(|node| node.in_vain).collect();
+    if actions.is_empty() {
         return Ok(());
     }
-    let text = format!("actions are repeating without effect: {}", deeds.join(", "));
+    let text = format!(
+        "actions are repeating without effect: {}",
+        actions.join(", ")
+    );
     Err(Failure::new(CrmExit::ERROR, text).cure(
         "run crm explain RESOURCE to see why they are scheduled, or crm resource refresh RESOURCE \
          to probe again",
@@ -102,9 +105,9 @@ mod tests {
     };
 
     /// A mock two-node cluster whose second node is DC and repeats these actions without effect.
-    struct Two(Vec<String>);
+    struct TwoNodeCluster(Vec<String>);
 
-    impl Access for Two {
+    impl Access for TwoNodeCluster {
         fn cib(&mut self) -> Result<Cib, Failure> {
             Ok(Cib::empty())
         }
@@ -131,9 +134,9 @@ mod tests {
 
     #[test]
     fn wait_fails_when_actions_repeat_without_effect() {
-        let of = |deeds: &[&str]| {
-            let deeds = deeds.iter().map(ToString::to_string).collect();
-            ensure_converging(&mut Two(deeds))
+        let of = |actions: &[&str]| {
+            let actions = actions.iter().map(ToString::to_string).collect();
+            ensure_converging(&mut TwoNodeCluster(actions))
         };
         assert!(of(&[]).is_ok());
         let failure = of(&["vip_start_0 on n1"]).expect_err("an hour of waiting");

@@ -80,17 +80,17 @@ pub struct RemainingCapacity {
 }
 
 impl From<&DrillResult> for DrillReport {
-    fn from(verdict: &DrillResult) -> Self {
-        let resources = verdict.fates.iter();
-        let capacity = verdict.capacity.iter().cloned();
+    fn from(result: &DrillResult) -> Self {
+        let resources = result.fates.iter();
+        let capacity = result.capacity.iter().cloned();
         Self {
-            failure: verdict.failure.name.clone(),
-            nodes: verdict.failure.nodes.clone(),
-            quorate: verdict.failure.quorate,
-            fenced: verdict.fenced.clone(),
-            survives: verdict.lost_resources().next().is_none(),
+            failure: result.failure.name.clone(),
+            nodes: result.failure.nodes.clone(),
+            quorate: result.failure.quorate,
+            fenced: result.fenced.clone(),
+            survives: result.lost_resources().next().is_none(),
             resources: resources
-                .map(|(rsc, fate)| resource_outcome(verdict, rsc, fate))
+                .map(|(rsc, outcome)| resource_outcome(result, rsc, outcome))
                 .collect(),
             capacity: capacity
                 .map(|(node, what, left, of)| RemainingCapacity {
@@ -104,10 +104,10 @@ impl From<&DrillResult> for DrillReport {
     }
 }
 
-fn resource_outcome(verdict: &DrillResult, rsc: &str, fate: &DrillOutcome) -> ResourceOutcome {
-    let downtime = verdict.interruptions.iter().find(|it| it.rsc == rsc);
-    let wait = verdict.waits.get(rsc);
-    let (keyword, nodes, why) = match fate {
+fn resource_outcome(result: &DrillResult, rsc: &str, outcome: &DrillOutcome) -> ResourceOutcome {
+    let downtime = result.interruptions.iter().find(|it| it.rsc == rsc);
+    let wait = result.waits.get(rsc);
+    let (keyword, nodes, why) = match outcome {
         DrillOutcome::Stays => ("survives", None, None),
         DrillOutcome::Fewer { on, .. } => ("fewer", Some(on), None),
         DrillOutcome::Moves { to, .. } => ("moves", Some(to), None),
@@ -118,9 +118,9 @@ fn resource_outcome(verdict: &DrillResult, rsc: &str, fate: &DrillOutcome) -> Re
     ResourceOutcome {
         resource: rsc.to_owned(),
         verdict: keyword,
-        lost: fate.is_lost(),
+        lost: outcome.is_lost(),
         nodes: nodes.cloned(),
-        text: outcome_text(fate),
+        text: outcome_text(outcome),
         why: why.cloned(),
         expected_ms: downtime.and_then(|it| it.ms),
         all_times_known: downtime.map(|it| it.known),
@@ -199,11 +199,11 @@ fn failures(
                 .or_else(|| node.attributes.get(&special))
                 .map(str::to_owned)
         };
-        let there = facts
+        let site_nodes = facts
             .nodes
             .iter()
             .filter(|node| site_of(node).as_deref() == Some(site));
-        let nodes: Vec<String> = there.map(|node| node.name.to_string()).collect();
+        let nodes: Vec<String> = site_nodes.map(|node| node.name.to_string()).collect();
         if nodes.is_empty() {
             let mut known: Vec<String> = facts.nodes.iter().filter_map(site_of).collect();
             known.sort();

@@ -79,10 +79,10 @@ pub fn list(
 }
 
 /// Resolves arguments to node and resource names, and to the start time of a named transition.
-pub fn resolve_filter(cib: &Cib, words: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
+pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option<i64>), Failure> {
     let known = names_in(cib.root());
     let (mut names, mut from_s) = (Vec::new(), None);
-    for word in words {
+    for word in args {
         if known.contains(word.as_str()) {
             names.push(word.clone());
             // The operations of a group or clone are recorded for its members.
@@ -144,17 +144,17 @@ fn transitions(
     let mut events = Vec::new();
     for name in &all.found {
         // The input may have been overwritten since it was listed.
-        let Ok(kept) = transition_archive::read(access, data, name) else {
+        let Ok(saved) = transition_archive::read(access, data, name) else {
             continue;
         };
-        collect_operations(&kept.cib, operations);
-        let mut report = TransitionReport::new(name, &kept);
+        collect_operations(&saved.cib, operations);
+        let mut report = TransitionReport::new(name, &saved);
         report.summary.retain(|line| include(line));
         let what = match report.summary.as_slice() {
             [] => format!("{} actions", report.actions),
             lines => lines.join(", "),
         };
-        let named = names_in(&kept.cib);
+        let named = names_in(&saved.cib);
         let about = report.summary.iter().flat_map(|line| split_words(line));
         let about = about.filter(|word| named.contains(word));
         events.push(ClusterEventRecord {

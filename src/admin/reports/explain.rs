@@ -24,22 +24,22 @@ pub fn explain_resource(
     only: Option<&str>,
     format: TimeFormat,
 ) -> Result<Vec<ResourceExplanation>, Failure> {
-    let asked = ExplainContext::load_current(access)?;
-    let only = only.map(|name| asked.find_node(name)).transpose()?;
-    let rsc = asked
+    let context = ExplainContext::load_current(access)?;
+    let only = only.map(|name| context.find_node(name)).transpose()?;
+    let rsc = context
         .find_resource(id)
-        .ok_or_else(|| unknown_resource_error(asked.cib.root(), id))?;
-    let output = agent_output::fetch_failure_output(access, &asked, rsc);
+        .ok_or_else(|| unknown_resource_error(context.cib.root(), id))?;
+    let output = agent_output::fetch_failure_output(access, &context, rsc);
     Ok(resource::explain_primitives(
-        &asked, rsc, only, &output, format,
+        &context, rsc, only, &output, format,
     ))
 }
 
 /// Explains a node's state and resources.
 pub fn explain_node(access: &mut dyn Access, name: &str) -> Result<NodeExplanation, Failure> {
-    let asked = ExplainContext::load_current(access)?;
-    let node = asked.find_node(name)?;
-    Ok(node::explain(&asked, node, false).1)
+    let context = ExplainContext::load_current(access)?;
+    let node = context.find_node(name)?;
+    Ok(node::explain(&context, node, false).1)
 }
 
 /// Explains each action of a saved transition.
@@ -63,15 +63,16 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
     if let Some((node, number)) = which.split_once(':')
         && let Some(name) = scheduler_inputs::InputName::parse(number)
     {
-        let kept = transition_archive::fetch(&mut *access::daemon(), node, name)?;
-        return Ok((evaluate(kept), format!("{node}:{name}")));
+        let saved = transition_archive::fetch(&mut *access::daemon(), node, name)?;
+        return Ok((evaluate(saved), format!("{node}:{name}")));
     }
     let Some(name) = scheduler_inputs::meant(data, which) else {
         return Err(Failure::usage(format!("{which:?} is not a transition"))
             .cure("give a number, as crm history lists them, -1 for the one before the newest, NODE:NUMBER for one of another node, or a file"));
     };
-    let kept = scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
-    Ok((evaluate(kept), name.to_string()))
+    let saved =
+        scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
+    Ok((evaluate(saved), name.to_string()))
 }
 
 fn load_file(path: &str) -> Result<(ExplainContext, String), Failure> {
@@ -94,19 +95,19 @@ fn unreadable(
     name: scheduler_inputs::InputName,
     error: scheduler_inputs::Error,
 ) -> Failure {
-    let folder = scheduler_inputs::folder(data);
+    let dir = scheduler_inputs::folder(data);
     let absent = matches!(&error, scheduler_inputs::Error::Io(error) if error.kind() == std::io::ErrorKind::NotFound);
     if !absent {
         let file = scheduler_inputs::file(data, name);
         return Failure::new(CrmExit::NO_INPUT, format!("{}: {error}", file.display()))
             .cure("crm history lists what was saved; it is readable for root");
     }
-    let message = format!("there is no {name} in {}", folder.display());
-    let cure = match scheduler_inputs::list(data).unwrap_or_default().last() {
+    let message = format!("there is no {name} in {}", dir.display());
+    let hint = match scheduler_inputs::list(data).unwrap_or_default().last() {
         Some(last) => format!("the newest is {last}; crm history lists all, those of other nodes as NODE:NUMBER"),
         None => "a transition is saved on the node that was the coordinator then: crm history lists all; or name a file".to_owned(),
     };
-    Failure::new(CrmExit::NO_SUCH, message).cure(cure)
+    Failure::new(CrmExit::NO_SUCH, message).cure(hint)
 }
 
 #[cfg(test)]
@@ -137,9 +138,13 @@ mod tests {
             scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
         std::fs::write(scheduler_inputs::file(data.path(), name), packed)
             .expect("a file is written");
-        let (asked, told) = load_transition(data.path(), "pe-warn-3").expect("it is there");
-        assert_eq!((asked.input.now_s, told.as_str()), (1_000, "pe-warn-3"));
-        assert!(!asked.input.sanitized, "a coordinator leaves nothing out");
+        let (context, loaded_name) =
+            load_transition(data.path(), "pe-warn-3").expect("it is there");
+        assert_eq!(
+            (context.input.now_s, loaded_name.as_str()),
+            (1_000, "pe-warn-3")
+        );
+        assert!(!context.input.sanitized, "a coordinator leaves nothing out");
         let other = missing("3");
         assert!(
             other

@@ -383,8 +383,8 @@ fn problem(problem: problems::ClusterProblem) -> ClusterProblem {
     }
 }
 
-fn move_constraint(wish: &Wish, now_s: i64) -> MoveConstraint {
-    let it = &wish.what;
+fn move_constraint(constraint: &Wish, now_s: i64) -> MoveConstraint {
+    let it = &constraint.what;
     MoveConstraint {
         id: it.id.clone(),
         resource: it.rsc.clone(),
@@ -393,14 +393,16 @@ fn move_constraint(wish: &Wish, now_s: i64) -> MoveConstraint {
         role: it.role.clone(),
         until_s: it.until_s,
         remaining_s: it.until_s.map(|end| (end - now_s).max(0)),
-        by: wish.by.clone(),
-        since_s: wish.since_s,
+        by: constraint.by.clone(),
+        since_s: constraint.since_s,
     }
 }
 
 /// Returns move and ban constraints as JSON values.
-pub fn move_values(wishes: &[Wish], now_s: i64) -> Vec<Value> {
-    let moves = wishes.iter().map(|wish| move_constraint(wish, now_s));
+pub fn move_values(constraints: &[Wish], now_s: i64) -> Vec<Value> {
+    let moves = constraints
+        .iter()
+        .map(|constraint| move_constraint(constraint, now_s));
     moves.map(|it| show::json_fields::to_json(&it)).collect()
 }
 

@@ -4,27 +4,27 @@ use crate::{ops::run_agent::AgentRunResult, terms::ExecStatus};
 
 /// Formats the agent's exit status, or why it could not be run.
 #[doc(hidden)]
-pub fn format_agent_result(ran: &AgentRunResult) -> String {
-    let (agent, command) = (&ran.subject.agent, ran.task.option_name());
-    let who = match &ran.subject.rsc {
+pub fn format_agent_result(run: &AgentRunResult) -> String {
+    let (agent, command) = (&run.subject.agent, run.task.option_name());
+    let subject = match &run.subject.rsc {
         Some(id) => format!("for {id} ({agent})"),
         None => format!("({agent})"),
     };
-    let reason = ran.outcome.reason.as_deref();
-    let also = reason
+    let reason = run.outcome.reason.as_deref();
+    let reason_suffix = reason
         .map(|reason| format!(": {reason}"))
         .unwrap_or_default();
-    let (status, rc) = (ran.outcome.status, ran.outcome.rc);
+    let (status, rc) = (run.outcome.status, run.outcome.rc);
     let mut page = if status == ExecStatus::Done {
         format!(
-            "Operation {command} {who} returned {} ({}{also})",
+            "Operation {command} {subject} returned {} ({}{reason_suffix})",
             rc.0,
             rc.text()
         )
     } else {
-        format!("Operation {command} {who} could not be executed ({status}{also})")
+        format!("Operation {command} {subject} could not be executed ({status}{reason_suffix})")
     };
-    for text in [ran.heard.out(), ran.heard.errors()] {
+    for text in [run.heard.out(), run.heard.errors()] {
         if !text.trim().is_empty() {
             page.push('\n');
             page.push_str(text.trim_end());

@@ -15,9 +15,9 @@ pub fn ban_list(
     facts: &Facts,
     cib: &Element,
     prefix: &str,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<PageEntry> {
-    let lines: Vec<PageEntry> = bans(facts, cib, prefix, wanted)
+    let lines: Vec<PageEntry> = bans(facts, cib, prefix, options)
         .into_iter()
         .map(|(ban, node, _)| {
             let role = if is_promoted(&ban) {
@@ -26,7 +26,7 @@ pub fn ban_list(
                 ""
             };
             let rsc = &facts.rscs[ban.rsc].id;
-            let name = super::node_name(facts, node, wanted);
+            let name = super::node_name(facts, node, options);
             PageEntry::Item(format!(
                 "{}\tprevents {rsc} from running {role}on {name}",
                 ban.id
@@ -41,9 +41,9 @@ pub fn ban_elements(
     facts: &Facts,
     cib: &Element,
     prefix: &str,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<Element> {
-    let elements: Vec<Element> = bans(facts, cib, prefix, wanted)
+    let elements: Vec<Element> = bans(facts, cib, prefix, options)
         .into_iter()
         .map(|(ban, node, score)| {
             let promoted = yes_no(is_promoted(&ban));
@@ -67,7 +67,7 @@ fn bans(
     facts: &Facts,
     cib: &Element,
     prefix: &str,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<(Location, NodeIdx, Score)> {
     let mut found = constraints::read(facts, cib).locations;
     // A rule is listed under its own id.
@@ -79,13 +79,13 @@ fn bans(
             location.id = rule.clone();
         }
     }
-    let asked = found.into_iter().filter(|location| {
+    let selected = found.into_iter().filter(|location| {
         // Node health acts like a location constraint but is not a configured one.
-        let written = !matches!(location.cause, Cause::Health { .. });
-        written && location.id.starts_with(prefix) && wanted.shows_rsc(facts, location.rsc)
+        let is_configured = !matches!(location.cause, Cause::Health { .. });
+        is_configured && location.id.starts_with(prefix) && options.shows_rsc(facts, location.rsc)
     });
     // Pacemaker's output lists bans in reverse order.
-    asked
+    selected
         .rev()
         .flat_map(|location| {
             let nodes = location.nodes.clone().into_iter().rev();

@@ -17,8 +17,8 @@ pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<Pa
         if counts.is_empty() && with_totals {
             lines.push(PageEntry::Item(format!("0/{total}\t({agent}):\tActive")));
         }
-        for (place, count) in counts {
-            let node = facts.node_order.get(place);
+        for (position, count) in counts {
+            let node = facts.node_order.get(position);
             let name = node.map_or("", |node| facts.nodes[*node].name.as_str());
             let of = if with_totals {
                 format!("/{total}")
@@ -53,14 +53,14 @@ fn count_by_node(facts: &Facts, members: &[RscIdx]) -> BTreeMap<usize, usize> {
     for rsc in members {
         let it = &facts.rscs[*rsc];
         for node in &it.active {
-            let there = &facts.nodes[*node];
-            let gone = !there.online && !there.unclean && it.flags.managed;
-            if gone {
+            let node_facts = &facts.nodes[*node];
+            let is_cleanly_offline = !node_facts.online && !node_facts.unclean && it.flags.managed;
+            if is_cleanly_offline {
                 continue;
             }
             // The node list is sorted by name.
-            let place = facts.node_order.iter().position(|other| other == node);
-            *counts.entry(place.unwrap_or(usize::MAX)).or_default() += 1;
+            let position = facts.node_order.iter().position(|other| other == node);
+            *counts.entry(position.unwrap_or(usize::MAX)).or_default() += 1;
         }
     }
     counts

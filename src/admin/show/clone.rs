@@ -17,39 +17,39 @@ use crate::terms::{Role, text::compare_names};
 pub(super) fn clone_entry(
     facts: &Facts,
     rsc: RscIdx,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
-    let mut gathered = CollapsedInstances::default();
+    let mut collapsed = CollapsedInstances::default();
     let mut entries = Vec::new();
     for child in &it.children {
-        if !wanted.shows_rsc(facts, *child) || wanted.runs_only_on_hidden_nodes(facts, *child) {
+        if !options.shows_rsc(facts, *child) || options.runs_only_on_hidden_nodes(facts, *child) {
             continue;
         }
-        let full = needs_own_line(facts, rsc, *child, wanted, &mut gathered);
-        if full || wanted.detail {
-            entries.extend(entry(facts, *child, wanted));
+        let full = needs_own_line(facts, rsc, *child, options, &mut collapsed);
+        if full || options.detail {
+            entries.extend(entry(facts, *child, options));
         }
     }
-    if !wanted.detail {
-        entries.extend(gathered.lines(facts, rsc));
-        if wanted.inactive && !it.flags.unique {
-            entries.extend(stopped_entries(facts, rsc, gathered.count(), wanted));
+    if !options.detail {
+        entries.extend(collapsed.lines(facts, rsc));
+        if options.inactive && !it.flags.unique {
+            entries.extend(stopped_entries(facts, rsc, collapsed.count(), options));
         }
     }
-    if wanted.states {
+    if options.states {
         let states = virtual_server::clone_status_lines(facts, rsc).into_iter();
         entries.extend(states.map(PageEntry::Item));
     }
     let nothing_known =
-        it.allowed.is_empty() && facts.known[rsc].is_empty() && gathered.count() == 0;
-    if entries.is_empty() && !(wanted.inactive && nothing_known) {
+        it.allowed.is_empty() && facts.known[rsc].is_empty() && collapsed.count() == 0;
+    if entries.is_empty() && !(options.inactive && nothing_known) {
         return None;
     }
-    Some(PageEntry::List(title(facts, rsc, wanted), entries))
+    Some(PageEntry::List(title(facts, rsc, options), entries))
 }
 
-fn title(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> String {
+fn title(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> String {
     let it = &facts.rscs[rsc];
     let mut notes = Vec::new();
     if it.flags.promotable {
@@ -77,7 +77,7 @@ fn title(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> String {
     format!(
         "Clone Set: {} [{child}]{}",
         it.id,
-        suffix(facts, rsc, &notes, wanted)
+        suffix(facts, rsc, &notes, options)
     )
 }
 
@@ -119,23 +119,23 @@ pub(super) fn configured_role(facts: &Facts, rsc: RscIdx) -> Option<Role> {
     Role::parse(text)
 }
 
-/// Whether an instance gets its own line; if not, adds its node to `gathered`.
+/// Whether an instance gets its own line; if not, adds its node to `collapsed`.
 fn needs_own_line<'f>(
     facts: &'f Facts,
     clone: RscIdx,
     child: RscIdx,
-    wanted: &DisplayOptions,
-    gathered: &mut CollapsedInstances<'f>,
+    options: &DisplayOptions,
+    collapsed: &mut CollapsedInstances<'f>,
 ) -> bool {
     let it = &facts.rscs[child];
-    let some = is_active(facts, child, false);
+    let any_active = is_active(facts, child, false);
     if facts.rscs[clone].flags.unique {
-        return some || !facts.rscs[clone].flags.removed;
+        return any_active || !facts.rscs[clone].flags.removed;
     }
-    if wanted.pending && it.pending.is_some() {
+    if options.pending && it.pending.is_some() {
         return true;
     }
-    if !some {
+    if !any_active {
         return false;
     }
     let parts = facts.descend(child);
@@ -163,9 +163,9 @@ fn needs_own_line<'f>(
     let role = leaves.iter().map(|leaf| shown_role(facts, *leaf)).max();
     let promoted = role.is_some_and(|role| role > Role::Unpromoted);
     let list = if promoted {
-        &mut gathered.promoted
+        &mut collapsed.promoted
     } else {
-        &mut gathered.started
+        &mut collapsed.started
     };
     list.push(node.name.as_str());
     false
@@ -176,7 +176,7 @@ fn stopped_entries(
     facts: &Facts,
     rsc: RscIdx,
     running: usize,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<PageEntry> {
     let it = &facts.rscs[rsc];
     let max = it.clone_facts().map_or(0, |clone| clone.max as usize);
@@ -190,7 +190,7 @@ fn stopped_entries(
     };
     let disabled = configured_role(facts, rsc) == Some(Role::Stopped);
     let mut by_text: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    let empty = |node: &NodeIdx| !it.active.contains(node) && wanted.shows_node(facts, *node);
+    let empty = |node: &NodeIdx| !it.active.contains(node) && options.shows_node(facts, *node);
     for node in nodes.into_iter().filter(empty) {
         let probe = it
             .children

@@ -32,9 +32,9 @@ impl FencingHistoryView {
 
     /// Returns the history known to the local daemon; empty for a CIB file.
     pub fn of(cluster: Option<&ClusterStatus>) -> Self {
-        let known = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
+        let history = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
         // Ignore a history that a daemon of another version sends in a different format.
-        let records = known.and_then(|known| serde_json::from_value(known.clone()).ok());
+        let records = history.and_then(|history| serde_json::from_value(history.clone()).ok());
         Self::new(records.unwrap_or_default())
     }
 
@@ -59,10 +59,10 @@ impl FencingHistoryView {
         }
     }
 
-    /// Keeps the records that match `wanted`.
+    /// Keeps the records that match `predicate`.
     #[must_use]
-    pub fn only(&self, wanted: impl Fn(&Record) -> bool) -> Self {
-        let records = self.records.iter().filter(|record| wanted(record));
+    pub fn only(&self, predicate: impl Fn(&Record) -> bool) -> Self {
+        let records = self.records.iter().filter(|record| predicate(record));
         Self {
             records: records.cloned().collect(),
             full: self.full,
@@ -72,7 +72,7 @@ impl FencingHistoryView {
     /// Drops failures after which the node was fenced successfully, since they need no attention.
     #[must_use]
     pub fn unmended(&self) -> Self {
-        let mended = |failed: &Record| {
+        let is_superseded = |failed: &Record| {
             self.records.iter().any(|other| {
                 other.state == State::Done
                     && other.target == failed.target
@@ -80,7 +80,7 @@ impl FencingHistoryView {
                     && other.completed_ms > failed.completed_ms
             })
         };
-        self.only(|record| record.state != State::Failed || !mended(record))
+        self.only(|record| record.state != State::Failed || !is_superseded(record))
     }
 
     /// Returns the records in display order.
@@ -89,39 +89,39 @@ impl FencingHistoryView {
     }
 
     /// Builds the `Failed Fencing Actions` section; `None` if it is empty.
-    pub fn failed(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
+    pub fn failed(&self, options: &DisplayOptions) -> Option<PageEntry> {
         let failed = |record: &Record| record.state == State::Failed;
-        self.list("Failed Fencing Actions", wanted, failed)
+        self.list("Failed Fencing Actions", options, failed)
     }
 
     /// Builds the `Pending Fencing Actions` section; `None` if it is empty.
-    pub fn pending(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
-        self.list("Pending Fencing Actions", wanted, is_pending)
+    pub fn pending(&self, options: &DisplayOptions) -> Option<PageEntry> {
+        self.list("Pending Fencing Actions", options, is_pending)
     }
 
     /// Builds the `Fencing History` section, which omits failures; `None` if it is empty.
-    pub fn history(&self, wanted: &DisplayOptions) -> Option<PageEntry> {
+    pub fn history(&self, options: &DisplayOptions) -> Option<PageEntry> {
         let others = |record: &Record| record.state != State::Failed;
-        self.list("Fencing History", wanted, others)
+        self.list("Fencing History", options, others)
     }
 
     fn list(
         &self,
         title: &str,
-        wanted: &DisplayOptions,
+        options: &DisplayOptions,
         which: fn(&Record) -> bool,
     ) -> Option<PageEntry> {
         let lines: Vec<PageEntry> = self
             .records
             .iter()
-            .filter(|record| which(record) && is_selected(wanted, record))
-            .map(|record| PageEntry::Item(self.line(record, wanted)))
+            .filter(|record| which(record) && is_selected(options, record))
+            .map(|record| PageEntry::Item(self.line(record, options)))
             .collect();
         (!lines.is_empty()).then(|| PageEntry::List(title.into(), lines))
     }
 
     /// Formats one operation as a line.
-    pub fn line(&self, record: &Record, wanted: &DisplayOptions) -> String {
+    pub fn line(&self, record: &Record, options: &DisplayOptions) -> String {
         let action = match record.action {
             Action::On => "unfencing",
             Action::Off => "turning off",
@@ -139,7 +139,7 @@ impl FencingHistoryView {
         let time = record
             .completed_ms
             .filter(|_| !is_pending(record))
-            .map(|ms| format_timestamp(ms, wanted.utc_offset_s));
+            .map(|ms| format_timestamp(ms, options.utc_offset_s));
         let later = self.later_success(record).map_or(String::new(), |later| {
             match later.delegate.as_deref() {
                 Some(A_HUMAN) => " (later confirmed manually)".to_owned(),
@@ -150,15 +150,15 @@ impl FencingHistoryView {
             }
         });
         let (client, origin) = (&record.client, &record.origin);
-        if wanted.technical {
+        if options.technical {
             let by = record.delegate.as_ref();
             let by = by.map_or(String::new(), |by| format!("delegate={by}, "));
-            let word = match (self.full, failed) {
+            let label = match (self.full, failed) {
                 (true, _) => "completed",
                 (false, true) => "last-failed",
                 (false, false) => "last-successful",
             };
-            let time = time.map_or(String::new(), |time| format!(", {word}='{time}'"));
+            let time = time.map_or(String::new(), |time| format!(", {label}='{time}'"));
             return format!(
                 "{action} of {target} {state}{reason}: {by}client={client}, origin={origin}{time}{later}"
             );
@@ -194,18 +194,18 @@ impl FencingHistoryView {
     }
 
     /// Returns a `fence_event` element for each operation on a selected node.
-    pub fn events(&self, wanted: &DisplayOptions) -> impl Iterator<Item = Element> {
+    pub fn events(&self, options: &DisplayOptions) -> impl Iterator<Item = Element> {
         let shown = self
             .records
             .iter()
-            .filter(|record| is_selected(wanted, record));
-        let offset = wanted.utc_offset_s;
+            .filter(|record| is_selected(options, record));
+        let offset = options.utc_offset_s;
         shown.map(move |record| event_element(record, offset))
     }
 
     /// Builds the `fence_history` element; `None` if there are no events.
-    pub fn element(&self, wanted: &DisplayOptions) -> Option<Element> {
-        let events: Vec<Element> = self.events(wanted).collect();
+    pub fn element(&self, options: &DisplayOptions) -> Option<Element> {
+        let events: Vec<Element> = self.events(options).collect();
         (!events.is_empty()).then(|| Element::new("fence_history").with_children(events))
     }
 }
@@ -214,18 +214,18 @@ fn is_pending(record: &Record) -> bool {
     matches!(record.state, State::Querying | State::Executing)
 }
 
-fn is_selected(wanted: &DisplayOptions, record: &Record) -> bool {
+fn is_selected(options: &DisplayOptions, record: &Record) -> bool {
     let same = |name: &String| name.eq_ignore_ascii_case(record.target.as_str());
-    wanted
+    options
         .nodes
         .as_ref()
         .is_none_or(|names| names.iter().any(same))
 }
 
 fn event_element(record: &Record, offset_s: i32) -> Element {
-    let open = is_pending(record);
+    let pending = is_pending(record);
     let failed = record.state == State::Failed;
-    let completed = record.completed_ms.filter(|_| !open);
+    let completed = record.completed_ms.filter(|_| !pending);
     Element::new("fence_event")
         .with("action", record.action.as_str())
         .with("target", record.target.as_str())
@@ -234,7 +234,7 @@ fn event_element(record: &Record, offset_s: i32) -> Element {
         .with("status", record.state.as_str())
         .with_some("exit-reason", record.reason.as_deref().filter(|_| failed))
         // Agents that wait for fencing to finish look for this attribute.
-        .with_some("extended-status", open.then_some("pending"))
+        .with_some("extended-status", pending.then_some("pending"))
         .with_some("delegate", record.delegate.as_deref())
         .with_some(
             "completed",
@@ -309,12 +309,12 @@ mod tests {
     // rules/simulation §14.6
     #[test]
     fn reduced_history_shows_latest_operations() {
-        let wanted = DisplayOptions::default();
+        let options = DisplayOptions::default();
         let all = history();
-        assert_eq!(lines(all.failed(&wanted)).len(), 4);
+        assert_eq!(lines(all.failed(&options)).len(), 4);
         let reduced = all.reduced();
         assert_eq!(
-            lines(reduced.failed(&wanted)),
+            lines(reduced.failed(&options)),
             [
                 "Failed Fencing Actions",
                 "reboot of b for tool@n1 last failed (no power) at 2023-11-14 22:13:20.004000Z",
@@ -323,7 +323,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            lines(reduced.pending(&wanted)),
+            lines(reduced.pending(&options)),
             ["Pending Fencing Actions", "reboot of b for tool@n1 pending"]
         );
         let technical = DisplayOptions {
@@ -344,17 +344,17 @@ mod tests {
 
     #[test]
     fn successful_fencing_hides_earlier_failures() {
-        let wanted = DisplayOptions::default();
-        let open = history().unmended();
-        let failed = lines(open.failed(&wanted));
+        let options = DisplayOptions::default();
+        let unresolved = history().unmended();
+        let failed = lines(unresolved.failed(&options));
         assert_eq!(failed.len(), 2, "{failed:?}");
         assert!(failed[1].starts_with("reboot of b"), "{failed:?}");
     }
 
     #[test]
     fn formats_events_as_xml() {
-        let wanted = DisplayOptions::default();
-        let element = history().element(&wanted).expect("there are some");
+        let options = DisplayOptions::default();
+        let element = history().element(&options).expect("there are some");
         let text = crate::xml::write::compact(&element);
         let first = r#"<fence_history><fence_event action="reboot" target="b" client="tool" origin="n1" status="pending" extended-status="pending"/>"#;
         assert!(text.starts_with(first), "{text}");
@@ -365,6 +365,6 @@ mod tests {
             ),
             "{text}"
         );
-        assert!(FencingHistoryView::default().element(&wanted).is_none());
+        assert!(FencingHistoryView::default().element(&options).is_none());
     }
 }

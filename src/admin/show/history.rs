@@ -19,9 +19,9 @@ struct ResourceHistoryRow<'f> {
 /// Returns the online nodes in status section order, each with its resource histories.
 fn histories_by_node<'f>(
     facts: &'f Facts,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<(NodeIdx, Vec<ResourceHistoryRow<'f>>)> {
-    let mut off = facts.timeouts_off.clone();
+    let mut timeouts_off = facts.timeouts_off.clone();
     let states = facts.status();
     let states = states
         .into_iter()
@@ -34,18 +34,18 @@ fn histories_by_node<'f>(
             Some(&*it.id) == id || Some(it.name.as_str()) == name
         })
     });
-    let shown = nodes.filter(|node| facts.nodes[*node].online && wanted.shows_node(facts, *node));
+    let shown = nodes.filter(|node| facts.nodes[*node].online && options.shows_node(facts, *node));
     shown
         .map(|node| {
-            let known = facts.history.iter().filter(|entry| entry.node == node);
-            let known = known.filter_map(|entry| Some((entry, entry.rsc?)));
-            let asked = known.filter(|(_, rsc)| wanted.shows_history_of(facts, *rsc));
-            let lines = asked.map(|(entry, rsc)| {
+            let entries = facts.history.iter().filter(|entry| entry.node == node);
+            let entries = entries.filter_map(|entry| Some((entry, entry.rsc?)));
+            let selected = entries.filter(|(_, rsc)| options.shows_history_of(facts, *rsc));
+            let lines = selected.map(|(entry, rsc)| {
                 let query = FailQuery {
                     effective: true,
                     launched: false,
                 };
-                let failed = facts.fail_count(&mut off, rsc, node, query);
+                let failed = facts.fail_count(&mut timeouts_off, rsc, node, query);
                 ResourceHistoryRow {
                     entry,
                     rsc,
@@ -60,8 +60,8 @@ fn histories_by_node<'f>(
 
 /// Whether an operation is shown. Notifications and probes that found the resource stopped are not.
 fn is_shown_operation(op: &HistoryOp) -> bool {
-    let nothing = op.is_probe() && op.rc == Some(OcfExit::NOT_RUNNING.0);
-    op.task != Verb::Notify && !nothing
+    let found_stopped = op.is_probe() && op.rc == Some(OcfExit::NOT_RUNNING.0);
+    op.task != Verb::Notify && !found_stopped
 }
 
 fn task_name(op: &HistoryOp) -> &str {
@@ -74,17 +74,17 @@ fn task_name(op: &HistoryOp) -> &str {
 
 /// Builds the `Operations` section, or `Migration Summary` with fail counts only; `None` if no node
 /// is shown.
-pub fn operations(facts: &Facts, wanted: &DisplayOptions, operations: bool) -> Option<PageEntry> {
+pub fn operations(facts: &Facts, options: &DisplayOptions, operations: bool) -> Option<PageEntry> {
     let mut lists = Vec::new();
-    let nodes = histories_by_node(facts, wanted);
-    let some = !nodes.is_empty();
+    let nodes = histories_by_node(facts, options);
+    let has_nodes = !nodes.is_empty();
     for (node, lines) in nodes {
         let entries: Vec<PageEntry> = lines
             .iter()
-            .filter_map(|line| rsc_entry(facts, line, wanted, operations))
+            .filter_map(|line| rsc_entry(facts, line, options, operations))
             .collect();
         if !entries.is_empty() {
-            let name = super::node_name(facts, node, wanted);
+            let name = super::node_name(facts, node, options);
             lists.push(PageEntry::List(format!("Node: {name}"), entries));
         }
     }
@@ -93,13 +93,13 @@ pub fn operations(facts: &Facts, wanted: &DisplayOptions, operations: bool) -> O
     } else {
         "Migration Summary"
     };
-    some.then(|| PageEntry::List(title.into(), lists))
+    has_nodes.then(|| PageEntry::List(title.into(), lists))
 }
 
 fn rsc_entry(
     facts: &Facts,
     line: &ResourceHistoryRow<'_>,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
     operations: bool,
 ) -> Option<PageEntry> {
     let it = &facts.rscs[line.rsc];
@@ -113,37 +113,37 @@ fn rsc_entry(
         text.push_str(&format!(" fail-count={}", line.fail_count));
     }
     if line.last_failure_s > 0 {
-        let date = wanted.format_date(line.last_failure_s);
+        let date = options.format_date(line.last_failure_s);
         text.push_str(&format!(" last-failure='{date}'"));
     }
     if !operations {
         return (line.fail_count > 0).then_some(PageEntry::Item(text));
     }
-    let news = line
+    let shown = line
         .entry
         .recorded
         .ops
         .iter()
         .filter(|op| is_shown_operation(op));
-    let ops: Vec<PageEntry> = news
-        .map(|op| PageEntry::Item(op_line(op, wanted)))
+    let ops: Vec<PageEntry> = shown
+        .map(|op| PageEntry::Item(op_line(op, options)))
         .collect();
     (!ops.is_empty()).then_some(PageEntry::List(text, ops))
 }
 
-fn op_line(op: &HistoryOp, wanted: &DisplayOptions) -> String {
+fn op_line(op: &HistoryOp, options: &DisplayOptions) -> String {
     let mut line = format!("({}) {}", op.call_id, task_name(op));
-    if op.interval_ms > 0 || wanted.timing {
+    if op.interval_ms > 0 || options.timing {
         line.push(':');
     }
     if op.interval_ms > 0 {
         line.push_str(&format!(" interval=\"{}ms\"", op.interval_ms));
     }
-    if wanted.timing {
+    if options.timing {
         if let Some(time_s) = op.last_rc_change.filter(|time_s| *time_s > 0) {
             line.push_str(&format!(
                 " last-rc-change=\"{}\"",
-                wanted.format_date(time_s)
+                options.format_date(time_s)
             ));
         }
         for (name, value) in timing_fields(op) {
@@ -161,27 +161,27 @@ fn timing_fields(op: &HistoryOp) -> impl Iterator<Item = (&'static str, &str)> {
 }
 
 /// Builds `node_history`, even if the shown nodes have no history.
-pub fn node_history(facts: &Facts, wanted: &DisplayOptions, operations: bool) -> Option<Element> {
+pub fn node_history(facts: &Facts, options: &DisplayOptions, operations: bool) -> Option<Element> {
     let mut element = Element::new("node_history");
-    let nodes = histories_by_node(facts, wanted);
-    let some = !nodes.is_empty();
+    let nodes = histories_by_node(facts, options);
+    let has_nodes = !nodes.is_empty();
     for (node, lines) in nodes {
         let found: Vec<Element> = lines
             .iter()
-            .filter_map(|line| rsc_element(facts, line, wanted, operations))
+            .filter_map(|line| rsc_element(facts, line, options, operations))
             .collect();
         if !found.is_empty() {
             let name = facts.nodes[node].name.as_str();
             element.push(Element::new("node").with("name", name).with_children(found));
         }
     }
-    some.then_some(element)
+    has_nodes.then_some(element)
 }
 
 fn rsc_element(
     facts: &Facts,
     line: &ResourceHistoryRow<'_>,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
     operations: bool,
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
@@ -195,7 +195,7 @@ fn rsc_element(
         .with("migration-threshold", it.threshold.value().to_string())
         .with_some("fail-count", failed.then(|| line.fail_count.to_string()));
     if line.last_failure_s > 0 {
-        element.set("last-failure", &wanted.format_date(line.last_failure_s));
+        element.set("last-failure", &options.format_date(line.last_failure_s));
     }
     if !operations {
         return failed.then_some(element);
@@ -206,12 +206,12 @@ fn rsc_element(
         .ops
         .iter()
         .filter(|op| is_shown_operation(op))
-        .map(|op| op_element(op, wanted))
+        .map(|op| op_element(op, options))
         .collect();
     (!ops.is_empty()).then(|| element.with_children(ops))
 }
 
-fn op_element(op: &HistoryOp, wanted: &DisplayOptions) -> Element {
+fn op_element(op: &HistoryOp, options: &DisplayOptions) -> Element {
     let rc = OcfExit(op.rc.unwrap_or(-1));
     let interval = (op.interval_ms > 0).then(|| format!("{}ms", op.interval_ms));
     let mut element = Element::new("operation_history")
@@ -220,9 +220,9 @@ fn op_element(op: &HistoryOp, wanted: &DisplayOptions) -> Element {
         .with("rc", rc.0.to_string())
         .with("rc_text", rc.text())
         .with_some("interval", interval);
-    if wanted.timing {
+    if options.timing {
         if let Some(time_s) = op.last_rc_change.filter(|time_s| *time_s > 0) {
-            element.set("last-rc-change", &wanted.format_date(time_s));
+            element.set("last-rc-change", &options.format_date(time_s));
         }
         for (name, value) in timing_fields(op) {
             element.set(name, &format!("{value}ms"));

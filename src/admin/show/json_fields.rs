@@ -102,9 +102,9 @@ fn timestamp_field_name(name: &str) -> String {
     }
 }
 
-fn for_each_object(list: &mut Value, mut work: impl FnMut(&mut Map<String, Value>)) {
+fn for_each_object(list: &mut Value, mut visit: impl FnMut(&mut Map<String, Value>)) {
     let all = list.as_array_mut().into_iter().flatten();
-    all.filter_map(Value::as_object_mut).for_each(&mut work);
+    all.filter_map(Value::as_object_mut).for_each(&mut visit);
 }
 
 fn add_state_names(object: &mut Map<String, Value>) {

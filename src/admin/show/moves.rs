@@ -4,16 +4,16 @@ use super::page::PageEntry;
 use crate::{ops::config_history::Wish, terms::span};
 
 /// Builds the `Temporary Placement` section; `None` if there are no move or ban constraints.
-pub fn move_list(wishes: &[Wish], now_s: i64) -> Option<PageEntry> {
-    let lines: Vec<PageEntry> = wishes
+pub fn move_list(constraints: &[Wish], now_s: i64) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = constraints
         .iter()
-        .map(|wish| PageEntry::Item(format_move(wish, now_s)))
+        .map(|constraint| PageEntry::Item(format_move(constraint, now_s)))
         .collect();
     (!lines.is_empty()).then(|| PageEntry::List("Temporary Placement".into(), lines))
 }
 
-fn format_move(wish: &Wish, now_s: i64) -> String {
-    let it = &wish.what;
+fn format_move(constraint: &Wish, now_s: i64) -> String {
+    let it = &constraint.what;
     let how = if it.ban { "banned from" } else { "moved to" };
     let node = it.node.as_deref().unwrap_or("some nodes");
     let role = it
@@ -21,10 +21,10 @@ fn format_move(wish: &Wish, now_s: i64) -> String {
         .as_ref()
         .map_or_else(String::new, |role| format!(" as {role}"));
     let mut out = format!("{}: {how} {node}{role} ({})", it.rsc, it.id);
-    if let Some(by) = &wish.by {
+    if let Some(by) = &constraint.by {
         out.push_str(&format!(", by {by}"));
     }
-    if let Some(since_s) = wish.since_s {
+    if let Some(since_s) = constraint.since_s {
         out.push_str(&format!(" {} ago", format_seconds(now_s - since_s)));
     }
     out.push_str(&match it.until_s {
@@ -65,8 +65,8 @@ mod tests {
             since_s: Some(1_000),
         };
         let mut page = TextPage::new();
-        let wishes = [it(Some(1_160)), it(Some(1_050)), it(None)];
-        page.entry(0, &move_list(&wishes, 1_060).expect("three"));
+        let constraints = [it(Some(1_160)), it(Some(1_050)), it(None)];
+        page.entry(0, &move_list(&constraints, 1_060).expect("three"));
         assert_eq!(
             page.text(),
             "Temporary Placement:\n\

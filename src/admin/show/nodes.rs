@@ -9,9 +9,9 @@ use crate::policy::{NodeIdx, RscIdx};
 use crate::terms::Score;
 
 /// Builds the `Node List` section; `None` if no node is shown.
-pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
+pub fn node_list(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
     let mut single = Vec::new();
-    let mut gathered: [(&str, Vec<&str>); 5] = [
+    let mut collapsed: [(&str, Vec<&str>); 5] = [
         "Online",
         "OFFLINE",
         "RemoteOnline",
@@ -23,19 +23,19 @@ pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
         .node_order
         .iter()
         .copied()
-        .filter(|node| wanted.shows_node(facts, *node))
+        .filter(|node| options.shows_node(facts, *node))
         .collect();
-    let bare = wanted.by_node && !shown.is_empty();
+    let keep_heading = options.by_node && !shown.is_empty();
     for node in shown {
         let it = &facts.nodes[node];
-        if wanted.by_node {
-            let line = node_line(facts, node, wanted);
-            let below = resources_under_node(facts, node, wanted);
+        if options.by_node {
+            let line = node_line(facts, node, options);
+            let below = resources_under_node(facts, node, options);
             single.extend(below.map(|below| PageEntry::List(line, vec![below])));
             continue;
         }
-        if wanted.detail || has_notable_state(facts, node) {
-            single.push(PageEntry::Item(node_line(facts, node, wanted)));
+        if options.detail || has_notable_state(facts, node) {
+            single.push(PageEntry::Item(node_line(facts, node, options)));
             continue;
         }
         let list = match (facts.node_kind(node), it.online) {
@@ -46,16 +46,16 @@ pub fn node_list(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
             (NodeKind::Guest | NodeKind::Bundle, true) => 4,
             (NodeKind::Guest | NodeKind::Bundle, false) => continue,
         };
-        gathered[list].1.push(it.name.as_str());
+        collapsed[list].1.push(it.name.as_str());
     }
-    let lists = gathered
+    let lists = collapsed
         .into_iter()
         .filter(|(_, names)| !names.is_empty())
         .map(|(title, names)| PageEntry::Item(format!("{title}: {}", bracketed(&names))));
     let entries: Vec<PageEntry> = single.into_iter().chain(lists).collect();
     // As in Pacemaker's output, the heading is printed even if every node is omitted because it
     // runs nothing.
-    (bare || !entries.is_empty()).then(|| PageEntry::List("Node List".into(), entries))
+    (keep_heading || !entries.is_empty()).then(|| PageEntry::List("Node List".into(), entries))
 }
 
 /// A node for coloured output: its name and its state phrases with their CSS classes.
@@ -69,19 +69,19 @@ pub struct StyledNode {
 }
 
 /// Returns the name and styled state of each selected node, for HTML output. (rules/simulation §16)
-pub fn node_words(facts: &Facts, wanted: &DisplayOptions) -> Vec<StyledNode> {
+pub fn node_words(facts: &Facts, options: &DisplayOptions) -> Vec<StyledNode> {
     let shown = facts.node_order.iter().copied();
-    let shown = shown.filter(|node| wanted.shows_node(facts, *node));
+    let shown = shown.filter(|node| options.shows_node(facts, *node));
     shown
         .filter_map(|node| {
-            let below = if wanted.by_node {
-                Some(resources_under_node(facts, node, wanted)?)
+            let below = if options.by_node {
+                Some(resources_under_node(facts, node, options)?)
             } else {
                 None
             };
             Some(StyledNode {
-                name: node_name(facts, node, wanted),
-                words: state_phrases(facts, node, wanted),
+                name: node_name(facts, node, options),
+                words: state_phrases(facts, node, options),
                 below,
             })
         })
@@ -91,7 +91,7 @@ pub fn node_words(facts: &Facts, wanted: &DisplayOptions) -> Vec<StyledNode> {
 fn state_phrases(
     facts: &Facts,
     node: NodeIdx,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<(&'static str, String)> {
     let it = &facts.nodes[node];
     let mut words = vec![if it.online {
@@ -118,11 +118,11 @@ fn state_phrases(
         words.push(("maint", " (in maintenance mode)".into()));
     }
     match health(facts, node) {
-        Health::Good => {}
-        Health::Middling => words.push(("health_yellow", " (health is YELLOW)".into())),
-        Health::Bad => words.push(("health_red", " (health is RED)".into())),
+        Health::Green => {}
+        Health::Yellow => words.push(("health_yellow", " (health is YELLOW)".into())),
+        Health::Red => words.push(("health_red", " (health is RED)".into())),
     }
-    if let Some(version) = feature_set(facts, node).filter(|_| wanted.detail) {
+    if let Some(version) = feature_set(facts, node).filter(|_| options.detail) {
         words.push(("", format!(", feature set {version}")));
     }
     words
@@ -138,26 +138,26 @@ pub(super) fn bracketed(names: &[&str]) -> String {
 fn resources_under_node(
     facts: &Facts,
     node: NodeIdx,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<PageEntry> {
     let running = facts.nodes[node].running.iter().copied();
     let running: Vec<RscIdx> = running
-        .filter(|rsc| wanted.shows_rsc(facts, *rsc))
+        .filter(|rsc| options.shows_rsc(facts, *rsc))
         .collect();
-    let entries: Vec<PageEntry> = if wanted.brief {
+    let entries: Vec<PageEntry> = if options.brief {
         super::brief::lines_under_node(facts, &running)
     } else {
-        let wanted = DisplayOptions {
+        let options = DisplayOptions {
             below_node: true,
-            ..wanted.clone()
+            ..options.clone()
         };
         let entries = running.into_iter();
         entries
-            .filter_map(|rsc| primitive_entry(facts, rsc, &wanted))
+            .filter_map(|rsc| primitive_entry(facts, rsc, &options))
             .collect()
     };
-    let left_out = wanted.brief && entries.is_empty();
-    (!left_out).then(|| PageEntry::List("Resources".into(), entries))
+    let is_omitted = options.brief && entries.is_empty();
+    (!is_omitted).then(|| PageEntry::List("Resources".into(), entries))
 }
 
 fn has_notable_state(facts: &Facts, node: NodeIdx) -> bool {
@@ -167,34 +167,34 @@ fn has_notable_state(facts: &Facts, node: NodeIdx) -> bool {
         || (it.standby_on_fail && it.online)
         || it.standby
         || it.maintenance
-        || health(facts, node) != Health::Good
+        || health(facts, node) != Health::Green
 }
 
 /// Formats `Node a: standby (with active resources)`, with guest hosts and ids only in detail mode.
-pub(super) fn node_line(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> String {
+pub(super) fn node_line(facts: &Facts, node: NodeIdx, options: &DisplayOptions) -> String {
     let kind = match facts.node_kind(node) {
         NodeKind::Cluster => "Node",
         NodeKind::Remote => "RemoteNode",
         NodeKind::Guest | NodeKind::Bundle => "GuestNode",
     };
-    let mut text = format!("{kind} {}: ", node_name(facts, node, wanted));
+    let mut text = format!("{kind} {}: ", node_name(facts, node, options));
     text.push_str(state(facts, node));
     match health(facts, node) {
-        Health::Good => {}
-        Health::Middling => text.push_str(" (health is YELLOW)"),
-        Health::Bad => text.push_str(" (health is RED)"),
+        Health::Green => {}
+        Health::Yellow => text.push_str(" (health is YELLOW)"),
+        Health::Red => text.push_str(" (health is RED)"),
     }
-    if let Some(version) = feature_set(facts, node).filter(|_| wanted.detail) {
+    if let Some(version) = feature_set(facts, node).filter(|_| options.detail) {
         text.push_str(&format!(", feature set {version}"));
     }
     text
 }
 
 /// Formats a node name; detail mode adds a guest's host and the node id.
-pub fn node_name(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> String {
+pub fn node_name(facts: &Facts, node: NodeIdx, options: &DisplayOptions) -> String {
     let it = &facts.nodes[node];
     let mut text = it.name.to_string();
-    if wanted.detail {
+    if options.detail {
         if facts.is_guest(node) {
             let host = facts
                 .host_container(node)
@@ -262,22 +262,22 @@ pub(super) fn state(facts: &Facts, node: NodeIdx) -> &'static str {
 /// A node's health according to its health attributes. (rules/simulation §4.3)
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Health {
-    Good,
-    Middling,
-    Bad,
+    Green,
+    Yellow,
+    Red,
 }
 
 pub(super) fn health(facts: &Facts, node: NodeIdx) -> Health {
     let options = &facts.options;
     if options.health_strategy == HealthStrategy::None {
-        return Health::Good;
+        return Health::Green;
     }
-    let mut found = Health::Good;
+    let mut found = Health::Green;
     for (_, value) in facts.nodes[node].attributes.with_prefix("#health") {
         let score = match value {
-            red if red.eq_ignore_ascii_case("red") => return Health::Bad,
+            red if red.eq_ignore_ascii_case("red") => return Health::Red,
             yellow if yellow.eq_ignore_ascii_case("yellow") => {
-                found = Health::Middling;
+                found = Health::Yellow;
                 continue;
             }
             green if green.eq_ignore_ascii_case("green") => options.health.green,
@@ -287,10 +287,10 @@ pub(super) fn health(facts: &Facts, node: NodeIdx) -> Health {
             },
         };
         if score <= options.health.red {
-            return Health::Bad;
+            return Health::Red;
         }
         if score <= options.health.yellow && options.health.yellow != options.health.green {
-            found = Health::Middling;
+            found = Health::Yellow;
         }
     }
     found

@@ -48,8 +48,8 @@ pub fn recorded_operations(
 
 /// Returns the display name; anonymous clone instances share one.
 fn rsc_name<'f>(facts: &'f Facts, entry: &HistoryEntry<'f>) -> &'f str {
-    let known = entry.rsc.map(|rsc| facts.rscs[rsc].printable_id().as_str());
-    known.unwrap_or_else(|| entry.recorded.id())
+    let printable = entry.rsc.map(|rsc| facts.rscs[rsc].printable_id().as_str());
+    printable.unwrap_or_else(|| entry.recorded.id())
 }
 
 fn status(op: &HistoryOp) -> &'static str {
@@ -84,7 +84,7 @@ fn element(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> Element {
 /// Formats an operation, for example:
 /// `rsc1 (ocf:pacemaker:Dummy): Started: rsc1_start_0 (node=n1, call=4, rc=0, exec=2ms): Done`.
 fn line(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> String {
-    let who = match entry.rsc {
+    let subject = match entry.rsc {
         Some(rsc) => state_line(facts, rsc),
         None => format!("Unknown resource {}", entry.recorded.id()),
     };
@@ -96,5 +96,10 @@ fn line(facts: &Facts, entry: &HistoryEntry<'_>, op: &HistoryOp) -> String {
     notes.extend(last_change_time(op).map(|date| format!("last-rc-change='{date}'")));
     let took = op.element.get("exec-time");
     notes.extend(took.map(|ms| format!("exec={ms}ms")));
-    format!("{who}: {} ({}): {}", op.key(), notes.join(", "), status(op))
+    format!(
+        "{subject}: {} ({}): {}",
+        op.key(),
+        notes.join(", "),
+        status(op)
+    )
 }

@@ -41,15 +41,15 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
             let watchdog_ms: u64 = get("watchdog-ms")
                 .and_then(|ms| ms.parse().ok())
                 .unwrap_or(0);
-            let keeps = get("lets-go") == Some("false") || continues_without_quorum(facts);
+            let keeps_running = get("lets-go") == Some("false") || continues_without_quorum(facts);
             let (by, text) = if options.is_none() {
                 let why = "ACLs hide the cluster options";
                 ("unknown", format!("unknown: {why}"))
             } else if facts.options.fencing_enabled {
-                let obeyed = state.and_then(coordinator::obeyed);
-                let obeys = obeyed.is_some_and(|(_, disks)| !disks.is_empty());
-                protection_with_fencing(cib, name, &devices, watchdog_ms, obeys)
-            } else if keeps {
+                let sbd_disks = state.and_then(coordinator::obeyed);
+                let monitors_slot = sbd_disks.is_some_and(|(_, disks)| !disks.is_empty());
+                protection_with_fencing(cib, name, &devices, watchdog_ms, monitors_slot)
+            } else if keeps_running {
                 let why =
                     "no-quorum-policy lets it keep running without quorum, and nothing can stop it";
                 ("nothing", format!("nothing: {why}"))
@@ -103,27 +103,27 @@ fn protection_with_fencing(
     name: &str,
     devices: &[FenceDevice],
     watchdog_ms: u64,
-    obeys: bool,
+    monitors_slot: bool,
 ) -> (&'static str, String) {
-    let fitting = devices.iter().filter(|device| device.may_fence(name));
+    let capable = devices.iter().filter(|device| device.may_fence(name));
     // SBD fencing is rejected if the node does not read its slot on the disk.
-    let (in_vain, fitting): (Vec<&FenceDevice>, Vec<&FenceDevice>) =
-        fitting.partition(|device| device.agent == SBD_AGENT && !obeys);
-    let fitting: Vec<&str> = fitting.iter().map(|device| device.id.as_str()).collect();
-    if !fitting.is_empty() {
-        return ("fencing", format!("fenced by {}", fitting.join(", ")));
+    let (ineffective, capable): (Vec<&FenceDevice>, Vec<&FenceDevice>) =
+        capable.partition(|device| device.agent == SBD_AGENT && !monitors_slot);
+    let capable: Vec<&str> = capable.iter().map(|device| device.id.as_str()).collect();
+    if !capable.is_empty() {
+        return ("fencing", format!("fenced by {}", capable.join(", ")));
     }
-    let wanted = options::value(cib, "stonith-watchdog-timeout").unwrap_or("0");
-    let counts = wanted.trim_start().starts_with('-') || span::ms_or_zero(Some(wanted)) > 0;
+    let timeout = options::value(cib, "stonith-watchdog-timeout").unwrap_or("0");
+    let is_enabled = timeout.trim_start().starts_with('-') || span::ms_or_zero(Some(timeout)) > 0;
     let states = cib.status().into_iter().flat_map(Element::children);
     let mut own = states.filter(|state| state.get("uname") == Some(name));
-    let lets_go = !own.any(|state| state.get("lets-go") == Some("false"));
-    if counts && watchdog_ms > 0 && lets_go {
+    let stops_without_quorum = !own.any(|state| state.get("lets-go") == Some("false"));
+    if is_enabled && watchdog_ms > 0 && stops_without_quorum {
         return ("watchdog", describe_watchdog(watchdog_ms));
     }
-    let cure = if !in_vain.is_empty() {
+    let reason = if !ineffective.is_empty() {
         "it does not watch its SBD slot on a shared disk"
-    } else if !lets_go {
+    } else if !stops_without_quorum {
         "no-quorum-policy or maintenance-mode lets it keep running without quorum, so its \
          watchdog does not reset it"
     } else if watchdog_ms > 0 {
@@ -131,7 +131,7 @@ fn protection_with_fencing(
     } else {
         "no fence device lists it in pcmk_host_list"
     };
-    ("nothing", format!("nothing: {cure}"))
+    ("nothing", format!("nothing: {reason}"))
 }
 
 /// A fence device that is not disabled.
@@ -194,8 +194,8 @@ pub fn fence_device_states(facts: &Facts) -> Vec<(String, bool)> {
             .rscs
             .iter()
             .filter(|it| it.xml_id == device.id.as_str());
-        let well = all.any(|it| !it.active.is_empty() && !it.flags.failed);
-        (device.id, well)
+        let is_healthy = all.any(|it| !it.active.is_empty() && !it.flags.failed);
+        (device.id, is_healthy)
     });
     states.collect()
 }
@@ -247,16 +247,16 @@ mod tests {
             )
         };
         let off = r#"<nvpair id="s" name="stonith-enabled" value="false"/>"#;
-        let waits = r#"<nvpair id="w" name="stonith-watchdog-timeout" value="10s"/>"#;
+        let watchdog_timeout = r#"<nvpair id="w" name="stonith-watchdog-timeout" value="10s"/>"#;
         let ignore = r#"<nvpair id="q" name="no-quorum-policy" value="ignore"/>"#;
-        let dog = r#"lets-go="true" watchdog-ms="5000""#;
+        let watchdog = r#"lets-go="true" watchdog-ms="5000""#;
         for (options, resources, state, expected) in [
             ("", device("h1 h2"), "", "fencing "),
             ("", device("h2"), "", "nothing "),
-            ("", device("h2"), dog, "nothing "),
-            (waits, device("h2"), dog, "watchdog "),
+            ("", device("h2"), watchdog, "nothing "),
+            (watchdog_timeout, device("h2"), watchdog, "watchdog "),
             (off, device("h1"), "", "lease "),
-            (off, String::new(), dog, "watchdog "),
+            (off, String::new(), watchdog, "watchdog "),
             (
                 off,
                 String::new(),

@@ -33,15 +33,15 @@ pub enum MemberSortKey {
 }
 
 /// Formats quorum, votes and the member list.
-pub fn status(ring: &MembershipView, style: &MemberListStyle) -> String {
+pub fn status(membership: &MembershipView, style: &MemberListStyle) -> String {
     let now = clock::wall_s();
     let now = DateTime::from_epoch(now).at_offset(clock::utc_offset_s(now));
-    let (expected, total) = ring.votes();
-    let here = ring
+    let (expected, total) = membership.votes();
+    let reachable = membership
         .members()
         .iter()
-        .filter(|member| ring.is_in_partition(member));
-    let (yes, flags) = match ring.status.quorate {
+        .filter(|member| membership.is_in_partition(member));
+    let (yes, flags) = match membership.status.quorate {
         true => ("Yes", "Quorate"),
         false => ("No", ""),
     };
@@ -62,16 +62,16 @@ pub fn status(ring: &MembershipView, style: &MemberListStyle) -> String {
          Quorum:           {}{}\n\
          Flags:            {flags}\n\n{}",
         now.ctime(),
-        here.count(),
-        format_node_id(ring.status.me, style),
-        ring.ring_id(),
+        reachable.count(),
+        format_node_id(membership.status.me, style),
+        membership.ring_id(),
         expected / 2 + 1,
-        if ring.status.quorate {
+        if membership.status.quorate {
             "  "
         } else {
             " Activity blocked"
         },
-        members(ring, style),
+        members(membership, style),
     )
 }
 
@@ -83,16 +83,16 @@ fn format_node_id(id: NodeId, style: &MemberListStyle) -> String {
 }
 
 /// Formats the reachable members.
-pub fn members(ring: &MembershipView, style: &MemberListStyle) -> String {
-    let mut here: Vec<&Member> = ring
+pub fn members(membership: &MembershipView, style: &MemberListStyle) -> String {
+    let mut reachable: Vec<&Member> = membership
         .members()
         .iter()
-        .filter(|member| ring.is_in_partition(member))
+        .filter(|member| membership.is_in_partition(member))
         .collect();
     match style.by {
-        MemberSortKey::Address => here.sort_by_key(|member| member.addresses.first().copied()),
-        MemberSortKey::Name => here.sort_by(|a, b| a.name.cmp(&b.name)),
-        MemberSortKey::Id => here.sort_by_key(|member| member.id),
+        MemberSortKey::Address => reachable.sort_by_key(|member| member.addresses.first().copied()),
+        MemberSortKey::Name => reachable.sort_by(|a, b| a.name.cmp(&b.name)),
+        MemberSortKey::Id => reachable.sort_by_key(|member| member.id),
     }
     let mut text = String::from("Membership information\n----------------------\n");
     // Scripts read the fourth column. There is never a quorum device vote.
@@ -101,9 +101,9 @@ pub fn members(ring: &MembershipView, style: &MemberListStyle) -> String {
         false => ("    Nodeid      Votes Name", ""),
     };
     text.push_str(head);
-    for member in here {
+    for member in reachable {
         let votes = u8::from(member.role.votes());
-        let local = if ring.is_local(member) {
+        let local = if membership.is_local(member) {
             " (local)"
         } else {
             ""
@@ -128,8 +128,8 @@ fn format_member(member: &Member, style: &MemberListStyle) -> String {
 }
 
 /// Fails with exit code 2 if there is no quorum.
-pub fn result(ring: &MembershipView) -> Result<(), Failure> {
-    match ring.status.quorate {
+pub fn result(membership: &MembershipView) -> Result<(), Failure> {
+    match membership.status.quorate {
         true => Ok(()),
         false => Err(Failure::new(CrmExit(2), "")),
     }

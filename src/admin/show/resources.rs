@@ -16,79 +16,81 @@ use crate::{
 };
 
 /// Builds the resource section, with a placeholder line if it is empty.
-pub fn resource_list(facts: &Facts, wanted: &DisplayOptions) -> PageEntry {
+pub fn resource_list(facts: &Facts, options: &DisplayOptions) -> PageEntry {
     let shown = facts
         .top
         .iter()
         .copied()
-        .filter(|rsc| is_shown(facts, *rsc, wanted));
+        .filter(|rsc| is_shown(facts, *rsc, options));
     let (counted, single): (Vec<RscIdx>, Vec<RscIdx>) = shown.partition(|rsc| {
-        wanted.brief && !wanted.by_node && matches!(facts.rscs[*rsc].kind, ResourceKind::Primitive)
+        options.brief
+            && !options.by_node
+            && matches!(facts.rscs[*rsc].kind, ResourceKind::Primitive)
     });
-    let mut entries = brief::lines(facts, &counted, wanted.inactive);
+    let mut entries = brief::lines(facts, &counted, options.inactive);
     entries.extend(
         single
             .into_iter()
-            .filter_map(|rsc| entry(facts, rsc, wanted)),
+            .filter_map(|rsc| entry(facts, rsc, options)),
     );
-    let (title, nothing) = match (wanted.by_node, wanted.inactive) {
+    let (title, placeholder) = match (options.by_node, options.inactive) {
         (true, _) => ("Inactive Resources", "No inactive resources"),
         (false, true) => ("Full List of Resources", "No resources"),
         (false, false) => ("Active Resources", "No active resources"),
     };
     if entries.is_empty() {
-        entries.push(PageEntry::Item(nothing.into()));
+        entries.push(PageEntry::Item(placeholder.into()));
     }
     PageEntry::List(title.into(), entries)
 }
 
-fn is_shown(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> bool {
+fn is_shown(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> bool {
     if facts.rscs[rsc].flags.removed && !is_active(facts, rsc, true) {
         return false;
     }
-    if !wanted.shows_rsc(facts, rsc) {
+    if !options.shows_rsc(facts, rsc) {
         return false;
     }
-    let some = is_active(facts, rsc, false);
-    if wanted.by_node {
+    let any_active = is_active(facts, rsc, false);
+    if options.by_node {
         return !is_active(facts, rsc, true);
     }
-    if !some && !wanted.inactive {
+    if !any_active && !options.inactive {
         return false;
     }
     // In brief mode, primitives are counted separately for each node.
-    let counted = wanted.brief && matches!(facts.rscs[rsc].kind, ResourceKind::Primitive);
-    counted || !wanted.runs_only_on_hidden_nodes(facts, rsc)
+    let counted = options.brief && matches!(facts.rscs[rsc].kind, ResourceKind::Primitive);
+    counted || !options.runs_only_on_hidden_nodes(facts, rsc)
 }
 
 /// Formats a resource and its children.
 #[doc(hidden)]
-pub fn entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
+pub fn entry(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Option<PageEntry> {
     match &facts.rscs[rsc].kind {
-        ResourceKind::Primitive => primitive_entry(facts, rsc, wanted),
-        ResourceKind::Group(_) => group_entry(facts, rsc, wanted),
-        ResourceKind::Clone(_) => clone_entry(facts, rsc, wanted),
-        ResourceKind::Bundle(_) => bundle_entry(facts, rsc, wanted),
+        ResourceKind::Primitive => primitive_entry(facts, rsc, options),
+        ResourceKind::Group(_) => group_entry(facts, rsc, options),
+        ResourceKind::Clone(_) => clone_entry(facts, rsc, options),
+        ResourceKind::Bundle(_) => bundle_entry(facts, rsc, options),
     }
 }
 
 pub(super) fn primitive_entry(
     facts: &Facts,
     rsc: RscIdx,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
-    if it.flags.internal && !wanted.detail {
+    if it.flags.internal && !options.detail {
         return None;
     }
     let node = facts
         .current_node(rsc)
         .or_else(|| it.pending.as_ref().map(|pending| pending.node))
         .or_else(|| lock_node(facts, rsc));
-    let mut line = primitive_line(facts, rsc, it.printable_id().as_str(), node, wanted);
+    let mut line = primitive_line(facts, rsc, it.printable_id().as_str(), node, options);
     // For clones, the status is shown on separate lines.
-    let is_alone = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
-    if let Some(node) = node.filter(|_| wanted.states && is_alone)
+    let is_uncloned = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
+    if let Some(node) = node.filter(|_| options.states && is_uncloned)
         && let Some(state) = virtual_server::state_on(facts, rsc, node)
     {
         line.push_str(&format!(", {state}"));
@@ -123,61 +125,61 @@ pub(super) fn primitive_line(
     rsc: RscIdx,
     name: &str,
     node: Option<NodeIdx>,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> String {
     let it = &facts.rscs[rsc];
     let several = it.active.len() > 1;
-    let node = node.filter(|_| !wanted.below_node && !wanted.without_nodes && !several);
-    let mut words = vec![format!("{name}\t({}):\t", agent(facts, rsc))];
+    let node = node.filter(|_| !options.below_node && !options.without_nodes && !several);
+    let mut parts = vec![format!("{name}\t({}):\t", agent(facts, rsc))];
     if it.flags.removed {
-        words.push("ORPHANED".into());
+        parts.push("ORPHANED".into());
     }
     let role = shown_role(facts, rsc);
     if it.flags.failed {
-        words.push("FAILED".into());
+        parts.push("FAILED".into());
         if role > Role::Unpromoted {
-            words.push(role.to_string());
+            parts.push(role.to_string());
         }
     } else {
-        let pending = pending_label(facts, rsc).filter(|_| wanted.pending);
-        words.push(pending.map_or_else(|| role.to_string(), str::to_owned));
+        let pending = pending_label(facts, rsc).filter(|_| options.pending);
+        parts.push(pending.map_or_else(|| role.to_string(), str::to_owned));
     }
     if let Some(node) = node {
-        words.push(facts.nodes[node].name.to_string());
+        parts.push(facts.nodes[node].name.to_string());
     }
     if role == Role::Stopped
         && let Some(exit) = masked_probe(facts, rsc, node)
     {
-        words.push(format!("({})", exit.text()));
+        parts.push(format!("({})", exit.text()));
     }
-    let flags = flags(facts, rsc, node, wanted);
+    let flags = flags(facts, rsc, node, options);
     if !flags.is_empty() {
-        words.push(format!("({})", flags.join(", ")));
+        parts.push(format!("({})", flags.join(", ")));
     }
-    if let Some(text) = description(facts, rsc, wanted) {
-        words.push(format!("({text})"));
+    if let Some(text) = description(facts, rsc, options) {
+        parts.push(format!("({text})"));
     }
-    if several && !wanted.below_node && !wanted.without_nodes {
+    if several && !options.below_node && !options.without_nodes {
         let names: Vec<&str> = it
             .active
             .iter()
             .map(|node| facts.nodes[*node].name.as_str())
             .collect();
-        words.push(super::nodes::bracketed(&names));
+        parts.push(super::nodes::bracketed(&names));
     }
-    words.join(" ")
+    parts.join(" ")
 }
 
 /// Formats a primitive and its state without the node.
 #[doc(hidden)]
 pub fn state_line(facts: &Facts, rsc: RscIdx) -> String {
-    let wanted = DisplayOptions {
+    let options = DisplayOptions {
         below_node: true,
         pending: true,
         ..DisplayOptions::default()
     };
     let name = facts.rscs[rsc].printable_id();
-    primitive_line(facts, rsc, name.as_str(), None, &wanted)
+    primitive_line(facts, rsc, name.as_str(), None, &options)
 }
 
 pub(super) fn agent(facts: &Facts, rsc: RscIdx) -> String {
@@ -204,7 +206,7 @@ fn flags(
     facts: &Facts,
     rsc: RscIdx,
     node: Option<NodeIdx>,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<String> {
     let it = &facts.rscs[rsc];
     let mut flags = Vec::new();
@@ -218,7 +220,7 @@ fn flags(
         .pending
         .as_ref()
         .is_some_and(|pending| pending.task == Verb::Monitor);
-    if wanted.pending && monitoring {
+    if options.pending && monitoring {
         flags.push("Monitoring".into());
     }
     if let Some(target) = it.meta.get("target-role") {
@@ -283,16 +285,16 @@ pub(super) fn is_masked(facts: &Facts, failed: &crate::policy::facts::FailedOp) 
             || failed.status == NOT_INSTALLED)
 }
 
-fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
+fn group_entry(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
-    if !wanted.inactive && !is_active(facts, rsc, false) {
+    if !options.inactive && !is_active(facts, rsc, false) {
         return None;
     }
     let active = |child: &RscIdx| is_active(facts, *child, false);
-    let named = |child: &RscIdx| wanted.selects_by_name(facts, *child);
+    let named = |child: &RscIdx| options.selects_by_name(facts, *child);
     let inactive = it.children.iter().filter(|child| !active(child)).count();
     let mut notes = Vec::new();
-    if !wanted.inactive && inactive > 0 {
+    if !options.inactive && inactive > 0 {
         notes.push(format!(
             "{inactive} member{} inactive",
             if inactive == 1 { "" } else { "s" }
@@ -302,21 +304,21 @@ fn group_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<Pa
         notes.push("disabled".into());
     }
     notes.extend(management_label(facts, rsc).map(str::to_owned));
-    let asked = it.children.iter().copied();
-    let asked = asked.filter(|child| wanted.shows_rsc(facts, *child));
-    let members: Vec<PageEntry> = if wanted.brief {
+    let selected = it.children.iter().copied();
+    let selected = selected.filter(|child| options.shows_rsc(facts, *child));
+    let members: Vec<PageEntry> = if options.brief {
         // Inactive members are included in the totals.
-        brief::lines(facts, &asked.collect::<Vec<_>>(), true)
+        brief::lines(facts, &selected.collect::<Vec<_>>(), true)
     } else {
-        asked
-            .filter(|child| wanted.inactive || active(child) || named(child))
-            .filter_map(|child| primitive_entry(facts, child, wanted))
+        selected
+            .filter(|child| options.inactive || active(child) || named(child))
+            .filter_map(|child| primitive_entry(facts, child, options))
             .collect()
     };
     let title = format!(
         "Resource Group: {}{}",
         it.id,
-        suffix(facts, rsc, &notes, wanted)
+        suffix(facts, rsc, &notes, options)
     );
     (!members.is_empty()).then_some(PageEntry::List(title, members))
 }
@@ -336,17 +338,17 @@ pub(super) fn suffix(
     facts: &Facts,
     rsc: RscIdx,
     notes: &[String],
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> String {
     let mut text = String::new();
     if !notes.is_empty() {
         text.push_str(&format!(" ({})", notes.join(", ")));
     }
-    text + &description_suffix(facts, rsc, wanted)
+    text + &description_suffix(facts, rsc, options)
 }
 
-fn description_suffix(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> String {
-    let text = description(facts, rsc, wanted);
+fn description_suffix(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> String {
+    let text = description(facts, rsc, options);
     text.map_or_else(String::new, |text| format!(" ({text})"))
 }
 
@@ -355,15 +357,17 @@ fn description_suffix(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> St
 pub(super) fn description<'f>(
     facts: &'f Facts,
     rsc: RscIdx,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Option<&'f str> {
     let it = &facts.rscs[rsc];
-    let asked = wanted.below_node || wanted.detail || wanted.descriptions;
+    let is_requested = options.below_node || options.detail || options.descriptions;
     let several = it.active.len() > 1;
-    it.element.get("description").filter(|_| asked || several)
+    it.element
+        .get("description")
+        .filter(|_| is_requested || several)
 }
 
-fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<PageEntry> {
+fn bundle_entry(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Option<PageEntry> {
     let it = &facts.rscs[rsc];
     let bundle = it.bundle()?;
     let set = if bundle.replicas.len() > 1 {
@@ -375,20 +379,22 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<P
     if it.flags.unique {
         title.push_str(" (unique)");
     }
-    title.push_str(&description_suffix(facts, rsc, wanted));
-    if let Some(word) = management_label(facts, rsc) {
-        title.push_str(&format!(" ({word})"));
+    title.push_str(&description_suffix(facts, rsc, options));
+    if let Some(label) = management_label(facts, rsc) {
+        title.push_str(&format!(" ({label})"));
     }
     let shown = bundle.replicas.iter().filter(|replica| {
-        if !replica_parts(replica).any(|part| wanted.shows_rsc(facts, part)) {
+        if !replica_parts(replica).any(|part| options.shows_rsc(facts, part)) {
             return false;
         }
         let active = &facts.rscs[replica.container].active;
-        active.is_empty() || active.iter().any(|node| wanted.shows_node(facts, *node))
+        active.is_empty() || active.iter().any(|node| options.shows_node(facts, *node))
     });
-    let whole = wanted.rscs.is_none() || wanted.selects_by_name(facts, rsc);
+    let whole = options.rscs.is_none() || options.selects_by_name(facts, rsc);
     let replicas: Vec<PageEntry> = shown
-        .flat_map(|replica| replica_entries(facts, (bundle.replicas.len(), whole), replica, wanted))
+        .flat_map(|replica| {
+            replica_entries(facts, (bundle.replicas.len(), whole), replica, options)
+        })
         .collect();
     (!replicas.is_empty()).then_some(PageEntry::List(title, replicas))
 }
@@ -397,20 +403,21 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Option<P
 /// parts of it.
 fn replica_entries(
     facts: &Facts,
-    (of, whole): (usize, bool),
+    (replica_count, whole): (usize, bool),
     replica: &Replica,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<PageEntry> {
-    if wanted.detail || !whole {
+    if options.detail || !whole {
         let implicit = DisplayOptions {
             detail: true,
-            ..wanted.clone()
+            ..options.clone()
         };
         let parts = replica_parts(replica)
-            .filter(|part| wanted.shows_rsc(facts, *part))
+            .filter(|part| options.shows_rsc(facts, *part))
             .filter_map(|part| primitive_entry(facts, part, &implicit));
         let parts = PageEntry::List(String::new(), parts.collect());
-        let title = (of > 1).then(|| PageEntry::Item(format!("Replica[{}]", replica.offset)));
+        let title =
+            (replica_count > 1).then(|| PageEntry::Item(format!("Replica[{}]", replica.offset)));
         return title.into_iter().chain([parts]).collect();
     }
     let named = replica.connection.unwrap_or(replica.container);
@@ -423,6 +430,6 @@ fn replica_entries(
         .current_node(replica.container)
         .or_else(|| lock_node(facts, described));
     vec![PageEntry::Item(primitive_line(
-        facts, described, &name, node, wanted,
+        facts, described, &name, node, options,
     ))]
 }

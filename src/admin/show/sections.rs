@@ -12,14 +12,14 @@ use crate::{
 };
 
 /// Builds `Node Attributes` for the online nodes that have visible attributes.
-pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
-    let lists: Vec<PageEntry> = shown_attributes(facts, wanted)
+pub fn node_attributes(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
+    let lists: Vec<PageEntry> = shown_attributes(facts, options)
         .into_iter()
         .map(|(node, attributes)| {
             let lines = attributes.into_iter().map(|(name, value, expected)| {
                 PageEntry::Item(attribute_line(name, value, expected))
             });
-            let name = super::node_name(facts, node, wanted);
+            let name = super::node_name(facts, node, options);
             PageEntry::List(format!("Node: {name}"), lines.collect())
         })
         .collect();
@@ -32,14 +32,14 @@ type Attributes<'f> = (NodeIdx, Vec<(&'f str, &'f str, Option<i64>)>);
 
 pub(super) fn shown_attributes<'f>(
     facts: &'f Facts,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> Vec<Attributes<'f>> {
     let online = facts
         .node_order
         .iter()
         .copied()
         .filter(|node| facts.nodes[*node].online);
-    let shown = online.filter(|node| wanted.shows_node(facts, *node));
+    let shown = online.filter(|node| options.shows_node(facts, *node));
     shown
         .map(|node| {
             let attributes = facts.nodes[node]
@@ -110,25 +110,25 @@ fn expected_connectivity(facts: &Facts, node: NodeIdx, name: &str) -> Option<i64
 }
 
 /// Builds the `Failed Resource Actions` section, in the technical form or as sentences.
-pub fn failed_actions(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
-    let lines: Vec<PageEntry> = shown_failures(facts, wanted)
-        .map(|failed| PageEntry::Item(failed_line(facts, failed, wanted)))
+pub fn failed_actions(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
+    let lines: Vec<PageEntry> = shown_failures(facts, options)
+        .map(|failed| PageEntry::Item(failed_line(facts, failed, options)))
         .collect();
     (!lines.is_empty()).then(|| PageEntry::List("Failed Resource Actions".into(), lines))
 }
 
 pub(super) fn shown_failures<'f>(
     facts: &'f Facts,
-    wanted: &DisplayOptions,
+    options: &DisplayOptions,
 ) -> impl Iterator<Item = &'f FailedOp> {
     facts.failed_ops.iter().filter(|failed| {
         !is_masked(facts, failed)
-            && wanted.shows_node(facts, failed.node)
-            && wanted.shows_failure_of(facts, failed.rsc)
+            && options.shows_node(facts, failed.node)
+            && options.shows_failure_of(facts, failed.rsc)
     })
 }
 
-fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &DisplayOptions) -> String {
+fn failed_line(facts: &Facts, failed: &FailedOp, options: &DisplayOptions) -> String {
     let (entry, at) = failed.entry;
     let op = &facts.history.at(entry).recorded.ops[at];
     let node = &facts.nodes[failed.node].name;
@@ -138,12 +138,12 @@ fn failed_line(facts: &Facts, failed: &FailedOp, wanted: &DisplayOptions) -> Str
         .element
         .get("exit-reason")
         .filter(|text| !text.is_empty());
-    let date = op.last_rc_change.map(|time_s| wanted.format_date(time_s));
+    let date = op.last_rc_change.map(|time_s| options.format_date(time_s));
     let exec_ms = op
         .element
         .get("exec-time")
         .and_then(|text| text.parse::<u64>().ok());
-    if wanted.technical {
+    if options.technical {
         let mut line = format!(
             "{} on {node} '{exit}' ({}): call={}, status='{status}'",
             failed.key, failed.rc, op.call_id
@@ -215,7 +215,7 @@ fn describe_task(task: &str, interval_ms: u64) -> String {
 }
 
 /// Builds the `Tickets` section with all tickets.
-pub fn tickets(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
+pub fn tickets(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
     let lines: Vec<PageEntry> = facts
         .tickets
         .iter()
@@ -226,7 +226,7 @@ pub fn tickets(facts: &Facts, wanted: &DisplayOptions) -> Option<PageEntry> {
             if ticket.last_granted >= 0 {
                 line.push_str(&format!(
                     " last-granted=\"{}\"",
-                    wanted.format_date(ticket.last_granted)
+                    options.format_date(ticket.last_granted)
                 ));
             }
             PageEntry::Item(line)

@@ -50,13 +50,13 @@ impl LoadBalancerStates {
         for rsc in rscs {
             let it = &facts.rscs[rsc];
             let id = it.xml_id.as_str();
-            let (balances, speaks) = (is_virtual_server(it), is_speaker(it));
+            let (is_balancer, is_vrrp) = (is_virtual_server(it), is_speaker(it));
             // Report the instances of a clone once.
-            if !(balances || speaks) || seen.contains(&id) {
+            if !(is_balancer || is_vrrp) || seen.contains(&id) {
                 continue;
             }
             seen.push(id);
-            if balances {
+            if is_balancer {
                 let all = virtual_server_statuses(facts, id);
                 let servers = servers(facts, rsc, &all);
                 found
@@ -108,8 +108,8 @@ fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<Socket
     let configured = service.iter().flat_map(|service| &service.servers);
     let mut servers: Vec<SocketAddr> = configured.map(|real| real.address).collect();
     // A rule may give some nodes different parameters.
-    let seen = all.iter().flat_map(|(_, picture)| &picture.servers);
-    servers.extend(seen.map(|server| server.at));
+    let reported = all.iter().flat_map(|(_, status)| &status.servers);
+    servers.extend(reported.map(|server| server.at));
     servers.sort();
     servers.dedup();
     servers

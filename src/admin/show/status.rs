@@ -11,23 +11,23 @@ use super::{
 use crate::{policy::facts::Facts, terms::Role};
 
 /// Returns the selected sections in display order.
-pub fn status(facts: &Facts, wanted: &DisplayOptions) -> Vec<PageEntry> {
+pub fn status(facts: &Facts, options: &DisplayOptions) -> Vec<PageEntry> {
     let mut sections = Vec::new();
-    sections.extend(node_list(facts, wanted));
-    if !wanted.by_node || wanted.inactive {
-        sections.push(resource_list(facts, wanted));
+    sections.extend(node_list(facts, options));
+    if !options.by_node || options.inactive {
+        sections.push(resource_list(facts, options));
     }
-    if wanted.attributes {
-        sections.extend(node_attributes(facts, wanted));
+    if options.attributes {
+        sections.extend(node_attributes(facts, options));
     }
-    if wanted.fail_counts {
-        sections.extend(operations(facts, wanted, false));
+    if options.fail_counts {
+        sections.extend(operations(facts, options, false));
     }
-    if wanted.failures {
-        sections.extend(failed_actions(facts, wanted));
+    if options.failures {
+        sections.extend(failed_actions(facts, options));
     }
-    if wanted.tickets {
-        sections.extend(tickets(facts, wanted));
+    if options.tickets {
+        sections.extend(tickets(facts, options));
     }
     sections
 }

@@ -59,13 +59,13 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
     let id = it.xml_id.as_str();
     if is_virtual_server(it) {
         let mut all = virtual_server_statuses(facts, id).into_iter();
-        let (_, picture) = all.find(|(of, _)| *of == node)?;
-        return Some(format_virtual_server_status(&picture, facts.now_s));
+        let (_, server) = all.find(|(of, _)| *of == node)?;
+        return Some(format_virtual_server_status(&server, facts.now_s));
     }
     if is_speaker(it) {
         let mut all = speaker_statuses(facts, id).into_iter();
-        let (_, story) = all.find(|(of, _)| *of == node)?;
-        return Some(format_speaker_status(&story));
+        let (_, speaker) = all.find(|(of, _)| *of == node)?;
+        return Some(format_speaker_status(&speaker));
     }
     None
 }
@@ -73,7 +73,7 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
 /// Returns the status lines under a clone: one per node and virtual server or speaker.
 pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
     let leaves = facts.leaves(clone);
-    let is_one = leaves
+    let is_single_primitive = leaves
         .iter()
         .all(|leaf| facts.rscs[*leaf].xml_id == facts.rscs[leaves[0]].xml_id);
     let nodes = facts.node_order.iter().copied();
@@ -81,7 +81,7 @@ pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
         let name = &facts.nodes[node].name;
         leaves.iter().filter_map(move |leaf| {
             let state = state_on(facts, *leaf, node)?;
-            Some(match is_one {
+            Some(match is_single_primitive {
                 true => format!("{name}: {state}"),
                 false => format!("{name}: {}: {state}", facts.rscs[*leaf].xml_id),
             })
@@ -92,39 +92,39 @@ pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
 
 /// Formats a virtual server's status, for example: `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs;
 /// 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`.
-pub(crate) fn format_virtual_server_status(picture: &Picture, now_s: i64) -> String {
-    let servers = &picture.servers;
-    let mut away = describe_down_servers(servers, now_s);
-    away.extend(describe_drained_servers(servers));
-    if picture.quorum {
+pub(crate) fn format_virtual_server_status(status: &Picture, now_s: i64) -> String {
+    let servers = &status.servers;
+    let mut unavailable = describe_down_servers(servers, now_s);
+    unavailable.extend(describe_drained_servers(servers));
+    if status.quorum {
         let serving = servers.iter().filter(|it| it.weight > 0).count();
-        let (weight, all) = weights(picture);
+        let (weight, all) = weights(status);
         let mut parts = vec![format!(
             "{serving} of {} servers, weight {weight} of {all} (quorum {}), {}",
             servers.len(),
-            picture.needs,
-            picture.plane
+            status.needs,
+            status.plane
         )];
-        parts.extend(away);
+        parts.extend(unavailable);
         return parts.join("; ");
     }
-    if away.is_empty() {
-        let (weight, all) = weights(picture);
-        let needs = picture.needs;
-        away.push(format!("weight {weight} of {all} (quorum {needs})"));
+    if unavailable.is_empty() {
+        let (weight, all) = weights(status);
+        let needs = status.needs;
+        unavailable.push(format!("weight {weight} of {all} (quorum {needs})"));
     }
-    let sorry = picture.sorry.map(|at| format!(", sorry server {at}"));
+    let sorry = status.sorry.map(|at| format!(", sorry server {at}"));
     format!(
         "no quorum: {}{}",
-        away.join("; "),
+        unavailable.join("; "),
         sorry.unwrap_or_default()
     )
 }
 
 /// Returns the effective weight and the configured weight of all real servers.
-pub(crate) fn weights(picture: &Picture) -> (u64, u64) {
+pub(crate) fn weights(status: &Picture) -> (u64, u64) {
     let sum = |weight: fn(&Server) -> u32| {
-        let weights = picture.servers.iter().map(|it| u64::from(weight(it)));
+        let weights = status.servers.iter().map(|it| u64::from(weight(it)));
         weights.sum::<u64>()
     };
     (sum(|it| it.weight), sum(|it| it.of))
@@ -135,17 +135,17 @@ pub(crate) fn weights(picture: &Picture) -> (u64, u64) {
 fn describe_down_servers(servers: &[Server], now_s: i64) -> Vec<String> {
     let mut groups: Vec<(String, i64, Vec<String>)> = Vec::new();
     for server in servers {
-        let Some(trouble) = &server.trouble else {
+        let Some(problem) = &server.trouble else {
             continue;
         };
-        let why = format!("{}: {}", trouble.check, trouble.why);
+        let why = format!("{}: {}", problem.check, problem.why);
         let at = server.at.to_string();
         match groups.iter_mut().find(|it| it.0 == why) {
             Some((_, since_s, all)) => {
-                *since_s = trouble.since_s.min(*since_s);
+                *since_s = problem.since_s.min(*since_s);
                 all.push(at);
             }
-            None => groups.push((why, trouble.since_s, vec![at])),
+            None => groups.push((why, problem.since_s, vec![at])),
         }
     }
     let groups = groups.into_iter();
@@ -215,13 +215,13 @@ pub fn ago(seconds: i64) -> String {
 
 /// Formats a speaker's status, e.g. `backup of 192.0.2.7 (priority 110, ours 100)`, and any dropped
 /// adverts.
-pub(crate) fn format_speaker_status(story: &Story) -> String {
-    match &story.refused {
+pub(crate) fn format_speaker_status(status: &Story) -> String {
+    match &status.refused {
         Some(refused) => format!(
             "{}; drops adverts of {}: {}",
-            story.text, refused.from, refused.why
+            status.text, refused.from, refused.why
         ),
-        None => story.text.clone(),
+        None => status.text.clone(),
     }
 }
 
@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn formats_server_states_on_one_line() {
         let refused = Some(("connection refused", 1000));
-        let mut picture = Picture {
+        let mut status = Picture {
             plane: "ipvs".into(),
             quorum: true,
             needs: 2,
@@ -261,23 +261,23 @@ mod tests {
             ..Picture::default()
         };
         assert_eq!(
-            format_virtual_server_status(&picture, 1250),
+            format_virtual_server_status(&status, 1250),
             "2 of 3 servers, weight 4 of 5 (quorum 2), ipvs; \
              10.0.3.1:80 down for 4m (HTTP_GET: connection refused)"
         );
-        picture.servers[0] = server("10.0.1.1:80", 3, Some(("connection refused", 1100)));
-        picture.servers[1].drained = true;
-        picture.servers[1].connections = Some(7);
-        picture.quorum = false;
+        status.servers[0] = server("10.0.1.1:80", 3, Some(("connection refused", 1100)));
+        status.servers[1].drained = true;
+        status.servers[1].connections = Some(7);
+        status.quorum = false;
         assert_eq!(
-            format_virtual_server_status(&picture, 1030),
+            format_virtual_server_status(&status, 1030),
             "no quorum: 10.0.1.1:80 and 10.0.3.1:80 down for 30s (HTTP_GET: connection refused); \
              10.0.2.1:80 drained, 7 connections left, sorry server 10.0.9.1:80"
         );
-        picture.servers = vec![server("10.0.1.1:80", 1, None)];
-        picture.sorry = None;
+        status.servers = vec![server("10.0.1.1:80", 1, None)];
+        status.sorry = None;
         assert_eq!(
-            format_virtual_server_status(&picture, 0),
+            format_virtual_server_status(&status, 0),
             "no quorum: weight 1 of 1 (quorum 2)"
         );
     }

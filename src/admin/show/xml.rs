@@ -51,24 +51,24 @@ pub fn envelope(
 }
 
 /// Builds the `nodes` element with every selected node.
-pub fn nodes(facts: &Facts, wanted: &DisplayOptions) -> Element {
+pub fn nodes(facts: &Facts, options: &DisplayOptions) -> Element {
     let shown = facts
         .node_order
         .iter()
         .copied()
-        .filter(|node| wanted.shows_node(facts, *node));
-    Element::new("nodes").with_children(shown.map(|node| node_element(facts, node, wanted)))
+        .filter(|node| options.shows_node(facts, *node));
+    Element::new("nodes").with_children(shown.map(|node| node_element(facts, node, options)))
 }
 
-fn node_element(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> Element {
+fn node_element(facts: &Facts, node: NodeIdx, options: &DisplayOptions) -> Element {
     let it = &facts.nodes[node];
     let kind = facts.node_kind(node);
     let member = kind == NodeKind::Cluster;
     let expected_up = it.expected_up && member;
     let health = match health(facts, node) {
-        Health::Good => "green",
-        Health::Middling => "yellow",
-        Health::Bad => "red",
+        Health::Green => "green",
+        Health::Yellow => "yellow",
+        Health::Red => "red",
     };
     let feature_set = feature_set(facts, node);
     let host = facts.host_container(node).filter(|_| facts.is_guest(node));
@@ -92,16 +92,16 @@ fn node_element(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> Elemen
             "id_as_resource",
             host.map(|rsc| facts.rscs[rsc].id.as_str()),
         );
-    if wanted.by_node {
-        let wanted = &DisplayOptions {
+    if options.by_node {
+        let options = &DisplayOptions {
             below_node: true,
-            ..wanted.clone()
+            ..options.clone()
         };
         let running = it
             .running
             .iter()
-            .filter(|rsc| wanted.shows_rsc(facts, **rsc))
-            .map(|rsc| resource_element(facts, *rsc, wanted));
+            .filter(|rsc| options.shows_rsc(facts, **rsc))
+            .map(|rsc| resource_element(facts, *rsc, options));
         element = element.with_children(running);
     }
     element
@@ -109,37 +109,37 @@ fn node_element(facts: &Facts, node: NodeIdx, wanted: &DisplayOptions) -> Elemen
 
 /// Builds `resources` with all resources except inactive removed ones; `None` if there are none.
 /// The element is empty if the filter matches nothing.
-pub fn resources(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
+pub fn resources(facts: &Facts, options: &DisplayOptions) -> Option<Element> {
     let shown = facts.top.iter().copied().filter(|rsc| {
-        let gone = facts.rscs[*rsc].flags.removed && !is_active(facts, *rsc, false);
-        let elsewhere = !wanted.by_node && wanted.runs_only_on_hidden_nodes(facts, *rsc);
-        !gone && !(wanted.by_node && is_active(facts, *rsc, true)) && !elsewhere
+        let is_removed = facts.rscs[*rsc].flags.removed && !is_active(facts, *rsc, false);
+        let elsewhere = !options.by_node && options.runs_only_on_hidden_nodes(facts, *rsc);
+        !is_removed && !(options.by_node && is_active(facts, *rsc, true)) && !elsewhere
     });
     let shown: Vec<RscIdx> = shown.collect();
-    let asked = shown.iter().filter(|rsc| wanted.shows_rsc(facts, **rsc));
-    let elements = asked.map(|rsc| element(facts, *rsc, wanted));
+    let selected = shown.iter().filter(|rsc| options.shows_rsc(facts, **rsc));
+    let elements = selected.map(|rsc| element(facts, *rsc, options));
     (!shown.is_empty()).then(|| Element::new("resources").with_children(elements))
 }
 
 /// Builds the element for a resource and its children.
 #[doc(hidden)]
-pub fn element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
+pub fn element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Element {
     match &facts.rscs[rsc].kind {
-        ResourceKind::Primitive => resource_element(facts, rsc, wanted),
-        ResourceKind::Group(_) => group_element(facts, rsc, wanted),
-        ResourceKind::Clone(_) => clone_element(facts, rsc, wanted),
-        ResourceKind::Bundle(_) => bundle_element(facts, rsc, wanted),
+        ResourceKind::Primitive => resource_element(facts, rsc, options),
+        ResourceKind::Group(_) => group_element(facts, rsc, options),
+        ResourceKind::Clone(_) => clone_element(facts, rsc, options),
+        ResourceKind::Bundle(_) => bundle_element(facts, rsc, options),
     }
 }
 
-fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
+fn resource_element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     let agent = &it.agent;
     let agent = match &agent.provider {
         Some(provider) => format!("{}:{provider}:{}", agent.class, agent.kind),
         None => format!("{}:{}", agent.class, agent.kind),
     };
-    let role = match pending_label(facts, rsc).filter(|_| wanted.pending) {
+    let role = match pending_label(facts, rsc).filter(|_| options.pending) {
         Some(word) => word.to_owned(),
         None => shown_role(facts, rsc).to_string(),
     };
@@ -164,10 +164,10 @@ fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Elem
         .with("nodes_running_on", it.active.len().to_string())
         .with_some(
             "pending",
-            pending.filter(|_| wanted.pending).map(|_| "Monitoring"),
+            pending.filter(|_| options.pending).map(|_| "Monitoring"),
         )
         .with_some("locked_to", locked)
-        .with_some("description", description(facts, rsc, wanted));
+        .with_some("description", description(facts, rsc, options));
     let nodes = it.active.iter().map(|node| {
         let node = &facts.nodes[*node];
         Element::new("node")
@@ -179,12 +179,12 @@ fn resource_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Elem
     element
 }
 
-fn group_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
+fn group_element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
-    let shown = |child: &RscIdx| wanted.shows_rsc(facts, *child);
+    let shown = |child: &RscIdx| options.shows_rsc(facts, *child);
     let before = it.children.iter().take_while(|child| !shown(child)).count();
     let members = it.children.iter().filter(|child| shown(child));
-    let members = members.map(|child| resource_element(facts, *child, wanted));
+    let members = members.map(|child| resource_element(facts, *child, options));
     // As in Pacemaker's output, members before the first one that is shown are not counted.
     // (rules/simulation §15.4)
     let number = it.children.len() - before;
@@ -194,11 +194,11 @@ fn group_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element
         .with("maintenance", yes_no(it.flags.maintenance))
         .with("managed", yes_no(it.flags.managed))
         .with("disabled", yes_no(is_disabled(facts, rsc)))
-        .with_some("description", description(facts, rsc, wanted))
+        .with_some("description", description(facts, rsc, options))
         .with_children(members)
 }
 
-fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
+fn clone_element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     // The target role as configured, if it is a valid role.
     let target = it
@@ -210,7 +210,7 @@ fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element
         .iter()
         .filter(|child| !facts.rscs[**child].flags.removed || is_active(facts, **child, false))
         .filter(|child| {
-            wanted.shows_rsc(facts, **child) && !wanted.runs_only_on_hidden_nodes(facts, **child)
+            options.shows_rsc(facts, **child) && !options.runs_only_on_hidden_nodes(facts, **child)
         });
     Element::new("clone")
         .with("id", it.id.as_str())
@@ -222,23 +222,23 @@ fn clone_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element
         .with("failed", yes_no(it.flags.failed))
         .with("failure_ignored", yes_no(it.flags.failure_ignored))
         .with_some("target_role", target)
-        .with_some("description", description(facts, rsc, wanted))
-        .with_children(instances.map(|child| element(facts, *child, wanted)))
+        .with_some("description", description(facts, rsc, options))
+        .with_children(instances.map(|child| element(facts, *child, options)))
 }
 
-fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Element {
+fn bundle_element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Element {
     let it = &facts.rscs[rsc];
     let Some(bundle) = it.bundle() else {
         return Element::new("bundle");
     };
     let shown = bundle.replicas.iter().filter(|replica| {
-        replica_parts(replica).any(|part| wanted.shows_rsc(facts, part))
-            && !wanted.runs_only_on_hidden_nodes(facts, replica.container)
+        replica_parts(replica).any(|part| options.shows_rsc(facts, part))
+            && !options.runs_only_on_hidden_nodes(facts, replica.container)
     });
     let replicas = shown.map(|replica| {
         let parts = replica_parts(replica)
-            .filter(|part| wanted.shows_rsc(facts, *part))
-            .map(|part| resource_element(facts, part, wanted));
+            .filter(|part| options.shows_rsc(facts, *part))
+            .map(|part| resource_element(facts, part, options));
         Element::new("replica")
             .with("id", replica.offset.to_string())
             .with_children(parts)
@@ -251,13 +251,13 @@ fn bundle_element(facts: &Facts, rsc: RscIdx, wanted: &DisplayOptions) -> Elemen
         .with("maintenance", yes_no(it.flags.maintenance))
         .with("managed", yes_no(it.flags.managed))
         .with("failed", yes_no(it.flags.failed))
-        .with_some("description", description(facts, rsc, wanted))
+        .with_some("description", description(facts, rsc, options))
         .with_children(replicas)
 }
 
 /// Builds the `failures` element; `None` if there are no failures to show.
-pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
-    let elements: Vec<Element> = super::sections::shown_failures(facts, wanted)
+pub fn failures(facts: &Facts, options: &DisplayOptions) -> Option<Element> {
+    let elements: Vec<Element> = super::sections::shown_failures(facts, options)
         .map(|failed| {
             let (entry, at) = failed.entry;
             let op = &facts.history.at(entry).recorded.ops[at];
@@ -277,7 +277,7 @@ pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
                 .with("call", op.call_id.to_string())
                 .with("status", status);
             if let Some(time_s) = op.last_rc_change {
-                let date = DateTime::from_epoch(time_s).at_offset(wanted.utc_offset_s);
+                let date = DateTime::from_epoch(time_s).at_offset(options.utc_offset_s);
                 element = element
                     .with("last-rc-change", date.to_string())
                     .with("queued", op.element.get("queue-time").unwrap_or("0"))
@@ -292,8 +292,8 @@ pub fn failures(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
 }
 
 /// Builds the `node_attributes` element; `None` if there are no attributes to show.
-pub fn node_attributes(facts: &Facts, wanted: &DisplayOptions) -> Option<Element> {
-    let elements: Vec<Element> = super::sections::shown_attributes(facts, wanted)
+pub fn node_attributes(facts: &Facts, options: &DisplayOptions) -> Option<Element> {
+    let elements: Vec<Element> = super::sections::shown_attributes(facts, options)
         .into_iter()
         .map(|(node, attributes)| {
             let attributes = attributes.into_iter().map(|(name, value, expected)| {

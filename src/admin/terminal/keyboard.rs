@@ -12,36 +12,36 @@ const QUIT_KEYS: [u8; 2] = [3, 4];
 
 /// Raw keyboard input; restores the terminal mode on drop.
 pub struct Keyboard {
-    before: Option<Termios>,
+    saved_mode: Option<Termios>,
 }
 
 impl Keyboard {
     /// Switches standard input to raw mode if it is a terminal.
     pub fn open() -> Self {
         let input = stdin();
-        let before = input
+        let saved_mode = input
             .is_terminal()
             .then(|| tcgetattr(&input).ok())
             .flatten();
-        if let Some(before) = &before {
-            let mut modes = before.clone();
+        if let Some(saved_mode) = &saved_mode {
+            let mut modes = saved_mode.clone();
             modes
                 .local_modes
                 .remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::ISIG);
             // If this fails, keys need Enter, but the view keeps updating.
             let _ = tcsetattr(&input, OptionalActions::Now, &modes);
         }
-        Self { before }
+        Self { saved_mode }
     }
 
     /// Whether standard input is a terminal.
     pub fn is_terminal(&self) -> bool {
-        self.before.is_some()
+        self.saved_mode.is_some()
     }
 
     /// Waits up to `pause` for a key.
     pub fn wait_for_key(&self, pause: Duration) -> Option<u8> {
-        if self.before.is_none() {
+        if self.saved_mode.is_none() {
             std::thread::sleep(pause);
             return None;
         }
@@ -65,9 +65,9 @@ impl Keyboard {
 
 impl Drop for Keyboard {
     fn drop(&mut self) {
-        if let Some(before) = &self.before {
+        if let Some(saved_mode) = &self.saved_mode {
             // There is nowhere to report a failure.
-            let _ = tcsetattr(stdin(), OptionalActions::Now, before);
+            let _ = tcsetattr(stdin(), OptionalActions::Now, saved_mode);
         }
     }
 }

@@ -16,35 +16,36 @@ use crate::{
 };
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = check_safety(patient);
-    found.extend(check_leftover_constraints(patient));
-    found.extend(check_spelling(patient));
-    found.extend(check_monitors(patient));
-    found.extend(check_failures(patient));
-    found.extend(check_failover_history(patient));
-    found.extend(check_single_node_failures(patient));
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_safety(input);
+    found.extend(check_leftover_constraints(input));
+    found.extend(check_spelling(input));
+    found.extend(check_monitors(input));
+    found.extend(check_failures(input));
+    found.extend(check_failover_history(input));
+    found.extend(check_single_node_failures(input));
     found
 }
 
 /// Returns the names of the cluster nodes, excluding remote and guest nodes.
-pub(super) fn cluster_node_names(patient: &DoctorInput<'_>) -> Vec<String> {
-    let facts = patient.facts;
-    let own = facts
+pub(super) fn cluster_node_names(input: &DoctorInput<'_>) -> Vec<String> {
+    let facts = input.facts;
+    let cluster_nodes = facts
         .node_order
         .iter()
         .filter(|node| facts.node_kind(**node) == NodeKind::Cluster);
-    own.map(|node| facts.nodes[*node].name.to_string())
+    cluster_nodes
+        .map(|node| facts.nodes[*node].name.to_string())
         .collect()
 }
 
-fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let options = &patient.facts.options;
+fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let options = &input.facts.options;
     let mut found = Vec::new();
-    let several = cluster_node_names(patient).len() > 1;
-    let protections = show::protections(patient.cib, patient.facts);
+    let is_multi_node = cluster_node_names(input).len() > 1;
+    let protections = show::protections(input.cib, input.facts);
     let by_watchdogs = protections.iter().all(|it| it.by == "watchdog");
-    if several && !options.fencing_enabled && !by_watchdogs {
+    if is_multi_node && !options.fencing_enabled && !by_watchdogs {
         found.push(Finding {
             severity: Severity::Warning,
             kind: "no-fencing",
@@ -54,8 +55,8 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
                  and shared data is not protected.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         });
-        found.extend(check_unkillable_resources(patient));
-    } else if several && !patient.facts.fence_device_known {
+        found.extend(check_unkillable_resources(input));
+    } else if is_multi_node && !input.facts.fence_device_known {
         found.push(Finding {
             severity: Severity::Danger,
             kind: "no-fence-device",
@@ -64,11 +65,11 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
             why: "No resources are started or recovered.",
             command: "crm configure primitive fence1 stonith:AGENT params ...".into(),
         });
-    } else if several && options.fencing_enabled {
-        let bare = protections.iter().filter(|it| it.by == "nothing");
-        let bare =
-            bare.filter(|it| super::sbd::unmonitored_sbd_device(patient, &it.node).is_none());
-        found.extend(bare.map(|it| Finding {
+    } else if is_multi_node && options.fencing_enabled {
+        let unprotected = protections.iter().filter(|it| it.by == "nothing");
+        let unprotected =
+            unprotected.filter(|it| super::sbd::unmonitored_sbd_device(input, &it.node).is_none());
+        found.extend(unprotected.map(|it| Finding {
             severity: Severity::Danger,
             kind: "not-fenced",
             object: it.node.clone(),
@@ -85,7 +86,7 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
             ),
         }));
     }
-    if several && options.no_quorum_policy == QuorumPolicy::Ignore {
+    if is_multi_node && options.no_quorum_policy == QuorumPolicy::Ignore {
         found.push(Finding {
             severity: Severity::Danger,
             kind: "quorum-ignored",
@@ -96,7 +97,7 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
             command: "crm configure property no-quorum-policy=stop".into(),
         });
     }
-    if several && !options.enable_startup_probes {
+    if is_multi_node && !options.enable_startup_probes {
         found.push(Finding {
             severity: Severity::Warning,
             kind: "not-probed",
@@ -117,14 +118,14 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
             command: "crm configure property maintenance-mode=false".into(),
         });
     }
-    let forgotten = patient.facts.rscs.iter().filter(|rsc| {
+    let unmanaged = input.facts.rscs.iter().filter(|rsc| {
         // Nodes in maintenance and blocking failures are reported separately.
         let mut on = rsc.active.iter();
-        let with_node = on.any(|node| patient.facts.nodes[*node].maintenance);
-        let alone = !rsc.flags.managed && !rsc.flags.blocked && !with_node;
-        rsc.is_primitive() && !rsc.flags.removed && alone && !options.maintenance_mode
+        let node_in_maintenance = on.any(|node| input.facts.nodes[*node].maintenance);
+        let is_unmanaged = !rsc.flags.managed && !rsc.flags.blocked && !node_in_maintenance;
+        rsc.is_primitive() && !rsc.flags.removed && is_unmanaged && !options.maintenance_mode
     });
-    for rsc in forgotten {
+    for rsc in unmanaged {
         found.push(Finding {
             severity: Severity::Note,
             kind: "unmanaged",
@@ -137,9 +138,9 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
             },
         });
     }
-    for node in patient.facts.nodes.iter() {
+    for node in input.facts.nodes.iter() {
         if node.online && (node.standby || node.maintenance) {
-            let (what, end) = if node.standby {
+            let (what, subcommand) = if node.standby {
                 ("standby", "online")
             } else {
                 ("maintenance", "ready")
@@ -150,7 +151,7 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
                 object: node.name.to_string(),
                 what: format!("{} is in {what}", node.name),
                 why: "It cannot take over resources when another node fails.",
-                command: format!("crm node {end} {}", node.name),
+                command: format!("crm node {subcommand} {}", node.name),
             });
         }
     }
@@ -159,14 +160,14 @@ fn check_safety(patient: &DoctorInput<'_>) -> Vec<Finding> {
 
 /// Reports resources that cannot be killed. An isolated node kills the resources that it cannot
 /// stop in time, but these would keep running while another node recovers them.
-fn check_unkillable_resources(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let primitives = patient.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
-    let outlives = primitives.filter(|rsc| {
+fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let primitives = input.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
+    let unkillable = primitives.filter(|rsc| {
         let agent = super::agent_file_name(rsc).unwrap_or_default();
         let kind = agent.rsplit(':').next().unwrap_or_default();
         crate::node::stop_rules::NEVER_CONTAINED_AGENTS.contains(&kind) && !rsc.flags.removed
     });
-    outlives
+    unkillable
         .map(|rsc| Finding {
             severity: Severity::Danger,
             kind: "outlives-its-node",
@@ -180,9 +181,9 @@ fn check_unkillable_resources(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports expired constraints and permanent ones left by `move` or `ban`.
-fn check_leftover_constraints(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let root = patient.cib.root();
-    let moves = Move::all(root, patient.now_s);
+fn check_leftover_constraints(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let root = input.cib.root();
+    let moves = Move::all(root, input.now_s);
     let mut found: Vec<Finding> = moves
         .iter()
         .filter(|it| it.until_s.is_none())
@@ -201,19 +202,19 @@ fn check_leftover_constraints(patient: &DoctorInput<'_>) -> Vec<Finding> {
             command: format!("crm resource clear {}", it.rsc),
         })
         .collect();
-    let now = DateTime::from_epoch(patient.now_s);
+    let now = DateTime::from_epoch(input.now_s);
     let constraints = root.descend(&["configuration", "constraints"]);
     for constraint in constraints.into_iter().flat_map(Element::children) {
         let Some(id) = constraint.id() else { continue };
         if is_rule_expired(constraint, now) {
-            let ours = moves.iter().find(|it| it.id == id);
+            let move_constraint = moves.iter().find(|it| it.id == id);
             found.push(Finding {
                 severity: Severity::Note,
                 kind: "expired",
                 object: id.to_owned(),
                 what: format!("the constraint {id} has expired"),
                 why: "It no longer has any effect and clutters the configuration.",
-                command: match ours {
+                command: match move_constraint {
                     Some(it) => format!("crm resource clear {}", it.rsc),
                     None => format!("crm configure delete {id}"),
                 },
@@ -234,20 +235,20 @@ fn is_rule_expired(part: &Element, now: DateTime) -> bool {
         "op_expression",
     ];
     let inner = part.children().filter(|it| PARTS.contains(&it.tag()));
-    let over: Vec<bool> = inner.map(|it| is_rule_expired(it, now)).collect();
+    let expired: Vec<bool> = inner.map(|it| is_rule_expired(it, now)).collect();
     match part.tag() {
         "date_expression" => {
-            let returns = part.get("operation") == Some("date_spec");
-            !returns && judge_date(part, now).0 == DateVerdict::Expired
+            let recurs = part.get("operation") == Some("date_spec");
+            !recurs && judge_date(part, now).0 == DateVerdict::Expired
         }
-        "rule" if part.get("boolean-op") != Some("or") => over.contains(&true),
-        _ => !over.is_empty() && !over.contains(&false),
+        "rule" if part.get("boolean-op") != Some("or") => expired.contains(&true),
+        _ => !expired.is_empty() && !expired.contains(&false),
     }
 }
 
 /// Reports misspelt names, which the cluster ignores.
-fn check_spelling(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let configuration = patient.cib.configuration().into_iter();
+fn check_spelling(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let configuration = input.cib.configuration().into_iter();
     let names = configuration.flat_map(|it| validate::find_misspellings(it, &|_| true));
     names
         .map(|it| Finding {
@@ -262,19 +263,19 @@ fn check_spelling(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports resources without a recurring monitor.
-fn check_monitors(patient: &DoctorInput<'_>) -> Vec<Finding> {
+fn check_monitors(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut seen = Vec::new();
     let mut found = Vec::new();
-    for rsc in patient.facts.rscs.iter() {
-        let watched = rsc
+    for rsc in input.facts.rscs.iter() {
+        let is_monitored = rsc
             .ops
             .iter()
             .any(|op| op.name == Verb::Monitor && op.interval_ms > 0 && op.enabled);
-        let counts = rsc.is_primitive()
+        let is_relevant = rsc.is_primitive()
             && !rsc.flags.removed
             && !rsc.flags.internal
             && !rsc.flags.connection;
-        if !counts || watched || seen.contains(&rsc.xml_id) {
+        if !is_relevant || is_monitored || seen.contains(&rsc.xml_id) {
             continue;
         }
         seen.push(rsc.xml_id.clone());
@@ -294,8 +295,8 @@ fn check_monitors(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports failures that have not been cleaned up.
-fn check_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let facts = patient.facts;
+fn check_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let facts = input.facts;
     let mut found: Vec<Finding> = Vec::new();
     for failed in &facts.failed_ops {
         let rsc = &facts.rscs[failed.rsc].xml_id;
@@ -318,16 +319,16 @@ fn check_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports resources whose recorded history shows them running on only one node.
-fn check_failover_history(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let facts = patient.facts;
-    let all = cluster_node_names(patient);
+fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let facts = input.facts;
+    let all = cluster_node_names(input);
     if all.len() < 2 {
         return Vec::new();
     }
     let mut found = Vec::new();
     for rsc in facts.rscs.indexes() {
         let it = &facts.rscs[rsc];
-        let alone = it.is_primitive()
+        let is_single_instance = it.is_primitive()
             && !it.flags.removed
             && !it.flags.fence_device
             && !matches!(
@@ -337,10 +338,10 @@ fn check_failover_history(patient: &DoctorInput<'_>) -> Vec<Finding> {
         let [node] = it.active.as_slice() else {
             continue;
         };
-        if !alone {
+        if !is_single_instance {
             continue;
         }
-        let elsewhere = facts.history.iter().any(|entry| {
+        let ran_elsewhere = facts.history.iter().any(|entry| {
             let ran = entry.recorded.ops.iter().any(|op| {
                 let started = matches!(
                     op.task,
@@ -350,19 +351,22 @@ fn check_failover_history(patient: &DoctorInput<'_>) -> Vec<Finding> {
             });
             entry.rsc == Some(rsc) && entry.node != *node && ran
         });
-        let may = it
+        let allowed = it
             .allowed
             .iter()
             .filter(|(_, entry)| entry.score > Score::MINUS_INFINITY);
-        if !elsewhere && may.count() > 1 {
-            let here = &facts.nodes[*node].name;
+        if !ran_elsewhere && allowed.count() > 1 {
+            let current_node = &facts.nodes[*node].name;
             found.push(Finding {
                 severity: Severity::Note,
                 kind: "never-failed-over",
                 object: it.id.to_string(),
-                what: format!("{} is not known to have run anywhere but on {here}", it.id),
+                what: format!(
+                    "{} is not known to have run anywhere but on {current_node}",
+                    it.id
+                ),
                 why: "Failover to another node is untested.",
-                command: format!("crm drill --node {here}      (and then: --really)"),
+                command: format!("crm drill --node {current_node}      (and then: --really)"),
             });
         }
     }
@@ -370,14 +374,14 @@ fn check_failover_history(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports services that would be lost if a single node failed.
-fn check_single_node_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let facts = patient.facts;
-    let votes = VoterAvailability::from_status(patient.cluster, facts);
-    let all = cluster_node_names(patient);
+fn check_single_node_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let facts = input.facts;
+    let votes = VoterAvailability::from_status(input.cluster, facts);
+    let all = cluster_node_names(input);
     if all.len() < 2 {
         return Vec::new();
     }
-    let input = crate::clock::input_at(patient.now_s);
+    let policy_input = crate::clock::input_at(input.now_s);
     let mut found = Vec::new();
     for node in all {
         let lost = vec![node.clone()];
@@ -386,10 +390,11 @@ fn check_single_node_failures(patient: &DoctorInput<'_>) -> Vec<Finding> {
             name: node.clone(),
             nodes: lost,
         };
-        let Ok(verdict) = forecast::simulate_failure(patient.cib.root(), &failure, &input) else {
+        let Ok(result) = forecast::simulate_failure(input.cib.root(), &failure, &policy_input)
+        else {
             continue;
         };
-        let lost: Vec<&str> = verdict.lost_resources().collect();
+        let lost: Vec<&str> = result.lost_resources().collect();
         if !lost.is_empty() {
             found.push(Finding {
                 severity: Severity::Danger,

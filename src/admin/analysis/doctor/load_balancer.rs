@@ -19,8 +19,8 @@ use crate::{
 const NO_ADVERTS_THRESHOLD_S: i64 = 86_400;
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let facts = patient.facts;
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let facts = input.facts;
     let mut found = Vec::new();
     let mut seen = Vec::new();
     for rsc in facts.rscs.indexes() {
@@ -35,7 +35,7 @@ pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
         } else if is_speaker(it) {
             let id = it.xml_id.as_str();
             let all = speaker_statuses(facts, id).into_iter();
-            found.extend(all.flat_map(|(_, story)| check_speaker(id, &story, patient.now_s)));
+            found.extend(all.flat_map(|(_, status)| check_speaker(id, &status, input.now_s)));
         } else {
             continue;
         }
@@ -52,8 +52,8 @@ fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
     let checks = service.servers.iter().flat_map(|real| &real.checks);
     let slow = checks.filter(|check| check_timeout_ms(check) > check.times.pause_ms);
     let worst = slow.max_by_key(|check| check_timeout_ms(check))?;
-    let (waits, pause) = (check_timeout_ms(worst), worst.times.pause_ms);
-    let word = match worst.probe {
+    let (timeout_ms, interval_ms) = (check_timeout_ms(worst), worst.times.pause_ms);
+    let keyword = match worst.probe {
         CheckKind::Program(_) => "misc_timeout",
         _ => "connect_timeout",
     };
@@ -64,11 +64,11 @@ fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
         what: format!(
             "{id}: {} waits up to {} for an answer, and its delay_loop is {}",
             worst.probe,
-            span::readable(waits),
-            span::readable(pause)
+            span::readable(timeout_ms),
+            span::readable(interval_ms)
         ),
         why: "A hung server is removed only after that timeout, not after delay_loop.",
-        command: format!("crm configure edit {id}      (in config: a shorter {word})"),
+        command: format!("crm configure edit {id}      (in config: a shorter {keyword})"),
     })
 }
 
@@ -88,11 +88,11 @@ fn check_timeout_ms(check: &Check) -> u64 {
 /// Reports nodes that cannot apply the configuration as written, grouped by problem.
 fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
     let mut found = Vec::new();
-    let mut off: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut lacks: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (node, picture) in virtual_server_statuses(facts, id) {
+    let mut disabled_sysctls: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut limitations: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (node, status) in virtual_server_statuses(facts, id) {
         let name = facts.nodes[node].name.to_string();
-        found.extend(picture.rival.iter().map(|mac| Finding {
+        found.extend(status.rival.iter().map(|mac| Finding {
             severity: Severity::Danger,
             kind: "answers-arp",
             object: id.to_owned(),
@@ -101,32 +101,32 @@ fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
                  ARP for it, or clients bypass the director.",
             command: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2      (on the real server with that MAC)".into(),
         }));
-        for lack in picture.lacks {
-            let text = format!("{}: {lack}", picture.plane);
-            lacks.entry(text).or_default().push(name.clone());
+        for limitation in status.lacks {
+            let text = format!("{}: {limitation}", status.plane);
+            limitations.entry(text).or_default().push(name.clone());
         }
-        if let Some(switch) = picture.off {
-            off.entry(switch).or_default().push(name);
+        if let Some(sysctl) = status.off {
+            disabled_sysctls.entry(sysctl).or_default().push(name);
         }
     }
-    found.extend(off.into_iter().map(|(switch, names)| {
+    found.extend(disabled_sysctls.into_iter().map(|(sysctl, names)| {
         let names = names.join(", ");
         Finding {
             severity: Severity::Danger,
             kind: "not-forwarded",
             object: id.to_owned(),
-            what: format!("{id} cannot forward packets on {names}: {switch} is 0"),
+            what: format!("{id} cannot forward packets on {names}: {sysctl} is 0"),
             why: "lvs_method NAT requires IP forwarding to be enabled in the kernel.",
             command: format!(
-                "echo {switch}=1 > /etc/sysctl.d/50-{id}.conf; sysctl --system      (on {names})"
+                "echo {sysctl}=1 > /etc/sysctl.d/50-{id}.conf; sysctl --system      (on {names})"
             ),
         }
     }));
-    found.extend(lacks.into_iter().map(|(lack, names)| Finding {
+    found.extend(limitations.into_iter().map(|(limitation, names)| Finding {
         severity: Severity::Note,
         kind: "plane",
         object: id.to_owned(),
-        what: format!("{id} on {}, using {lack}", names.join(", ")),
+        what: format!("{id} on {}, using {limitation}", names.join(", ")),
         why: "Connections are not balanced as configured.",
         command: format!("crm configure edit {id}"),
     }));
@@ -135,7 +135,7 @@ fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
 
 /// Reports a VRRP speaker that drops advertisements, has the same priority as the master, or has
 /// received no advertisement for a long time.
-fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
+fn check_speaker(id: &str, status: &Story, now_s: i64) -> Vec<Finding> {
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
         kind,
@@ -145,7 +145,7 @@ fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
         command,
     };
     let mut found = Vec::new();
-    if let Some(refused) = &story.refused {
+    if let Some(refused) = &status.refused {
         let command = match &refused.cure {
             Some((name, value)) => format!("crm resource param {id} set {name} {value}"),
             None => format!("crm configure edit {id}"),
@@ -164,10 +164,10 @@ fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
             command,
         ));
     }
-    if let Some(from) = story.master
-        && story.master_priority == Some(story.priority)
+    if let Some(from) = status.master
+        && status.master_priority == Some(status.priority)
     {
-        let priority = story.priority;
+        let priority = status.priority;
         let other = if priority < 254 {
             priority + 1
         } else {
@@ -181,14 +181,14 @@ fn check_speaker(id: &str, story: &Story, now_s: i64) -> Vec<Finding> {
             format!("crm resource param {id} set priority {other}"),
         ));
     }
-    let quiet_s = story.quiet_since_s.map_or(0, |since_s| now_s - since_s);
-    if quiet_s >= NO_ADVERTS_THRESHOLD_S {
+    let silence_s = status.quiet_since_s.map_or(0, |since_s| now_s - since_s);
+    if silence_s >= NO_ADVERTS_THRESHOLD_S {
         found.push(finding(
             Severity::Note,
             "no-outsiders",
             format!(
                 "{id} has received no advert from another router for {}",
-                ago(quiet_s)
+                ago(silence_s)
             ),
             "Backup routers send no adverts, so this may be normal. If no external router shares \
              the addresses any more, IPaddr2 gives stronger guarantees.",

@@ -65,13 +65,13 @@ pub struct DoctorInput<'a> {
 }
 
 /// Runs all checks and returns the findings, most severe first.
-pub fn examine(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = config::findings(patient);
-    found.extend(watchdog::findings(patient));
-    found.extend(stop_budgets::findings(patient));
-    found.extend(nodes::findings(patient));
-    found.extend(sbd::findings(patient));
-    found.extend(load_balancer::findings(patient));
+pub fn examine(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = config::findings(input);
+    found.extend(watchdog::findings(input));
+    found.extend(stop_budgets::findings(input));
+    found.extend(nodes::findings(input));
+    found.extend(sbd::findings(input));
+    found.extend(load_balancer::findings(input));
     found.sort_by_key(|it| it.severity);
     found
 }

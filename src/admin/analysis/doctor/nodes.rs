@@ -17,41 +17,41 @@ const SEVERE_CLOCK_SKEW_MS: i64 = 10_000;
 const CERT_EXPIRY_WARNING_S: i64 = 30 * 86_400;
 
 /// Returns all findings of this module.
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = check_votes(patient);
-    found.extend(check_paths(patient));
-    let heard: Vec<&NodeHealthReport> = patient
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_votes(input);
+    found.extend(check_paths(input));
+    let reports: Vec<&NodeHealthReport> = input
         .nodes
         .iter()
         .filter(|it| it.silent.is_none())
         .collect();
-    for node in &heard {
-        found.extend(check_lost_paths(patient, node));
+    for node in &reports {
+        found.extend(check_lost_paths(input, node));
     }
-    for node in patient.nodes {
-        found.extend(check_node_report(patient, node));
+    for node in input.nodes {
+        found.extend(check_node_report(input, node));
     }
-    found.extend(check_host_names(&heard));
-    found.extend(check_agents(&heard));
-    found.extend(check_node_differences(&heard));
+    found.extend(check_host_names(&reports));
+    found.extend(check_agents(&reports));
+    found.extend(check_node_differences(&reports));
     found
 }
 
 /// Reports host names that nodes cannot resolve. Nodes that miss the same names share one finding.
-fn check_host_names(heard: &[&NodeHealthReport]) -> Vec<Finding> {
+fn check_host_names(reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut missing: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for node in heard.iter().filter(|node| !node.unresolved.is_empty()) {
+    for node in reports.iter().filter(|node| !node.unresolved.is_empty()) {
         let names = node.unresolved.join(", ");
         missing.entry(names).or_default().push(&node.name);
     }
     let finding = |(names, nodes): (String, Vec<&str>)| {
-        let find = if nodes.len() == 1 { "fails" } else { "fail" };
+        let verb = if nodes.len() == 1 { "fails" } else { "fail" };
         let on = nodes.join(", ");
         Finding {
             severity: Severity::Note,
             kind: "name",
             object: on.clone(),
-            what: format!("{on} {find} to resolve these host names: {names}"),
+            what: format!("{on} {verb} to resolve these host names: {names}"),
             why: "Agents and users that rely on these names can connect from some nodes but not \
                  from others.",
             command: format!("add {names} to /etc/hosts on {on}"),
@@ -60,8 +60,8 @@ fn check_host_names(heard: &[&NodeHealthReport]) -> Vec<Finding> {
     missing.into_iter().map(finding).collect()
 }
 
-fn check_votes(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let Some(cluster) = patient.cluster else {
+fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let Some(cluster) = input.cluster else {
         return Vec::new();
     };
     let voters = cluster
@@ -101,8 +101,8 @@ fn check_votes(patient: &DoctorInput<'_>) -> Vec<Finding> {
     }]
 }
 
-fn check_paths(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let Some(cluster) = patient.cluster else {
+fn check_paths(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let Some(cluster) = input.cluster else {
         return Vec::new();
     };
     let mut found = Vec::new();
@@ -110,10 +110,10 @@ fn check_paths(patient: &DoctorInput<'_>) -> Vec<Finding> {
     for member in &cluster.members {
         // An unresponsive node that was asked for a report is listed by `check_node_report`, with
         // the reason.
-        let asked = patient.nodes.iter().any(|it| member.name == *it.name);
+        let was_queried = input.nodes.iter().any(|it| member.name == *it.name);
         let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
         let name = &member.name;
-        if matches!(path, Some((_, None))) && member.id != cluster.me && !asked {
+        if matches!(path, Some((_, None))) && member.id != cluster.me && !was_queried {
             found.push(Finding {
                 severity: Severity::Danger,
                 kind: "not-reached",
@@ -145,14 +145,14 @@ fn check_paths(patient: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Reports paths that are down while the peer is reachable by another path.
-fn check_lost_paths(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
-    let members = patient.cluster.iter().flat_map(|cluster| &cluster.members);
+fn check_lost_paths(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
+    let members = input.cluster.iter().flat_map(|cluster| &cluster.members);
     let names: BTreeMap<_, _> = members.map(|member| (member.id, &member.name)).collect();
     let mut found = Vec::new();
     let is_up = |path: &&PathStatus| path.state == PathState::Up;
     for path in node.paths.iter().filter(|it| it.state == PathState::Down) {
-        let mut ways = node.paths.iter().filter(|it| it.node == path.node);
-        if !ways.any(|way| is_up(&way)) {
+        let mut peer_paths = node.paths.iter().filter(|it| it.node == path.node);
+        if !peer_paths.any(|peer_path| is_up(&peer_path)) {
             continue;
         }
         let other = names.get(&path.node);
@@ -176,7 +176,7 @@ fn check_lost_paths(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<F
 }
 
 /// Checks the report of a single node.
-fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
+fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Finding> {
     let name = &node.name;
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
@@ -196,21 +196,21 @@ fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<
         )];
     }
     let mut found = Vec::new();
-    let ahead = node.ahead_ms.abs();
+    let skew_ms = node.ahead_ms.abs();
     // The measured offset is uncertain by half the round-trip time.
-    let certain = ahead - i64::try_from(node.round_trip_ms / 2).unwrap_or(0);
-    if certain > MAX_CLOCK_SKEW_MS {
-        let (severity, how) = if certain > SEVERE_CLOCK_SKEW_MS {
+    let min_skew_ms = skew_ms - i64::try_from(node.round_trip_ms / 2).unwrap_or(0);
+    if min_skew_ms > MAX_CLOCK_SKEW_MS {
+        let (severity, degree) = if min_skew_ms > SEVERE_CLOCK_SKEW_MS {
             (Severity::Danger, "far ")
         } else {
             (Severity::Warning, "")
         };
-        let way = if node.ahead_ms > 0 { "ahead" } else { "behind" };
-        let by = span::readable(ahead.unsigned_abs());
+        let direction = if node.ahead_ms > 0 { "ahead" } else { "behind" };
+        let by = span::readable(skew_ms.unsigned_abs());
         found.push(finding(
             severity,
             "clock",
-            format!("the clock of {name} is {how}{way}: {by}"),
+            format!("the clock of {name} is {degree}{direction}: {by}"),
             "Date rules, lifetimes, failure-timeout and unconfirmed changes expire at a different \
              time when the leader changes.",
             "timedatectl set-ntp true      (on that node)".into(),
@@ -260,11 +260,11 @@ fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<
     }
     if let Some(end) = node
         .certificate_until_s
-        .filter(|end| *end - patient.now_s < CERT_EXPIRY_WARNING_S)
+        .filter(|end| *end - input.now_s < CERT_EXPIRY_WARNING_S)
     {
-        let over = end <= patient.now_s;
+        let is_expired = end <= input.now_s;
         found.push(finding(
-            if over {
+            if is_expired {
                 Severity::Danger
             } else {
                 Severity::Warning
@@ -275,7 +275,7 @@ fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<
                 DateTime::from_epoch(end)
             ),
             "After that, the other nodes reject its connections.",
-            match over {
+            match is_expired {
                 true => format!("crm cluster remove {name}, and join again with a new token"),
                 false => format!("crm cluster rotate-certificate {name}"),
             },
@@ -285,9 +285,9 @@ fn check_node_report(patient: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<
 }
 
 /// Reports agents that are missing on some nodes or differ between nodes.
-fn check_agents(heard: &[&NodeHealthReport]) -> Vec<Finding> {
+fn check_agents(reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
-    for node in heard {
+    for node in reports {
         for (agent, digest) in &node.agents {
             let nodes = by_agent.entry(agent).or_default();
             nodes.entry(digest.as_deref()).or_default().push(&node.name);
@@ -331,14 +331,14 @@ fn check_agents(heard: &[&NodeHealthReport]) -> Vec<Finding> {
 
 /// Reports diverged CIBs. All nodes apply the same writes, so a difference indicates a bug or disk
 /// corruption.
-fn check_cib_divergence(heard: &[&NodeHealthReport]) -> Option<Finding> {
+fn check_cib_divergence(reports: &[&NodeHealthReport]) -> Option<Finding> {
     let mut digests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for node in heard {
+    for node in reports {
         if let Some((_, digest)) = &node.cib {
             digests.entry(digest).or_default().push(&node.name);
         }
     }
-    let groups: Vec<String> = digests.values().map(|who| who.join(", ")).collect();
+    let groups: Vec<String> = digests.values().map(|nodes| nodes.join(", ")).collect();
     (groups.len() > 1).then(|| Finding {
         severity: Severity::Danger,
         kind: "cib-differs",
@@ -356,24 +356,24 @@ fn check_cib_divergence(heard: &[&NodeHealthReport]) -> Option<Finding> {
 }
 
 /// Reports properties that should be equal on all nodes but differ.
-fn check_node_differences(heard: &[&NodeHealthReport]) -> Vec<Finding> {
-    let mut found = Vec::from_iter(check_cib_divergence(heard));
+fn check_node_differences(reports: &[&NodeHealthReport]) -> Vec<Finding> {
+    let mut found = Vec::from_iter(check_cib_divergence(reports));
     let mut mtus: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let mut versions: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for node in heard {
+    for node in reports {
         versions.entry(&node.version).or_default().push(&node.name);
         for (interface, mtu) in node.mtus.values() {
-            let known = mtus.entry(*mtu).or_default();
+            let interfaces = mtus.entry(*mtu).or_default();
             let text = format!("{} on {}", interface, node.name);
-            if !known.contains(&text) {
-                known.push(text);
+            if !interfaces.contains(&text) {
+                interfaces.push(text);
             }
         }
     }
     if mtus.len() > 1 {
         let all: Vec<String> = mtus
             .iter()
-            .map(|(mtu, who)| format!("{mtu} ({})", who.join(", ")))
+            .map(|(mtu, nodes)| format!("{mtu} ({})", nodes.join(", ")))
             .collect();
         found.push(Finding {
             severity: Severity::Warning,
@@ -391,7 +391,7 @@ fn check_node_differences(heard: &[&NodeHealthReport]) -> Vec<Finding> {
     if versions.len() > 1 {
         let all: Vec<String> = versions
             .iter()
-            .map(|(version, who)| format!("{version} ({})", who.join(", ")))
+            .map(|(version, nodes)| format!("{version} ({})", nodes.join(", ")))
             .collect();
         found.push(Finding {
             severity: Severity::Note,

@@ -3,37 +3,37 @@
 use super::{DoctorInput, Finding, Severity};
 use crate::{coordinator, fencer, rpc::NodeHealthReport, show};
 
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let mut found = check_unmonitored_slots(patient);
-    found.extend(patient.nodes.iter().filter_map(check_legacy_sbd_disks));
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let mut found = check_unmonitored_slots(input);
+    found.extend(input.nodes.iter().filter_map(check_legacy_sbd_disks));
     found
 }
 
 /// Returns the SBD fence device for `node` if the node does not monitor its slot. Fencing with that
 /// device would be rejected.
-pub(super) fn unmonitored_sbd_device(patient: &DoctorInput<'_>, node: &str) -> Option<String> {
-    let states = patient.cib.status().into_iter();
+pub(super) fn unmonitored_sbd_device(input: &DoctorInput<'_>, node: &str) -> Option<String> {
+    let states = input.cib.status().into_iter();
     let mut states = states.flat_map(|status| status.children_named("node_state"));
     let state = states.find(|state| state.get("uname") == Some(node));
-    let obeys = state
+    let monitors_slot = state
         .and_then(coordinator::obeyed)
         .is_some_and(|(_, disks)| !disks.is_empty());
-    let mut devices = show::fence_devices(patient.facts).into_iter();
+    let mut devices = show::fence_devices(input.facts).into_iter();
     let device = devices.find(|it| it.agent == fencer::SBD_AGENT && it.may_fence(node))?;
-    (!obeys).then_some(device.id)
+    (!monitors_slot).then_some(device.id)
 }
 
-fn check_unmonitored_slots(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let nodes = super::config::cluster_node_names(patient).into_iter();
+fn check_unmonitored_slots(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let nodes = super::config::cluster_node_names(input).into_iter();
     nodes
-        .filter_map(|node| check_node_slot(patient, node))
+        .filter_map(|node| check_node_slot(input, node))
         .collect()
 }
 
-fn check_node_slot(patient: &DoctorInput<'_>, node: String) -> Option<Finding> {
-    let report = patient.nodes.iter().find(|report| report.name == node);
+fn check_node_slot(input: &DoctorInput<'_>, node: String) -> Option<Finding> {
+    let report = input.nodes.iter().find(|report| report.name == node);
     let why = report.and_then(|report| report.disks_unread.clone());
-    let Some(device) = unmonitored_sbd_device(patient, &node) else {
+    let Some(device) = unmonitored_sbd_device(input, &node) else {
         return why.map(|why| Finding {
             severity: Severity::Warning,
             kind: "disk-not-read",

@@ -7,13 +7,13 @@ use crate::terms::span::readable;
 /// Approximate failover delay with a watchdog that has a typical timeout.
 const WATCHDOG_FAILOVER_MS: u64 = 15_000;
 
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let nodes = super::config::cluster_node_names(patient);
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let nodes = super::config::cluster_node_names(input);
     if nodes.len() < 2 {
         return Vec::new();
     }
-    let waits = takeover::takeover_delays(patient.cib, patient.facts, patient.cluster, &nodes);
-    let slow = |(resource, wait): (String, TakeoverDelay)| match wait {
+    let delays = takeover::takeover_delays(input.cib, input.facts, input.cluster, &nodes);
+    let slow = |(resource, delay): (String, TakeoverDelay)| match delay {
         TakeoverDelay::Budget(ms) if ms > WATCHDOG_FAILOVER_MS => Some(Finding {
             severity: Severity::Note,
             kind: "slow-failover",
@@ -24,5 +24,5 @@ pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
         }),
         _ => None,
     };
-    waits.into_iter().filter_map(slow).collect()
+    delays.into_iter().filter_map(slow).collect()
 }

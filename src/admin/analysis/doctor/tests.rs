@@ -31,7 +31,11 @@ fn cib(options: &str, resources: &str, constraints: &str) -> Cib {
     Cib::new(parse(&text, &Limits::CIB).expect("well-formed"))
 }
 
-fn look(cib: &Cib, cluster: Option<&ClusterStatus>, nodes: &[NodeHealthReport]) -> Vec<Finding> {
+fn run_doctor(
+    cib: &Cib,
+    cluster: Option<&ClusterStatus>,
+    nodes: &[NodeHealthReport],
+) -> Vec<Finding> {
     let facts = facts_of(cib);
     examine(&DoctorInput {
         cib,
@@ -72,7 +76,7 @@ fn reports_unsafe_options_and_leftover_constraints() {
         <rsc_location id='old' rsc='db'><rule id='r' score='1'>\
         <date_expression id='d' operation='lt' end='2001-01-01'/></rule></rsc_location>";
     let disk = "<primitive id='disk' class='ocf' provider='heartbeat' type='Filesystem'/>";
-    let found = look(&cib(options, &[db, disk].concat(), constraints), None, &[]);
+    let found = run_doctor(&cib(options, &[db, disk].concat(), constraints), None, &[]);
     assert!(has(&found, "no-fencing", "stonith-enabled"));
     assert!(has(&found, "outlives-its-node", "disk") && !has(&found, "outlives-its-node", "db"));
     assert!(has(&found, "quorum-ignored", "no-quorum-policy"));
@@ -82,15 +86,15 @@ fn reports_unsafe_options_and_leftover_constraints() {
     assert!(has(&found, "no-monitor", "db"));
     assert_eq!(found[0].severity, Severity::Danger, "the worst comes first");
 
-    let watched = "<primitive id='f' class='stonith' type='x'><operations>\
+    let monitored = "<primitive id='f' class='stonith' type='x'><operations>\
         <op id='m' name='monitor' interval='60s'/></operations></primitive>";
-    let found = look(&cib("", watched, ""), None, &[]);
+    let found = run_doctor(&cib("", monitored, ""), None, &[]);
     assert_eq!(kinds(&found), []);
-    let one = watched.replace(
+    let one = monitored.replace(
         "<operations>",
         "<instance_attributes id='p'><nvpair id='h' name='pcmk_host_list' value='n1'/></instance_attributes><operations>",
     );
-    let found = look(&cib("", &one, ""), None, &[]);
+    let found = run_doctor(&cib("", &one, ""), None, &[]);
     assert_eq!(kinds(&found), [("not-fenced", "n2".to_owned())]);
 }
 
@@ -125,7 +129,7 @@ fn reports_single_points_of_failure_and_untested_failover() {
     let lrm = parse(&lrm, &Limits::CIB).expect("well-formed");
     let states = root.child_or_new("status");
     states.children_mut().next().expect("n1").push(lrm);
-    let found = look(&Cib::new(root), None, &[]);
+    let found = run_doctor(&Cib::new(root), None, &[]);
     let lost = found.iter().find(|it| it.kind == "single-point");
     let lost = lost.expect("n1 is one");
     assert_eq!(lost.what, "without n1, pinned would be lost");
@@ -134,7 +138,7 @@ fn reports_single_points_of_failure_and_untested_failover() {
 
 #[test]
 fn reports_node_problems_and_differences_between_nodes() {
-    let quiet = cib(
+    let healthy = cib(
         "",
         "<primitive id='f' class='stonith' type='x'><operations><op id='m' name='monitor' interval='60s'/></operations></primitive>",
         "",
@@ -163,9 +167,13 @@ fn reports_node_problems_and_differences_between_nodes() {
     n2.disk_free_mib = Some(3);
     n2.in_vain = vec!["start db on n1".into()];
     n2.cib = Some((7, "b".into()));
-    let found = look(&quiet, Some(&cluster), &[with(Some("1"), 1500)]);
+    let found = run_doctor(&healthy, Some(&cluster), &[with(Some("1"), 1500)]);
     assert!(has(&found, "not-reached", "n2") && has(&found, "one-path", "network"));
-    let found = look(&quiet, Some(&cluster), &[with(Some("1"), 1500), n2.clone()]);
+    let found = run_doctor(
+        &healthy,
+        Some(&cluster),
+        &[with(Some("1"), 1500), n2.clone()],
+    );
     for (kind, object) in [
         ("votes", "quorum"),
         ("clock", "n2"),
@@ -185,12 +193,12 @@ fn reports_node_problems_and_differences_between_nodes() {
     assert!(clock.what.contains("far behind: 1m"), "{}", clock.what);
 
     n2.agents.insert("ocf:heartbeat:pgsql".into(), None);
-    let silent = NodeHealthReport {
+    let unresponsive = NodeHealthReport {
         name: "n3".into(),
         silent: Some("gone".into()),
         ..NodeHealthReport::default()
     };
-    let found = look(&quiet, None, &[with(Some("1"), 9000), n2, silent]);
+    let found = run_doctor(&healthy, None, &[with(Some("1"), 9000), n2, unresponsive]);
     assert!(has(&found, "agent-missing", "ocf:heartbeat:pgsql"));
     assert!(has(&found, "silent", "n3") && !has(&found, "no-guard", "n3"));
     assert!(!has(&found, "mtu", "network"));
@@ -207,14 +215,14 @@ fn reports_nodes_that_do_not_monitor_their_sbd_slot() {
     let mut n1 = report("n1");
     n1.disks_unread = Some("/dev/a has a msgwait of 5 s".into());
     n1.sbd_defaults = Some("[sbd] devices = [\"/dev/a\"]".into());
-    let found = look(&cib, None, &[n1]);
+    let found = run_doctor(&cib, None, &[n1]);
     assert!(has(&found, "disk-not-read", "n1"), "{:?}", kinds(&found));
     assert!(!has(&found, "disk-not-read", "n2") && !has(&found, "not-fenced", "n1"));
-    let trouble = found
+    let problem = found
         .iter()
         .find(|it| it.kind == "disk-not-read")
         .expect("found");
-    assert!(trouble.what.contains("msgwait of 5 s"), "{}", trouble.what);
+    assert!(problem.what.contains("msgwait of 5 s"), "{}", problem.what);
     assert!(has(&found, "sbd-defaults", "n1"));
 }
 
@@ -224,37 +232,37 @@ fn reports_virtual_server_and_vrrp_problems() {
         <nvpair id='i1' name='address' value='192.0.2.100 80'/>\
         <nvpair id='i2' name='config' value='delay_loop 2; real_server 10.0.0.1 80 { TCP_CHECK { } }'/>\
         </instance_attributes></primitive><primitive id='gw' class='ocf' provider='systole' type='vrrp'/>";
-    let picture = r#"{"plane":"nftables","lacks":["wlc is a hash"],"off":"net.ipv4.ip_forward","rival":"02:00:00:00:00:07"}"#;
-    let story = r#"{"state":"backup","priority":100,"master":"192.0.2.7","master_priority":100,"quiet_since_s":1699900000,
+    let server_status = r#"{"plane":"nftables","lacks":["wlc is a hash"],"off":"net.ipv4.ip_forward","rival":"02:00:00:00:00:07"}"#;
+    let speaker_status = r#"{"state":"backup","priority":100,"master":"192.0.2.7","master_priority":100,"quiet_since_s":1699900000,
         "refused":{"from":"192.0.2.8","why":"its interval is 2 s","cure":["advert_int","2"]}}"#;
     let quoted = |text: &str| text.replace('"', "&quot;");
     let attributes = format!(
         "join=\"member\" expected=\"member\"><transient_attributes id=\"1\"><instance_attributes id=\"t\">\
          <nvpair id=\"t1\" name=\"#lb-lb\" value=\"{}\"/><nvpair id=\"t2\" name=\"#vrrp-gw\" value=\"{}\"/>\
          </instance_attributes></transient_attributes></node_state>",
-        quoted(picture),
-        quoted(story)
+        quoted(server_status),
+        quoted(speaker_status)
     );
     let text = cib("", resources, "").root().to_string();
     let text = text.replacen("join=\"member\" expected=\"member\"/>", &attributes, 1);
     let cib = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
-    let found = look(&cib, None, &[]);
+    let found = run_doctor(&cib, None, &[]);
     for kind in ["slow-check", "not-forwarded", "answers-arp", "plane"] {
         assert!(has(&found, kind, "lb"), "{kind}: {:?}", kinds(&found));
     }
     for kind in ["adverts-dropped", "equal-priorities", "no-outsiders"] {
         assert!(has(&found, kind, "gw"), "{kind}: {:?}", kinds(&found));
     }
-    let cure = found.iter().find(|it| it.kind == "adverts-dropped");
-    let cure = &cure.expect("found").command;
-    assert_eq!(cure, "crm resource param gw set advert_int 2");
+    let hint = found.iter().find(|it| it.kind == "adverts-dropped");
+    let hint = &hint.expect("found").command;
+    assert_eq!(hint, "crm resource param gw set advert_int 2");
 }
 
 #[test]
 fn reports_md_array_without_fencing() {
     let options = "<nvpair id='f' name='stonith-enabled' value='false'/>";
     let array = "<primitive id='md' class='ocf' provider='heartbeat' type='Raid1'/>";
-    let found = look(&cib(options, array, ""), None, &[]);
+    let found = run_doctor(&cib(options, array, ""), None, &[]);
     assert!(has(&found, "outlives-its-node", "md"));
 }
 
@@ -269,7 +277,7 @@ fn reports_ineffective_watchdog_and_timeout_below_msgwait() {
             more: json!({ "watchdog": watchdog }),
             ..ClusterStatus::default()
         };
-        let found = look(&cib("", device, ""), Some(&cluster), &[]);
+        let found = run_doctor(&cib("", device, ""), Some(&cluster), &[]);
         let ineffective = has(&found, "watchdog-ineffective", "n1");
         (ineffective, has(&found, "sbd-timeout", "disk"))
     };

@@ -5,8 +5,8 @@ use crate::fencer::SBD_AGENT;
 use crate::show::{self, LocalWatchdog};
 use crate::terms::span;
 
-pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
-    let Some(watchdog) = patient.cluster.and_then(LocalWatchdog::of) else {
+pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
+    let Some(watchdog) = input.cluster.and_then(LocalWatchdog::of) else {
         return Vec::new();
     };
     let unprotected = watchdog.problem().map(|what| Finding {
@@ -20,14 +20,14 @@ pub(super) fn findings(patient: &DoctorInput<'_>) -> Vec<Finding> {
             watchdog.node
         ),
     });
-    let mut found = check_sbd_timeouts(patient, watchdog.msgwait_ms());
+    let mut found = check_sbd_timeouts(input, watchdog.msgwait_ms());
     found.extend(unprotected);
     found
 }
 
 /// Reports SBD devices whose agent times out before `msgwait` has passed.
-fn check_sbd_timeouts(patient: &DoctorInput<'_>, msgwait_ms: u64) -> Vec<Finding> {
-    let facts = patient.facts;
+fn check_sbd_timeouts(input: &DoctorInput<'_>, msgwait_ms: u64) -> Vec<Finding> {
+    let facts = input.facts;
     let devices = show::fence_devices(facts).into_iter();
     let devices = devices.filter(|device| device.agent == SBD_AGENT && msgwait_ms > 0);
     let short = devices.filter_map(|device| {
@@ -37,8 +37,8 @@ fn check_sbd_timeouts(patient: &DoctorInput<'_>, msgwait_ms: u64) -> Vec<Finding
         let enough_s = (needed_ms + needed_ms / 5).div_ceil(1_000);
         let id = &device.id;
         let (timeout, command) = match param("pcmk_reboot_timeout") {
-            Some(own) => (
-                own,
+            Some(device_timeout) => (
+                device_timeout,
                 format!("crm resource param {id} set pcmk_reboot_timeout {enough_s}s"),
             ),
             None => (

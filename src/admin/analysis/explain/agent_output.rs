@@ -16,10 +16,10 @@ const MAX_LINES_PER_RUN: usize = 10;
 /// unauthorized users and for CIB files.
 pub fn fetch_failure_output(
     access: &mut dyn Access,
-    asked: &ExplainContext,
+    context: &ExplainContext,
     top: RscIdx,
 ) -> Vec<FailureOutput> {
-    let facts = &asked.outcome.facts;
+    let facts = &context.outcome.facts;
     let inside = facts.descend(top);
     let mut failed = Vec::new();
     for op in facts
@@ -40,32 +40,32 @@ pub fn fetch_failure_output(
         .collect();
     names.sort();
     names.dedup();
-    let mut words = send_request(access, names).unwrap_or_default();
-    words.retain(|it| {
+    let mut outputs = send_request(access, names).unwrap_or_default();
+    outputs.retain(|it| {
         failed
             .iter()
             .any(|(key, node)| *key == it.op && *node == it.node)
     });
-    words
+    outputs
 }
 
 /// Formats the output as text.
-pub fn as_text(words: &[FailureOutput]) -> String {
+pub fn as_text(outputs: &[FailureOutput]) -> String {
     let mut out = String::new();
-    for it in words {
+    for it in outputs {
         let at = DateTime::from_epoch(it.at_s);
         out.push_str(&format!(
             "\n{} failed on {} at {at}: {}. Its agent printed:\n",
             it.op, it.node, it.how
         ));
-        let left_out = it.lines.len().saturating_sub(MAX_LINES_PER_RUN);
-        if left_out > 0 {
+        let omitted = it.lines.len().saturating_sub(MAX_LINES_PER_RUN);
+        if omitted > 0 {
             out.push_str(&format!(
-                "  ({left_out} more lines are in the log of {})\n",
+                "  ({omitted} more lines are in the log of {})\n",
                 it.node
             ));
         }
-        for line in &it.lines[left_out..] {
+        for line in &it.lines[omitted..] {
             out.push_str(&format!("  | {line}\n"));
         }
     }
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn shows_last_output_lines_with_node_and_time() {
-        let words = FailureOutput {
+        let output = FailureOutput {
             node: "h2".into(),
             rsc: "db".into(),
             op: "db_start_0".into(),
@@ -97,13 +97,13 @@ mod tests {
             at_s: 0,
             lines: (1..=12).map(|n| format!("line {n}")).collect(),
         };
-        let text = as_text(std::slice::from_ref(&words));
-        let begin = "\ndb_start_0 failed on h2 at 1970-01-01 00:00:00Z: Error occurred. Its agent printed:\n  \
+        let text = as_text(std::slice::from_ref(&output));
+        let prefix = "\ndb_start_0 failed on h2 at 1970-01-01 00:00:00Z: Error occurred. Its agent printed:\n  \
             (2 more lines are in the log of h2)\n  | line 3\n";
-        assert!(text.starts_with(begin), "{text}");
+        assert!(text.starts_with(prefix), "{text}");
         assert!(text.ends_with("  | line 12\n"), "{text}");
         assert_eq!(
-            agent_failure(&words, TimeFormat::Cli).printed[11],
+            agent_failure(&output, TimeFormat::Cli).printed[11],
             "line 12"
         );
     }

@@ -23,8 +23,8 @@ pub(super) fn command_target_id(outcome: &Outcome, rsc: RscIdx) -> &str {
 /// Returns the resource that a move or ban constraint was created for: a member or the top-level
 /// resource.
 pub(super) fn move_constraint_resource(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
-    let family = node_scores::self_and_ancestors(outcome, rsc);
-    let mut ids = family
+    let lineage = node_scores::self_and_ancestors(outcome, rsc);
+    let mut ids = lineage
         .iter()
         .map(|it| outcome.facts.rscs[*it].xml_id.as_str());
     let own = ids.find(|id| {
@@ -37,44 +37,44 @@ pub(super) fn move_constraint_resource(outcome: &Outcome, rsc: RscIdx, constrain
 
 /// Returns commands that would each remove an obstacle.
 pub(super) fn candidate_actions(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     rsc: RscIdx,
     node: Option<NodeIdx>,
 ) -> Vec<SuggestedAction> {
-    let outcome = &asked.outcome;
+    let outcome = &context.outcome;
     let facts = &outcome.facts;
     // The components of a bundle are implicit and have no configuration of their own.
-    let written = |rsc: RscIdx| match facts.bundle_of(rsc) {
+    let configured_id = |rsc: RscIdx| match facts.bundle_of(rsc) {
         Some(bundle) => facts.rscs[bundle].xml_id.to_string(),
         None => facts.rscs[rsc].xml_id.to_string(),
     };
-    let own = written(rsc);
+    let own = configured_id(rsc);
     let mut found: Vec<SuggestedAction> = Vec::new();
     let mut add = |command: SuggestedAction| {
         if !found.contains(&command) {
             found.push(command);
         }
     };
-    let family = node_scores::self_and_ancestors(outcome, rsc);
-    for member in family.iter().rev() {
+    let lineage = node_scores::self_and_ancestors(outcome, rsc);
+    for member in lineage.iter().rev() {
         let it = &facts.rscs[*member];
         if it.target_role == Some(Role::Stopped) {
             add(SuggestedAction::Start(it.xml_id.to_string()));
         }
     }
     if facts.options.stop_all_resources {
-        add(SuggestedAction::Put(
+        add(SuggestedAction::Configure(
             "property stop-all-resources=false".to_owned(),
         ));
     }
     if facts.options.maintenance_mode {
-        add(SuggestedAction::Put(
+        add(SuggestedAction::Configure(
             "property maintenance-mode=false".to_owned(),
         ));
     }
-    let care = planned_outcome::planned_outcome_of(outcome, rsc).care;
-    if care == ManagementState::LeftAlone {
-        for member in family.iter().rev() {
+    let management = planned_outcome::planned_outcome_of(outcome, rsc).management;
+    if management == ManagementState::Unmanaged {
+        for member in lineage.iter().rev() {
             let meta = |name| facts.rscs[*member].meta.get(name);
             if meta("is-managed").is_some_and(|it| !text::is_true(Some(it))) {
                 add(SuggestedAction::Manage(
@@ -108,7 +108,7 @@ pub(super) fn candidate_actions(
             node,
         });
     }
-    for constraint in &required_tickets(asked, &family) {
+    for constraint in &required_tickets(context, &lineage) {
         let state = facts.tickets.get(constraint.as_str());
         if !state.is_some_and(|state| state.granted) {
             add(SuggestedAction::Grant(constraint.clone()));
@@ -117,26 +117,26 @@ pub(super) fn candidate_actions(
             add(SuggestedAction::Activate(constraint.clone()));
         }
     }
-    let opens = |node: &NodeIdx| facts.nodes[*node].available() && !facts.is_guest(*node);
-    let open: Vec<NodeIdx> = match node {
+    let is_usable = |node: &NodeIdx| facts.nodes[*node].available() && !facts.is_guest(*node);
+    let target: Vec<NodeIdx> = match node {
         _ if facts.options.symmetric_cluster => Vec::new(),
         Some(node) => vec![node],
         None => {
-            let first = facts.node_order.iter().copied().find(opens);
+            let first = facts.node_order.iter().copied().find(is_usable);
             colocation_partner_nodes(outcome, rsc)
                 .into_iter()
                 .chain(first)
                 .collect()
         }
     };
-    for open in open {
-        let (rsc, to) = (command_target_id(outcome, rsc), &facts.nodes[open].name);
-        add(SuggestedAction::Put(format!(
+    for target in target {
+        let (rsc, to) = (command_target_id(outcome, rsc), &facts.nodes[target].name);
+        add(SuggestedAction::Configure(format!(
             "location {rsc}-on-{to} {rsc} 0: {to}"
         )));
     }
     if let Some(node) = node
-        && let Some(clone) = family.iter().find_map(|it| facts.rscs[*it].clone_facts())
+        && let Some(clone) = lineage.iter().find_map(|it| facts.rscs[*it].clone_facts())
         && clone.max < u32::try_from(facts.node_order.len()).unwrap_or(u32::MAX)
         && facts.nodes[node].available()
     {
@@ -159,21 +159,21 @@ pub(super) fn candidate_actions(
         None => facts.node_order.clone(),
     };
     for node in nodes {
-        let fact = &facts.nodes[node];
-        if fact.standby && !fact.standby_on_fail && !fact.pending {
-            add(SuggestedAction::Online(fact.name.to_string()));
+        let node_facts = &facts.nodes[node];
+        if node_facts.standby && !node_facts.standby_on_fail && !node_facts.pending {
+            add(SuggestedAction::Online(node_facts.name.to_string()));
         }
-        if fact.maintenance && !facts.options.maintenance_mode {
-            add(SuggestedAction::Ready(fact.name.to_string()));
+        if node_facts.maintenance && !facts.options.maintenance_mode {
+            add(SuggestedAction::Ready(node_facts.name.to_string()));
         }
-        if fact.online {
-            restore_health_actions(asked, node)
+        if node_facts.online {
+            restore_health_actions(context, node)
                 .into_iter()
                 .for_each(&mut add);
         }
     }
     let contributions = outcome.causes.scores.iter().filter(|found| {
-        family.contains(&found.rsc)
+        lineage.contains(&found.rsc)
             && found
                 .node
                 .is_none_or(|on| node.is_none_or(|node| on == node))
@@ -202,27 +202,27 @@ pub(super) fn candidate_actions(
                         .iter()
                         .any(|leaf| !facts.rscs[*leaf].active.is_empty())
                 });
-                let now = u32::try_from(instances.len()).unwrap_or(u32::MAX);
+                let active_count = u32::try_from(instances.len()).unwrap_or(u32::MAX);
                 add(SuggestedAction::Meta {
                     rsc: facts.rscs[*rsc].xml_id.to_string(),
                     name,
-                    value: now.max(limit + 1).to_string(),
+                    value: active_count.max(limit + 1).to_string(),
                 });
             }
             Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
-                add(SuggestedAction::CleanUp(written(*rsc)));
+                add(SuggestedAction::CleanUp(configured_id(*rsc)));
             }
             Cause::Capacity { what, need, left } => {
-                if let Some(node) = contribution.node.filter(opens) {
+                if let Some(node) = contribution.node.filter(is_usable) {
                     let node = facts.nodes[node].name.to_string();
-                    let known = object::find_node_element(asked.cib.root(), &node);
-                    let given = known
+                    let element = object::find_node_element(context.cib.root(), &node);
+                    let capacity = element
                         .and_then(|it| object::get_nvpair(it, AttributeSetKind::Utilization, what));
-                    let given = given.and_then(text::integer).unwrap_or(0);
+                    let capacity = capacity.and_then(text::integer).unwrap_or(0);
                     add(SuggestedAction::Capacity {
                         node,
                         name: what.to_string(),
-                        value: given + need - left,
+                        value: capacity + need - left,
                     });
                 }
             }
@@ -243,7 +243,7 @@ pub(super) fn candidate_actions(
     }
     // A `cli-prefer-` constraint may be the only reason another node scores higher.
     let scores = outcome.causes.scores.iter();
-    for found in scores.filter(|found| family.contains(&found.rsc)) {
+    for found in scores.filter(|found| lineage.contains(&found.rsc)) {
         if let Cause::Location { constraint, .. } = &found.cause
             && constraint.starts_with("cli-prefer-")
         {
@@ -292,32 +292,35 @@ fn unpromoted_instance_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
 
 /// Returns commands that restore a node's health by deleting each negative health attribute.
 pub(super) fn restore_health_actions(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     node: NodeIdx,
 ) -> Vec<SuggestedAction> {
-    let facts = &asked.outcome.facts;
-    let fact = &facts.nodes[node];
-    let all = fact.attributes.with_prefix("#health");
-    let bad = all.filter(|(_, value)| facts.score(value).is_some_and(|it| it < Score::ZERO));
-    let forget = |name: &str| SuggestedAction::Healthy {
-        node: fact.name.to_string(),
+    let facts = &context.outcome.facts;
+    let node_facts = &facts.nodes[node];
+    let all = node_facts.attributes.with_prefix("#health");
+    let negative = all.filter(|(_, value)| facts.score(value).is_some_and(|it| it < Score::ZERO));
+    let delete_attribute = |name: &str| SuggestedAction::ClearHealthAttribute {
+        node: node_facts.name.to_string(),
         name: name.to_owned(),
-        transient: object::get_transient(asked.cib.root(), &fact.id, name).is_some(),
+        transient: object::get_transient(context.cib.root(), &node_facts.id, name).is_some(),
     };
-    match fact.health < Score::ZERO {
-        true => bad.map(|(name, _)| forget(name)).collect(),
+    match node_facts.health < Score::ZERO {
+        true => negative.map(|(name, _)| delete_attribute(name)).collect(),
         false => Vec::new(),
     }
 }
 
-/// Returns the tickets that any resource in `family` depends on.
-fn required_tickets(asked: &ExplainContext, family: &[RscIdx]) -> Vec<String> {
-    let facts = &asked.outcome.facts;
+/// Returns the tickets that any resource in `lineage` depends on.
+fn required_tickets(context: &ExplainContext, lineage: &[RscIdx]) -> Vec<String> {
+    let facts = &context.outcome.facts;
     let own = |id: &str| {
-        let mut family = family.iter();
-        family.any(|member| facts.rscs[*member].xml_id.as_str() == id)
+        let mut lineage = lineage.iter();
+        lineage.any(|member| facts.rscs[*member].xml_id.as_str() == id)
     };
-    let constraints = asked.cib.root().descend(&["configuration", "constraints"]);
+    let constraints = context
+        .cib
+        .root()
+        .descend(&["configuration", "constraints"]);
     let all = constraints.into_iter().flat_map(Element::children);
     let needed = all.filter(|it| it.is("rsc_ticket")).filter(|it| {
         let mut inner = it.descendants();
@@ -328,10 +331,10 @@ fn required_tickets(asked: &ExplainContext, family: &[RscIdx]) -> Vec<String> {
         .filter_map(|it| it.get("ticket").map(str::to_owned))
         .collect();
     // Some constraints refer to the resource through a template or a tag.
-    for it in &asked.outcome.causes.scores {
+    for it in &context.outcome.causes.scores {
         if let Cause::Ticket { ticket, .. } = &it.cause
-            && family.contains(&it.rsc)
-            && !found.iter().any(|known| **known == **ticket)
+            && lineage.contains(&it.rsc)
+            && !found.iter().any(|other| **other == **ticket)
         {
             found.push(ticket.to_string());
         }

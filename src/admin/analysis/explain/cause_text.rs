@@ -54,12 +54,12 @@ pub(super) fn join_with_and(names: &[&str]) -> String {
 
 /// Returns the suffix for a dependency that could not be placed, or an empty string.
 pub(super) fn unplaced_suffix(outcome: &Outcome, with: RscIdx) -> &'static str {
-    let mut open = vec![with];
-    while let Some(rsc) = open.pop() {
+    let mut stack = vec![with];
+    while let Some(rsc) = stack.pop() {
         if assigned_node(outcome, rsc).is_some() {
             return "";
         }
-        open.extend(&outcome.facts.rscs[rsc].children);
+        stack.extend(&outcome.facts.rscs[rsc].children);
     }
     ", which runs nowhere"
 }
@@ -175,8 +175,8 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
             threshold,
             last_failure_s,
         } => {
-            let whose = id(&failed_resource(outcome, *rsc));
-            describe_threshold_reached(whose, *count, *threshold, *last_failure_s)
+            let owner = id(&failed_resource(outcome, *rsc));
+            describe_threshold_reached(owner, *count, *threshold, *last_failure_s)
         }
         Cause::Placed { rsc, from, to } => describe_placement(outcome, *rsc, *from, *to),
         Cause::Role { rsc, from, to } => {
@@ -218,8 +218,13 @@ fn failed_resource(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     };
     let has_failed = |rsc: &RscIdx| {
         let mut nodes = facts.node_order.iter();
-        let mut off = facts.timeouts_off.clone();
-        nodes.any(|node| facts.fail_count(&mut off, *rsc, *node, query).count > Score::ZERO)
+        let mut timeouts_off = facts.timeouts_off.clone();
+        nodes.any(|node| {
+            facts
+                .fail_count(&mut timeouts_off, *rsc, *node, query)
+                .count
+                > Score::ZERO
+        })
     };
     let mut launched = facts.rscs[rsc].launched.iter().copied();
     match has_failed(&rsc) {
@@ -230,7 +235,7 @@ fn failed_resource(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
 
 /// Describes the limit set by a meta attribute.
 fn describe_limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
-    let whose = display_name(outcome, rsc);
+    let owner = display_name(outcome, rsc);
     let it = &outcome.facts.rscs[rsc];
     let value = match (name, it.clone_facts(), it.bundle()) {
         ("clone-max", Some(clone), _) => Some(clone.max),
@@ -240,12 +245,12 @@ fn describe_limit(outcome: &Outcome, rsc: RscIdx, name: &str) -> String {
     };
     match value {
         Some(value) if name == "clone-max" => {
-            format!("{whose} has reached its instance limit ({name}={value})")
+            format!("{owner} has reached its instance limit ({name}={value})")
         }
         Some(value) => {
-            format!("{whose} has reached its instance limit on that node ({name}={value})")
+            format!("{owner} has reached its instance limit on that node ({name}={value})")
         }
-        None => format!("{name} of {whose}"),
+        None => format!("{name} of {owner}"),
     }
 }
 
@@ -283,11 +288,11 @@ pub(super) fn describe(outcome: &Outcome, found: &Cause) -> CauseDescription {
 fn describe_result(agent: &AgentName, rc: i32, status: i32) -> String {
     let status = ExecStatus::from_code(status).filter(|status| status.code() > 0);
     if status == Some(ExecStatus::NotInstalled) || OcfExit(rc) == OcfExit::NOT_INSTALLED {
-        if let Some(instead) =
+        if let Some(replacement) =
             glue_plugins::replacement_for(&agent.kind).filter(|_| agent.is_fencing())
         {
             return format!(
-                "{agent} is a cluster-glue plugin, which is not supported; use instead: {instead}"
+                "{agent} is a cluster-glue plugin, which is not supported; use instead: {replacement}"
             );
         }
         return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED_MARKER}");
@@ -315,27 +320,27 @@ fn cause_kind(outcome: &Outcome, cause: &Cause) -> (&'static str, Option<String>
         Cause::Ticket { constraint, .. } => ("ticket", Some(constraint.to_string())),
         Cause::Option(name) => ("option", Some((*name).to_owned())),
         Cause::Capacity { .. } => ("option", Some("placement-strategy".to_owned())),
-        Cause::Meta { rsc: whose, name } => {
-            ("meta", Some(format!("{} {name}", id(outcome, *whose))))
+        Cause::Meta { rsc: owner, name } => {
+            ("meta", Some(format!("{} {name}", id(outcome, *owner))))
         }
         Cause::Stickiness => ("stickiness", None),
         Cause::Unmanaged => ("unmanaged", None),
         Cause::Removed => ("removed", None),
         Cause::NodeScore => ("node-score", None),
-        Cause::Failure { rsc: whose, .. } => ("failure", rsc(whose)),
-        Cause::Threshold { rsc: whose, .. } => ("migration-threshold", rsc(whose)),
-        Cause::Placed { rsc: whose, .. } => ("placement", rsc(whose)),
-        Cause::Role { rsc: whose, .. } => ("role", rsc(whose)),
-        Cause::Recovery { rsc: whose } => ("recovery", rsc(whose)),
-        Cause::Restart { rsc: whose } => ("restart", rsc(whose)),
+        Cause::Failure { rsc: owner, .. } => ("failure", rsc(owner)),
+        Cause::Threshold { rsc: owner, .. } => ("migration-threshold", rsc(owner)),
+        Cause::Placed { rsc: owner, .. } => ("placement", rsc(owner)),
+        Cause::Role { rsc: owner, .. } => ("role", rsc(owner)),
+        Cause::Recovery { rsc: owner } => ("recovery", rsc(owner)),
+        Cause::Restart { rsc: owner } => ("restart", rsc(owner)),
         Cause::Interrupted => ("interrupted-migration", None),
         Cause::Unknown => ("unknown-state", None),
         Cause::Operation { id } => ("operation", Some(id.to_string())),
         Cause::Cancelled(_) => ("cancelled", None),
         Cause::Forget(_) => ("forgotten-failure", None),
         Cause::Leaving { node: on } => ("shutdown", node(on)),
-        Cause::Unreachable { rsc: whose } => ("unreachable", rsc(whose)),
-        Cause::MultiplyActive { rsc: whose } => ("multiply-active", rsc(whose)),
+        Cause::Unreachable { rsc: owner } => ("unreachable", rsc(owner)),
+        Cause::MultiplyActive { rsc: owner } => ("multiply-active", rsc(owner)),
         Cause::Health { .. } => ("health", None),
         Cause::ShutdownLock { node: on } => ("shutdown-lock", node(on)),
         Cause::ExclusiveDiscovery => ("resource-discovery", None),
@@ -419,9 +424,9 @@ fn describe_placement(
 /// Describes the failure behind a recovery, in detail if known.
 fn describe_recovery(outcome: &Outcome, rsc: RscIdx) -> String {
     let handled = outcome.facts.handled.iter().rev();
-    let mut of_this = handled.filter(|(whose, _, _)| *whose == rsc);
-    match of_this.next() {
-        Some((_, _, how)) => describe_cause(outcome, how),
+    let mut failures = handled.filter(|(owner, _, _)| *owner == rsc);
+    match failures.next() {
+        Some((_, _, failure)) => describe_cause(outcome, failure),
         None => format!("{} failed", id(outcome, rsc)),
     }
 }
@@ -442,18 +447,20 @@ pub(super) fn largest_contribution(
 
 /// Describes a planned action, for example `start of db on h2`.
 pub(super) fn describe_action(outcome: &Outcome, number: ActionId) -> String {
-    let Some(whom) = outcome.whom(number) else {
+    let Some(target) = outcome.whom(number) else {
         return format!("action {number}");
     };
-    let on = whom.node.map(|node| format!(" on {}", name(outcome, node)));
+    let on = target
+        .node
+        .map(|node| format!(" on {}", name(outcome, node)));
     let on = on.unwrap_or_default();
-    let task = match (&whom.task, whom.interval_ms) {
+    let task = match (&target.task, target.interval_ms) {
         (graph::Task::Fence, _) => {
             let graph = outcome.graph.action(number);
             let op = graph
                 .and_then(|action| action.fencing_op())
                 .map_or("reboot", |op| op.as_str());
-            return match whom.node {
+            return match target.node {
                 Some(node) if op == "on" => format!("unfencing of {}", name(outcome, node)),
                 Some(node) => format!("fencing ({op}) of {}", name(outcome, node)),
                 None => format!("fencing ({op})"),
@@ -464,7 +471,7 @@ pub(super) fn describe_action(outcome: &Outcome, number: ActionId) -> String {
         (task, 0) => task.to_string(),
         (task, interval) => format!("{task} every {}", span::readable(interval)),
     };
-    match whom.rsc {
+    match target.rsc {
         Some(rsc) => format!("{task} of {}{on}", id(outcome, rsc)),
         None => format!("{task}{on}"),
     }

@@ -23,7 +23,7 @@ pub(super) fn resolve_constraint_ids(causes: &mut Causes, root: &Element) {
     let mut rules = RuleRenderer {
         configuration: root.child("configuration"),
         document: None,
-        known: BTreeMap::new(),
+        cache: BTreeMap::new(),
     };
     let rename = |id: &mut Arc<str>| {
         // For a `require-all=false` ordering, the id has a prefix that ends in `:`. Strip it.
@@ -60,14 +60,14 @@ pub(super) fn resolve_constraint_ids(causes: &mut Causes, root: &Element) {
 struct RuleRenderer<'a> {
     configuration: Option<&'a Element>,
     document: Option<Document>,
-    known: BTreeMap<Arc<str>, Option<Arc<str>>>,
+    cache: BTreeMap<Arc<str>, Option<Arc<str>>>,
 }
 
 impl RuleRenderer<'_> {
     /// Returns the expressions of a rule.
     fn text(&mut self, constraint: &str, rule: &Arc<str>) -> Option<Arc<str>> {
-        if let Some(known) = self.known.get(rule) {
-            return known.clone();
+        if let Some(cached) = self.cache.get(rule) {
+            return cached.clone();
         }
         let configuration = self.configuration?;
         let document = self
@@ -82,7 +82,7 @@ impl RuleRenderer<'_> {
                 extract_expressions(&document.text(constraint)?, at)
             });
         let text: Option<Arc<str>> = text.map(Into::into);
-        self.known.insert(rule.clone(), text.clone());
+        self.cache.insert(rule.clone(), text.clone());
         text
     }
 }
@@ -92,11 +92,11 @@ fn extract_expressions(statement: &str, at: usize) -> Option<String> {
     let words: Vec<&str> = statement.split_whitespace().collect();
     let mut clauses = words.split(|word| *word == "rule").skip(1);
     let clause = clauses.nth(at)?;
-    let told = clause
+    let expressions = clause
         .iter()
         .skip_while(|word| word.starts_with('$') || word.ends_with(':'));
-    let told: Vec<&str> = told.copied().filter(|word| *word != "\\").collect();
-    (!told.is_empty()).then(|| told.join(" "))
+    let expressions: Vec<&str> = expressions.copied().filter(|word| *word != "\\").collect();
+    (!expressions.is_empty()).then(|| expressions.join(" "))
 }
 
 #[cfg(test)]
@@ -106,9 +106,9 @@ mod tests {
     #[test]
     fn describes_rule_by_its_expressions() {
         let statement = "location l web \\\n    rule $role=Promoted 10: a eq 1 and b eq 2 \\\n    rule #uname eq h1";
-        let said = |at| extract_expressions(statement, at);
-        assert_eq!(said(0).as_deref(), Some("a eq 1 and b eq 2"));
-        assert_eq!(said(1).as_deref(), Some("#uname eq h1"));
-        assert_eq!(said(2), None);
+        let expressions = |at| extract_expressions(statement, at);
+        assert_eq!(expressions(0).as_deref(), Some("a eq 1 and b eq 2"));
+        assert_eq!(expressions(1).as_deref(), Some("#uname eq h1"));
+        assert_eq!(expressions(2), None);
     }
 }

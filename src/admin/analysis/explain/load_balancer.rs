@@ -19,14 +19,14 @@ use crate::{
 /// Returns sentences about the virtual servers and speakers in a resource, and about rules that
 /// depend on them.
 pub(super) fn describe_load_balancers(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     top: RscIdx,
     only: Option<NodeIdx>,
 ) -> Vec<String> {
-    let outcome = &asked.outcome;
+    let outcome = &context.outcome;
     let facts = &outcome.facts;
     let mut ids: Vec<&str> = Vec::new();
-    let mut told = Vec::new();
+    let mut sentences = Vec::new();
     for leaf in facts.leaves(top) {
         let it = &facts.rscs[leaf];
         let id = it.xml_id.as_str();
@@ -37,76 +37,79 @@ pub(super) fn describe_load_balancers(
         ids.push(id);
         let same = facts.leaves(top).into_iter();
         let same = same.filter(|other| facts.rscs[*other].xml_id == it.xml_id);
-        let here: Vec<NodeIdx> = same
+        let nodes: Vec<NodeIdx> = same
             .flat_map(|other| facts.rscs[other].active.clone())
             .filter(|node| only.is_none_or(|only| only == *node))
             .collect();
         if is_virtual_server(it) {
-            told.extend(describe_real_servers(facts, id, &here));
+            sentences.extend(describe_real_servers(facts, id, &nodes));
         } else if is_speaker(it) {
             let all = speaker_statuses(facts, id).into_iter();
-            let all = all.filter(|(node, _)| here.contains(node));
-            told.extend(all.flat_map(|(_, story)| describe_speaker(facts, leaf, &story)));
+            let all = all.filter(|(node, _)| nodes.contains(node));
+            sentences.extend(all.flat_map(|(_, status)| describe_speaker(facts, leaf, &status)));
         }
     }
-    told.extend(describe_placement_rules(outcome, top, only));
-    told
+    sentences.extend(describe_placement_rules(outcome, top, only));
+    sentences
 }
 
 /// Describes each node's view of its real servers.
-fn describe_real_servers(facts: &Facts, id: &str, here: &[NodeIdx]) -> Vec<String> {
-    let mut told = Vec::new();
-    let mut off: Vec<(String, Vec<&str>)> = Vec::new();
-    for (node, picture) in virtual_server_statuses(facts, id) {
-        if !here.contains(&node) {
+fn describe_real_servers(facts: &Facts, id: &str, nodes: &[NodeIdx]) -> Vec<String> {
+    let mut sentences = Vec::new();
+    let mut disabled_sysctls: Vec<(String, Vec<&str>)> = Vec::new();
+    for (node, status) in virtual_server_statuses(facts, id) {
+        if !nodes.contains(&node) {
             continue;
         }
         let name = facts.nodes[node].name.as_str();
-        told.push(format!(
+        sentences.push(format!(
             "{name} sees {}.",
-            format_virtual_server_status(&picture, facts.now_s)
+            format_virtual_server_status(&status, facts.now_s)
         ));
-        let Some(switch) = picture.off else { continue };
-        match off.iter_mut().find(|(known, _)| *known == switch) {
+        let Some(sysctl) = status.off else { continue };
+        match disabled_sysctls
+            .iter_mut()
+            .find(|(other, _)| *other == sysctl)
+        {
             Some((_, names)) => names.push(name),
-            None => off.push((switch, vec![name])),
+            None => disabled_sysctls.push((sysctl, vec![name])),
         }
     }
-    told.extend(off.into_iter().map(|(switch, names)| {
+    sentences.extend(disabled_sysctls.into_iter().map(|(sysctl, names)| {
         let names = cause_text::join_with_and(&names);
         format!(
-            "Traffic cannot reach the real servers through {names}: run `sysctl -w {switch}=1` \
+            "Traffic cannot reach the real servers through {names}: run `sysctl -w {sysctl}=1` \
              there."
         )
     }));
-    told
+    sentences
 }
 
 /// Describes a speaker's state and its duration, why it is not master, and how to change that.
-fn describe_speaker(facts: &Facts, rsc: RscIdx, story: &Story) -> Vec<String> {
+fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &Story) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
         |(name, value): &(String, String)| format!("`crm resource param {id} set {name} {value}`");
-    let since = ago(facts.now_s - story.since_s);
-    let mut told = vec![format!("For {since}: {}.", story.text)];
-    if let (Some(from), Some(theirs)) = (story.master, story.master_priority) {
-        let (why, cure) = why_not_preempted(facts, rsc, story.priority, theirs);
-        let cure = cure.map(|cure| format!(" {} takes the addresses over.", set(&cure)));
-        told.push(format!(
+    let since = ago(facts.now_s - status.since_s);
+    let mut sentences = vec![format!("For {since}: {}.", status.text)];
+    if let (Some(from), Some(theirs)) = (status.master, status.master_priority) {
+        let (why, remedy) = why_not_preempted(facts, rsc, status.priority, theirs);
+        let remedy = remedy.map(|remedy| format!(" {} takes the addresses over.", set(&remedy)));
+        sentences.push(format!(
             "{from} is master: {why}.{}",
-            cure.unwrap_or_default()
+            remedy.unwrap_or_default()
         ));
     }
-    if let Some(refused) = &story.refused {
-        let cure = refused.cure.as_ref();
-        let cure = cure.map(|cure| format!(" {} fixes this.", set(cure)));
+    if let Some(refused) = &status.refused {
+        let remedy = refused.cure.as_ref();
+        let remedy = remedy.map(|remedy| format!(" {} fixes this.", set(remedy)));
         let (from, why) = (refused.from, &refused.why);
-        told.push(format!(
+        sentences.push(format!(
             "Adverts of {from} are dropped: {why}.{}",
-            cure.unwrap_or_default()
+            remedy.unwrap_or_default()
         ));
     }
-    told
+    sentences
 }
 
 /// Returns why a master with this priority is not preempted, and the parameter that would change
@@ -120,7 +123,7 @@ fn why_not_preempted(
     let on = facts.rscs[rsc].active.first().copied();
     let params = facts.params(rsc, on);
     let preempts = params.get("preempt").and_then(boolean).unwrap_or(true);
-    let cure = |name: &str, value: String| Some((name.to_owned(), value));
+    let remedy = |name: &str, value: String| Some((name.to_owned(), value));
     if theirs >= ours {
         let why = match theirs == ours {
             true => format!("both have priority {ours}, so the current master is not preempted"),
@@ -134,20 +137,20 @@ fn why_not_preempted(
         }
         // Priority 255 is reserved for the address owner.
         return match theirs {
-            0..254 => (why, cure("priority", (theirs + 1).to_string())),
+            0..254 => (why, remedy("priority", (theirs + 1).to_string())),
             _ => (why, None),
         };
     }
     if !preempts {
         let why =
             "preempt=false prevents taking over from a master with a lower priority".to_owned();
-        return (why, cure("preempt", "true".to_owned()));
+        return (why, remedy("preempt", "true".to_owned()));
     }
     match params.get("preempt_delay").unwrap_or("0") {
         "0" | "" => ("takeover is imminent".to_owned(), None),
         delay => (
             format!("takeover is delayed by preempt_delay={delay}"),
-            cure("preempt_delay", "0".to_owned()),
+            remedy("preempt_delay", "0".to_owned()),
         ),
     }
 }
@@ -156,11 +159,11 @@ fn why_not_preempted(
 /// placement.
 fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     let facts = &outcome.facts;
-    let is_about = |it: &&Contribution| {
+    let is_relevant = |it: &&Contribution| {
         it.rsc == top || facts.is_above(top, it.rsc) || facts.is_above(it.rsc, top)
     };
-    let mut told: Vec<String> = Vec::new();
-    for found in outcome.causes.scores.iter().filter(is_about) {
+    let mut sentences: Vec<String> = Vec::new();
+    for found in outcome.causes.scores.iter().filter(is_relevant) {
         let Cause::Location {
             constraint,
             rule: Some(rule),
@@ -175,11 +178,11 @@ fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx
             let Some(state) = state.filter(|_| only.is_none_or(|only| only == node)) else {
                 continue;
             };
-            let holds =
+            let applies =
                 outcome.causes.scores.iter().any(|it| {
                     (it.rsc, it.node, &it.cause) == (found.rsc, Some(node), &found.cause)
                 });
-            let score = match holds {
+            let score = match applies {
                 true => found.score.to_string(),
                 false if found.score > Score::ZERO => "nothing".to_owned(),
                 // The negative rule does not match this node.
@@ -187,28 +190,28 @@ fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx
             };
             let name = cause_text::name(outcome, node);
             let line = format!("{constraint} ({rule}) adds {score} on {name}: {state}.");
-            if !told.contains(&line) {
-                told.push(line);
+            if !sentences.contains(&line) {
+                sentences.push(line);
             }
         }
     }
-    told
+    sentences
 }
 
 /// Describes the state behind an attribute that a rule tests.
 fn describe_attribute_state(facts: &Facts, node: NodeIdx, attribute: &str) -> Option<String> {
     if let Some(id) = attribute.strip_prefix("lb-") {
         let mut all = virtual_server_statuses(facts, id).into_iter();
-        let (_, picture) = all.find(|(of, _)| *of == node)?;
+        let (_, server) = all.find(|(of, _)| *of == node)?;
         return Some(format!(
             "{id} has {}",
-            format_virtual_server_status(&picture, facts.now_s)
+            format_virtual_server_status(&server, facts.now_s)
         ));
     }
     let id = attribute.strip_prefix("vrrp-")?;
     let mut all = speaker_statuses(facts, id).into_iter();
-    let (_, story) = all.find(|(of, _)| *of == node)?;
-    Some(format!("{id} is {}", story.text))
+    let (_, speaker) = all.find(|(of, _)| *of == node)?;
+    Some(format!("{id} is {}", speaker.text))
 }
 
 #[cfg(test)]
@@ -221,7 +224,7 @@ mod tests {
 
     /// Builds a two-node cluster with a cloned virtual server, a speaker and an address.
     /// `attributes` are set on the second node.
-    fn asked(params: &str, attributes: &[(&str, &str)]) -> ExplainContext {
+    fn context_with(params: &str, attributes: &[(&str, &str)]) -> ExplainContext {
         let attributes = attributes.iter().enumerate().map(|(at, (name, value))| {
             let value = value.replace('"', "&quot;");
             format!("<nvpair id='a{at}' name='{name}' value='{value}'/>")
@@ -254,26 +257,30 @@ mod tests {
     }
 
     /// Returns the tail of a `node_state` element whose virtual server is healthy.
-    fn sees() -> String {
-        let picture = "{&quot;plane&quot;:&quot;ipvs&quot;,&quot;quorum&quot;:true}";
+    fn healthy_node_state() -> String {
+        let status = "{&quot;plane&quot;:&quot;ipvs&quot;,&quot;quorum&quot;:true}";
         format!(
             "join='member' expected='member'><transient_attributes id='1'><instance_attributes id='u'>\
-             <nvpair id='u1' name='lb-lb' value='1'/><nvpair id='u2' name='#lb-lb' value='{picture}'/>\
+             <nvpair id='u1' name='lb-lb' value='1'/><nvpair id='u2' name='#lb-lb' value='{status}'/>\
              </instance_attributes></transient_attributes></node_state>"
         )
     }
 
-    fn say(asked: &ExplainContext, id: &str) -> String {
-        describe_load_balancers(asked, asked.find_resource(id).expect("it is there"), None)
-            .join("\n")
+    fn describe(context: &ExplainContext, id: &str) -> String {
+        describe_load_balancers(
+            context,
+            context.find_resource(id).expect("it is there"),
+            None,
+        )
+        .join("\n")
     }
 
     #[test]
     fn explains_quorum_rule_with_real_server_state() {
-        let picture = r#"{"plane":"ipvs","quorum":false,"needs":1,"servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
+        let status = r#"{"plane":"ipvs","quorum":false,"needs":1,"servers":[{"at":"10.0.0.1:80","weight":0,"of":1,
             "trouble":{"check":"TCP_CHECK","why":"refused","since_s":1}}],"off":"net.ipv4.ip_forward"}"#;
-        let asked = asked("", &[("lb-lb", "0"), ("#lb-lb", picture)]);
-        let vip = say(&asked, "vip");
+        let context = context_with("", &[("lb-lb", "0"), ("#lb-lb", status)]);
+        let vip = describe(&context, "vip");
         assert!(
             vip.starts_with(
                 "sees (lb-lb eq 0) adds -1000 on n2: lb has no quorum: 10.0.0.1:80 down for "
@@ -281,21 +288,28 @@ mod tests {
             "{vip}"
         );
         let other = "<expression id='e' attribute='lb-lb' operation='eq' value='0'/>";
-        let text = asked.cib.root().to_string();
+        let text = context.cib.root().to_string();
         let text = text.replace(&other.replace('\'', "\""), &other.replace("'0'", "'1'"));
         let text = text.replace("score=\"-1000\"", "score=\"1000\"");
-        let text = text.replacen("join=\"member\" expected=\"member\"/>", &sees(), 1);
-        let drawn = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
-        let drawn = say(&ExplainContext::from_cib(drawn, Some(true), false), "vip");
-        assert!(
-            drawn.contains("sees (lb-lb eq 1) adds 1000 on n1: lb has 0 of 0"),
-            "{drawn}"
+        let text = text.replacen(
+            "join=\"member\" expected=\"member\"/>",
+            &healthy_node_state(),
+            1,
+        );
+        let positive_rule = Cib::new(parse(&text, &Limits::CIB).expect("well-formed"));
+        let positive_rule = describe(
+            &ExplainContext::from_cib(positive_rule, Some(true), false),
+            "vip",
         );
         assert!(
-            drawn.contains("adds nothing on n2: lb has no quorum"),
-            "{drawn}"
+            positive_rule.contains("sees (lb-lb eq 1) adds 1000 on n1: lb has 0 of 0"),
+            "{positive_rule}"
         );
-        let lb = say(&asked, "all");
+        assert!(
+            positive_rule.contains("adds nothing on n2: lb has no quorum"),
+            "{positive_rule}"
+        );
+        let lb = describe(&context, "all");
         assert!(
             lb.starts_with("n2 sees no quorum: 10.0.0.1:80 down"),
             "{lb}"
@@ -305,13 +319,15 @@ mod tests {
 
     #[test]
     fn explains_why_external_router_is_master() {
-        let story = |theirs: u8, more: &str| {
+        let status = |theirs: u8, more: &str| {
             format!(
                 r#"{{"state":"backup","text":"backup of 192.0.2.7","since_s":1,"priority":100,"master":"192.0.2.7","master_priority":{theirs}{more}}}"#
             )
         };
-        let of = |params: &str, story: &str| say(&asked(params, &[("#vrrp-gw", story)]), "gw");
-        let greater = of("", &story(110, ""));
+        let of = |params: &str, status: &str| {
+            describe(&context_with(params, &[("#vrrp-gw", status)]), "gw")
+        };
+        let greater = of("", &status(110, ""));
         assert!(
             greater.contains("its priority 110 is greater than ours, 100"),
             "{greater}"
@@ -320,10 +336,12 @@ mod tests {
             greater.contains("`crm resource param gw set priority 111`"),
             "{greater}"
         );
-        let lazy = "<nvpair id='p' name='preempt' value='false'/>";
-        assert!(of(lazy, &story(90, "")).contains("`crm resource param gw set preempt true`"));
+        let no_preempt = "<nvpair id='p' name='preempt' value='false'/>";
+        assert!(
+            of(no_preempt, &status(90, "")).contains("`crm resource param gw set preempt true`")
+        );
         let refused = r#","refused":{"from":"192.0.2.8","why":"its interval is 2 s, ours is 1 s","cure":["advert_int","2"]}"#;
-        let refused = of("", &story(110, refused));
+        let refused = of("", &status(110, refused));
         assert!(
             refused.contains("Adverts of 192.0.2.8 are dropped: its interval"),
             "{refused}"

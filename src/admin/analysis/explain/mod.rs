@@ -45,7 +45,7 @@ pub struct ExplainContext {
     /// The policy engine's result, with causes.
     pub outcome: Outcome,
     /// Lost nodes that are not yet fenced, with their fencing attempts.
-    pub(crate) shots: Vec<FencingAttempts>,
+    pub(crate) fencing_attempts: Vec<FencingAttempts>,
 }
 
 impl ExplainContext {
@@ -70,7 +70,7 @@ impl ExplainContext {
             cib,
             input,
             outcome,
-            shots: Vec::new(),
+            fencing_attempts: Vec::new(),
         }
     }
 
@@ -81,12 +81,12 @@ impl ExplainContext {
             return Ok(Self::from_cib(cib, None, false));
         }
         let status = cluster_status(access)?;
-        let mut asked = Self::from_cib(cib, Some(status.quorate), false);
-        asked.shots = FencingAttempts::for_lost_nodes(
-            &asked.outcome.facts,
+        let mut context = Self::from_cib(cib, Some(status.quorate), false);
+        context.fencing_attempts = FencingAttempts::for_lost_nodes(
+            &context.outcome.facts,
             &FencingHistoryView::of(Some(&status)),
         );
-        Ok(asked)
+        Ok(context)
     }
 
     /// Finds a resource by id. The configured id of a cloned resource resolves to the whole clone.
@@ -116,9 +116,9 @@ pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx
     summary::opening_sentences(outcome, top, parts)
 }
 
-/// Returns the sentences of `summarize_resource` for up to `most` resources that the transition
+/// Returns the sentences of `summarize_resource` for up to `limit` resources that the transition
 /// changes, followed by a count of the rest.
-pub fn summarize_changes(outcome: &Outcome, most: usize) -> Vec<String> {
+pub fn summarize_changes(outcome: &Outcome, limit: usize) -> Vec<String> {
     let facts = &outcome.facts;
     let mut found: Vec<(RscIdx, Vec<RscIdx>)> = Vec::new();
     for line in &outcome.summary {
@@ -126,22 +126,22 @@ pub fn summarize_changes(outcome: &Outcome, most: usize) -> Vec<String> {
             continue;
         };
         let top = facts.bundle_of(*rsc).unwrap_or_else(|| facts.top_of(*rsc));
-        match found.iter_mut().find(|(known, _)| *known == top) {
+        match found.iter_mut().find(|(other, _)| *other == top) {
             Some((_, parts)) => parts.push(*rsc),
             None => found.push((top, vec![*rsc])),
         }
     }
-    let told = found.iter().take(most);
-    let mut told: Vec<String> = told
+    let sentences = found.iter().take(limit);
+    let mut sentences: Vec<String> = sentences
         .flat_map(|(top, parts)| summarize_resource(outcome, *top, parts))
         .collect();
-    let left = found.len().saturating_sub(most);
-    if left > 0 {
-        told.push(format!(
-            "{left} more resources: see `crm explain --transition`."
+    let remaining = found.len().saturating_sub(limit);
+    if remaining > 0 {
+        sentences.push(format!(
+            "{remaining} more resources: see `crm explain --transition`."
         ));
     }
-    told
+    sentences
 }
 
 /// Explains in one sentence why a primitive, or every instance of a cloned one, is not running.

@@ -24,7 +24,7 @@ struct ResourceLine {
     score: Option<String>,
     why: String,
     /// Whether another instance of the same clone is on the node, so this one is not needed.
-    spare: bool,
+    is_spare: bool,
 }
 
 /// Maximum number of lines in the short form, each for resources with the same status.
@@ -34,9 +34,9 @@ const MAX_IDS_PER_GROUP: usize = 6;
 
 /// Explains a node as text and in structured form. With `scores` the text has one line per
 /// resource; otherwise resources with the same status share a line.
-pub fn explain(asked: &ExplainContext, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
-    let outcome = &asked.outcome;
-    let (mut said, state) = describe_node_state(asked, node);
+pub fn explain(context: &ExplainContext, node: NodeIdx, scores: bool) -> (String, NodeExplanation) {
+    let outcome = &context.outcome;
+    let (mut sentences, state) = describe_node_state(context, node);
     let lines: Vec<ResourceLine> = outcome
         .facts
         .rscs
@@ -45,10 +45,10 @@ pub fn explain(asked: &ExplainContext, node: NodeIdx, scores: bool) -> (String, 
         .map(|rsc| explain_primitive(outcome, rsc, node))
         .collect();
     // Planned actions follow the first sentence, which gives the state.
-    said.splice(1..1, describe_node_actions(outcome, node));
+    sentences.splice(1..1, describe_node_actions(outcome, node));
     let text = match scores {
-        true => format_full(&said, &lines),
-        false => format_short(&said, &lines),
+        true => format_full(&sentences, &lines),
+        false => format_short(&sentences, &lines),
     };
     let resources = lines.into_iter().map(|line| ResourceOnNode {
         resource: line.rsc,
@@ -61,7 +61,7 @@ pub fn explain(asked: &ExplainContext, node: NodeIdx, scores: bool) -> (String, 
     let explanation = NodeExplanation {
         node: cause_text::name(outcome, node).to_owned(),
         state,
-        answer: said,
+        answer: sentences,
         resources: resources.collect(),
         actions: actions
             .map(|action| resource::explain_action(outcome, action))
@@ -71,19 +71,19 @@ pub fn explain(asked: &ExplainContext, node: NodeIdx, scores: bool) -> (String, 
 }
 
 /// Returns the node's state as sentences and as a keyword.
-fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &'static str) {
-    let outcome = &asked.outcome;
+fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>, &'static str) {
+    let outcome = &context.outcome;
     let facts = &outcome.facts;
     let it = &facts.nodes[node];
     let name = it.name.as_str();
-    let mut said = Vec::new();
+    let mut sentences = Vec::new();
     let state = if it.unclean {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is unclean: its state is unknown, so it must be fenced before its resources \
              can be recovered."
         ));
         if !facts.options.fencing_enabled {
-            said.push(
+            sentences.push(
                 "Fencing is disabled (fencing-enabled=false), so an operator must confirm: run \
                  `crm node clearstate "
                     .to_owned()
@@ -91,39 +91,42 @@ fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &
                     + "` after verifying that it is off.",
             );
         } else if !facts.can_fence(Some(node)) {
-            said.push(if facts.quorate {
+            sentences.push(if facts.quorate {
                 "It can't be fenced: there is no fence device; `crm configure primitive ID stonith:AGENT ...` adds one.".to_owned()
             } else {
                 "It can't be fenced: this partition has no quorum.".to_owned()
             });
         }
-        let mut shots = asked.shots.iter().filter(|shots| shots.node == name);
-        said.extend(shots.next().and_then(FencingAttempts::describe));
+        let mut attempts = context
+            .fencing_attempts
+            .iter()
+            .filter(|attempts| attempts.node == name);
+        sentences.extend(attempts.next().and_then(FencingAttempts::describe));
         "unclean"
     } else if !it.online {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is offline: {}.",
-            describe_offline_evidence(asked, node)
+            describe_offline_evidence(context, node)
         ));
         "offline"
     } else if it.pending {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is joining: it cannot run resources until the join completes."
         ));
         "pending"
     } else if it.shutdown {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is shutting down: no resources are started on it, and active ones are moved \
              away."
         ));
         "shutdown"
     } else if it.standby_on_fail {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is in standby because of a failure: it cannot run resources."
         ));
         "standby"
     } else if it.standby {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is in standby (node attribute standby): it cannot run resources. `crm node \
              online {name}` resolves this."
         ));
@@ -132,7 +135,7 @@ fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &
         && !text::is_true(it.attributes.get("maintenance"))
         && !facts.options.maintenance_mode
     {
-        said.push(format!(
+        sentences.push(format!(
             "{name} is in maintenance because its connection is unmanaged: its resources are not \
              managed."
         ));
@@ -143,20 +146,20 @@ fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &
         } else {
             "node attribute maintenance"
         };
-        said.push(format!(
+        sentences.push(format!(
             "{name} is in maintenance ({why}): its resources are not managed. `crm node ready \
              {name}` ends node-level maintenance."
         ));
         "maintenance"
     } else {
-        said.push(format!("{name} is online."));
+        sentences.push(format!("{name} is online."));
         "online"
     };
     let here = facts.handled.iter().filter(|(_, on, _)| *on == node);
-    for (.., how) in here {
-        said.push(format!(
+    for (.., failure) in here {
+        sentences.push(format!(
             "Recorded failure: {}.",
-            cause_text::describe_cause(outcome, how)
+            cause_text::describe_cause(outcome, failure)
         ));
     }
     if it.health != crate::terms::Score::ZERO {
@@ -165,14 +168,14 @@ fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &
             .with_prefix("#health")
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
-        said.push(format!(
+        sentences.push(format!(
             "Its health score is {} (node-health-strategy={}, {}).",
             it.health,
             facts.options.health_strategy.name(),
             attributes.join(", ")
         ));
-        for deed in candidates::restore_health_actions(asked, node) {
-            said.push(format!("`crm {deed}` resolves this."));
+        for action in candidates::restore_health_actions(context, node) {
+            sentences.push(format!("`crm {action}` resolves this."));
         }
     }
     let running: Vec<&str> = it
@@ -180,33 +183,33 @@ fn describe_node_state(asked: &ExplainContext, node: NodeIdx) -> (Vec<String>, &
         .iter()
         .map(|rsc| cause_text::id(outcome, *rsc))
         .collect();
-    said.push(match running.as_slice() {
+    sentences.push(match running.as_slice() {
         [] => "It runs no resources.".to_owned(),
         names => format!("It runs {}.", cause_text::join_with_and(names)),
     });
-    (said, state)
+    (sentences, state)
 }
 
 /// Describes the evidence that a node is offline.
-fn describe_offline_evidence(asked: &ExplainContext, node: NodeIdx) -> String {
-    let facts = &asked.outcome.facts;
+fn describe_offline_evidence(context: &ExplainContext, node: NodeIdx) -> String {
+    let facts = &context.outcome.facts;
     let id = &*facts.nodes[node].id;
-    let states = asked.cib.status().into_iter().flat_map(Element::children);
+    let states = context.cib.status().into_iter().flat_map(Element::children);
     let mut states = states.filter(|state| state.is("node_state"));
     let Some(state) = states.find(|state| state.id() == Some(id)) else {
         return "it has never joined".to_owned();
     };
-    let given = |name: &str| state.get(name);
-    let last_life_was_ended =
-        given("incarnation").is_some() && given("incarnation") == given("fenced-incarnation");
-    match given("proof").filter(|_| last_life_was_ended) {
+    let attribute = |name: &str| state.get(name);
+    let incarnation_is_fenced = attribute("incarnation").is_some()
+        && attribute("incarnation") == attribute("fenced-incarnation");
+    match attribute("proof").filter(|_| incarnation_is_fenced) {
         Some(by) => format!("its loss is proven by {by}"),
-        None if given("expected") == Some("down") => {
+        None if attribute("expected") == Some("down") => {
             "it shut down cleanly or was fenced".to_owned()
         }
         // Only Systole records incarnations, and its coordinator marks a node as offline only after
         // the node's run lease has expired.
-        None if !facts.options.fencing_enabled && given("incarnation").is_some() => {
+        None if !facts.options.fencing_enabled && attribute("incarnation").is_some() => {
             "its run lease has expired, so it has stopped its resources (proof: lease)".to_owned()
         }
         None => "it is not expected to be up".to_owned(),
@@ -216,10 +219,10 @@ fn describe_offline_evidence(asked: &ExplainContext, node: NodeIdx) -> String {
 /// Returns the node's planned fencing, unfencing and shutdown actions.
 fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
     let of_node = |action: &&ActionCause| {
-        outcome.whom(action.action).is_some_and(|whom| {
-            whom.node == Some(node)
-                && whom.rsc.is_none()
-                && matches!(whom.task, Task::Fence | Task::Shutdown)
+        outcome.whom(action.action).is_some_and(|target| {
+            target.node == Some(node)
+                && target.rsc.is_none()
+                && matches!(target.task, Task::Fence | Task::Shutdown)
         })
     };
     let required = outcome.causes.actions.iter().filter(|it| it.required);
@@ -228,7 +231,7 @@ fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
 
 /// Describes the node's planned actions in sentences.
 fn describe_node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
-    let mut said = Vec::new();
+    let mut sentences = Vec::new();
     for action in node_actions(outcome, node) {
         let what = cause_text::describe_action(outcome, action.action);
         let why = transition::action_reasons(outcome, action, CauseEffect::Required);
@@ -238,9 +241,9 @@ fn describe_node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
             .cloned()
             .collect();
         let why = if specific.is_empty() { why } else { specific };
-        said.push(format!("Scheduled: {what}: {}.", why.join("; ")));
+        sentences.push(format!("Scheduled: {what}: {}.", why.join("; ")));
     }
-    said
+    sentences
 }
 
 /// Explains why a primitive can or cannot run on the node.
@@ -256,9 +259,9 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
     let available = outcome.facts.nodes[node].available();
     let why = match (planned, bans, score) {
         (true, ..) => {
-            let fate = planned_outcome::planned_outcome_of(outcome, rsc);
-            let what = match fate.does {
-                _ if fate.blocked => "its planned action is blocked",
+            let plan = planned_outcome::planned_outcome_of(outcome, rsc);
+            let what = match plan.action {
+                _ if plan.blocked => "its planned action is blocked",
                 PlannedActionKind::Stop => "will be stopped",
                 _ if !it.active.contains(&node) => "will be started here",
                 PlannedActionKind::Recover
@@ -307,7 +310,7 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
         planned,
         score: score.map(|score| score.to_string()),
         why,
-        spare: !planned && !it.active.contains(&node) && has_sibling_on_node(outcome, rsc, node),
+        is_spare: !planned && !it.active.contains(&node) && has_sibling_on_node(outcome, rsc, node),
     }
 }
 
@@ -332,17 +335,18 @@ fn is_target_role(cause: &Cause) -> bool {
 }
 
 /// Formats the short form: resources grouped by status, running ones first.
-fn format_short(said: &[String], lines: &[ResourceLine]) -> String {
+fn format_short(sentences: &[String], lines: &[ResourceLine]) -> String {
     let mut groups: Vec<(bool, &str, Vec<&str>)> = Vec::new();
-    for line in lines.iter().filter(|line| !line.spare) {
-        let alike = |it: &&mut (bool, &str, Vec<&str>)| it.0 == line.runs && it.1 == line.why;
-        match groups.iter_mut().find(alike) {
+    for line in lines.iter().filter(|line| !line.is_spare) {
+        let has_same_status =
+            |it: &&mut (bool, &str, Vec<&str>)| it.0 == line.runs && it.1 == line.why;
+        match groups.iter_mut().find(has_same_status) {
             Some((.., ids)) => ids.push(&line.rsc),
             None => groups.push((line.runs, &line.why, vec![&line.rsc])),
         }
     }
     groups.sort_by_key(|it| !it.0);
-    let mut out = format!("{}\n", said.join(" "));
+    let mut out = format!("{}\n", sentences.join(" "));
     for (runs, why, ids) in groups.iter().take(MAX_GROUPS) {
         let now = if *runs { "runs, " } else { "" };
         let mut named = ids
@@ -362,8 +366,8 @@ fn format_short(said: &[String], lines: &[ResourceLine]) -> String {
     out
 }
 
-fn format_full(said: &[String], lines: &[ResourceLine]) -> String {
-    let mut out = format!("{}\n", said.join(" "));
+fn format_full(sentences: &[String], lines: &[ResourceLine]) -> String {
+    let mut out = format!("{}\n", sentences.join(" "));
     if lines.is_empty() {
         return out;
     }

@@ -20,35 +20,35 @@ pub(super) struct NodeEvaluation {
     /// Why the resource cannot run here, and the command that fixes it.
     pub(super) obstacle: Option<(String, Option<String>)>,
     /// Whether the only obstacle is another instance of the same clone on the node.
-    pub(super) has_one: bool,
+    pub(super) has_instance: bool,
 }
 
 /// A node state that prevents all resources from running.
 #[derive(Clone, Copy)]
 pub(super) struct NodeObstacle {
     pub(super) why: &'static str,
-    pub(super) cure: Option<&'static str>,
+    pub(super) remedy: Option<&'static str>,
 }
 
 pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObstacle> {
-    let fact = &outcome.facts.nodes[node];
-    let because = |why, cure| Some(NodeObstacle { why, cure });
-    if fact.unclean {
-        because("its state is unknown: it must be fenced first", None)
+    let node_facts = &outcome.facts.nodes[node];
+    let obstacle = |why, remedy| Some(NodeObstacle { why, remedy });
+    if node_facts.unclean {
+        obstacle("its state is unknown: it must be fenced first", None)
     } else if outcome.plan.now.nodes[node].unclean {
-        because("it is scheduled for fencing", None)
-    } else if !fact.online {
-        because("it is offline", None)
-    } else if fact.standby_on_fail {
-        because("it is in standby because of a failure", None)
-    } else if fact.pending {
-        because("it is joining", None)
-    } else if fact.standby {
-        because("it is in standby", Some("node online"))
-    } else if fact.maintenance {
-        because("it is in maintenance", Some("node ready"))
-    } else if fact.shutdown {
-        because("it is shutting down", None)
+        obstacle("it is scheduled for fencing", None)
+    } else if !node_facts.online {
+        obstacle("it is offline", None)
+    } else if node_facts.standby_on_fail {
+        obstacle("it is in standby because of a failure", None)
+    } else if node_facts.pending {
+        obstacle("it is joining", None)
+    } else if node_facts.standby {
+        obstacle("it is in standby", Some("node online"))
+    } else if node_facts.maintenance {
+        obstacle("it is in maintenance", Some("node ready"))
+    } else if node_facts.shutdown {
+        obstacle("it is shutting down", None)
     } else {
         None
     }
@@ -57,42 +57,42 @@ pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObst
 /// Returns why an online or remote node must be fenced. Returns `None` for a lost cluster node,
 /// whose state already explains the fencing.
 pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
-    let fact = &outcome.facts.nodes[node];
-    if !fact.online && !fact.pacemaker_remote {
+    let node_facts = &outcome.facts.nodes[node];
+    if !node_facts.online && !node_facts.pacemaker_remote {
         return None;
     }
     let mut all = outcome.causes.actions.iter().filter(|it| it.required);
     let fencing = all.find(|action| {
-        let whom = outcome.whom(action.action);
-        whom.is_some_and(|whom| whom.node == Some(node) && whom.task == Task::Fence)
+        let target = outcome.whom(action.action);
+        target.is_some_and(|target| target.node == Some(node) && target.task == Task::Fence)
     })?;
     let mut causes = fencing.causes.iter();
-    let telling = causes.find_map(|(effect, cause)| match cause {
+    let specific_cause = causes.find_map(|(effect, cause)| match cause {
         _ if *effect != CauseEffect::Required => None,
         Cause::NodeState(_) | Cause::Implied(_) => None,
         cause => Some(cause_text::describe_cause(outcome, cause)),
     });
-    telling.or_else(|| fencing.reason.as_deref().map(str::to_owned))
+    specific_cause.or_else(|| fencing.reason.as_deref().map(str::to_owned))
 }
 
 /// Returns a resource followed by its ancestors.
 pub(super) fn self_and_ancestors(outcome: &Outcome, rsc: RscIdx) -> Vec<RscIdx> {
-    let mut family = vec![rsc];
+    let mut lineage = vec![rsc];
     while let Some(parent) =
-        outcome.facts.rscs[*family.last().expect("the list is not empty")].parent
+        outcome.facts.rscs[*lineage.last().expect("the list is not empty")].parent
     {
-        family.push(parent);
+        lineage.push(parent);
     }
-    family
+    lineage
 }
 
 /// Returns the contributions to a resource's score on a node, including those of its group or
 /// clone.
 pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
-    let family = self_and_ancestors(outcome, rsc);
+    let lineage = self_and_ancestors(outcome, rsc);
     let mut counted: Vec<&Contribution> = Vec::new();
     for found in &outcome.causes.scores {
-        if !family.contains(&found.rsc)
+        if !lineage.contains(&found.rsc)
             || found.node.is_some_and(|on| on != node)
             || found.score == Score::ZERO
             || found.cause == Cause::Implied(NO_PLACE)
@@ -105,8 +105,8 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
             rsc,
             ..found.clone()
         };
-        let known = found.rsc != rsc && outcome.causes.scores.contains(&bare);
-        if !known && !counted.contains(&found) {
+        let is_duplicate = found.rsc != rsc && outcome.causes.scores.contains(&bare);
+        if !is_duplicate && !counted.contains(&found) {
             counted.push(found);
         }
     }
@@ -130,8 +130,8 @@ fn ban_remedy(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
     let facts = &outcome.facts;
     match cause {
         Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
-            let whose = candidates::move_constraint_resource(outcome, rsc, constraint);
-            Some(format!("resource clear {whose}"))
+            let owner = candidates::move_constraint_resource(outcome, rsc, constraint);
+            Some(format!("resource clear {owner}"))
         }
         // Suggest no cleanup for an unsupported cluster-glue plugin: it would fail again.
         Cause::Failure { rsc, .. } if is_plugin(&cause_text::agent(outcome, *rsc)) => None,
@@ -158,15 +158,15 @@ pub(super) fn evaluate_node(
     let fenced = hindrance.and_then(|_| why_fenced(outcome, node));
     // Ignore a ban that is not reflected in the final score. Capacity is the exception: it is
     // checked after scores are final.
-    let ended_banned = score.is_none_or(Score::is_minus_infinite);
+    let is_banned = score.is_none_or(Score::is_minus_infinite);
     let banned = bans(outcome, rsc, node)
         .into_iter()
-        .find(|found| ended_banned || matches!(found.cause, Cause::Capacity { .. }));
+        .find(|found| is_banned || matches!(found.cause, Cause::Capacity { .. }));
     let obstacle = match (hindrance, banned) {
         (Some(it), _) => {
-            let cure = it.cure.map(|cure| format!("{cure} {name}"));
+            let remedy = it.remedy.map(|remedy| format!("{remedy} {name}"));
             let fenced = fenced.map(|why| format!("it must be fenced: {why}"));
-            Some((fenced.unwrap_or_else(|| it.why.to_owned()), cure))
+            Some((fenced.unwrap_or_else(|| it.why.to_owned()), remedy))
         }
         (None, Some(found)) => Some((
             cause_text::describe_contribution(outcome, found, rsc),
@@ -177,8 +177,8 @@ pub(super) fn evaluate_node(
     let mut lines: Vec<(Score, String, CauseDescription)> = Vec::new();
     let base = outcome.causes.nodes.iter();
     for (_, score, cause) in base.filter(|(on, ..)| *on == node && hindrance.is_none()) {
-        let told = cause_text::describe_cause(outcome, cause);
-        lines.push((*score, told, cause_text::describe(outcome, cause)));
+        let text = cause_text::describe_cause(outcome, cause);
+        lines.push((*score, text, cause_text::describe(outcome, cause)));
     }
     for found in found {
         let line = (
@@ -196,7 +196,7 @@ pub(super) fn evaluate_node(
         hindrance,
         contributions: lines,
         obstacle,
-        has_one: hindrance.is_none()
+        has_instance: hindrance.is_none()
             && banned.is_some_and(|it| {
                 let limits = ["clone-node-max", "replicas-per-host"];
                 matches!(it.cause, Cause::Meta { name, .. } if limits.contains(&name))
@@ -208,30 +208,33 @@ pub(super) fn evaluate_node(
 pub(super) fn format_obstacles(nodes: &[NodeEvaluation]) -> String {
     let mut groups: Vec<(&str, String, Vec<&NodeEvaluation>)> = Vec::new();
     for node in nodes {
-        let Some((why, cure)) = &node.obstacle else {
+        let Some((why, remedy)) = &node.obstacle else {
             continue;
         };
-        let cure = cure
+        let remedy = remedy
             .as_ref()
-            .map(|cure| format!(" (`crm {cure}` resolves this)"));
-        let cure = cure.unwrap_or_default();
+            .map(|remedy| format!(" (`crm {remedy}` resolves this)"));
+        let remedy = remedy.unwrap_or_default();
         let why = why
             .split(cause_text::LAST_FAILURE_SEPARATOR)
             .next()
             .unwrap_or(why);
-        match groups.iter_mut().find(|it| it.0 == why && it.1 == cure) {
-            Some((.., alike)) => alike.push(node),
-            None => groups.push((why, cure, vec![node])),
+        match groups.iter_mut().find(|it| it.0 == why && it.1 == remedy) {
+            Some((.., same_reason)) => same_reason.push(node),
+            None => groups.push((why, remedy, vec![node])),
         }
     }
-    let told = |(why, cure, alike): &(&str, String, Vec<&NodeEvaluation>)| {
-        let names: Vec<&str> = alike.iter().map(|node| node.name.as_str()).collect();
+    let format_group = |(why, remedy, same_reason): &(&str, String, Vec<&NodeEvaluation>)| {
+        let names: Vec<&str> = same_reason.iter().map(|node| node.name.as_str()).collect();
         // Include the failure time only for a single node.
-        let alone = alike[0].obstacle.as_ref().filter(|_| alike.len() == 1);
-        let why = alone.map_or(*why, |(why, _)| why);
-        format!("{}: {why}{cure}", names.join(", "))
+        let single = same_reason[0]
+            .obstacle
+            .as_ref()
+            .filter(|_| same_reason.len() == 1);
+        let why = single.map_or(*why, |(why, _)| why);
+        format!("{}: {why}{remedy}", names.join(", "))
     };
-    let all: Vec<String> = groups.iter().map(told).collect();
+    let all: Vec<String> = groups.iter().map(format_group).collect();
     if all.is_empty() {
         String::new()
     } else {

@@ -26,8 +26,8 @@ impl RootCauseSearch<'_> {
     pub(super) fn why_unplaced(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         // A ban that applies to all nodes is the cause.
-        let mut known = outcome.causes.scores.iter();
-        if let Some(ban) = known.find(|it| {
+        let mut entry = outcome.causes.scores.iter();
+        if let Some(ban) = entry.find(|it| {
             it.rsc == rsc
                 && it.node.is_none()
                 && it.score.is_minus_infinite()
@@ -45,29 +45,29 @@ impl RootCauseSearch<'_> {
         // For a clone instance, explain why it leaves its node. That the other nodes already have
         // an instance is expected.
         let facts = &outcome.facts;
-        let mut family = node_scores::self_and_ancestors(outcome, rsc).into_iter();
-        let one_of_many = facts.bundle_of(rsc).is_some()
-            || family.any(|member| facts.rscs[member].clone_facts().is_some());
-        let asked = self.chain.len() == 1;
+        let mut lineage = node_scores::self_and_ancestors(outcome, rsc).into_iter();
+        let is_instance = facts.bundle_of(rsc).is_some()
+            || lineage.any(|member| facts.rscs[member].clone_facts().is_some());
+        let is_queried = self.chain.len() == 1;
         if let Some(from) = facts.rscs[rsc]
             .active
             .first()
-            .filter(|_| one_of_many && asked)
+            .filter(|_| is_instance && is_queried)
             && let Some(why) = self.why_leaves_node(rsc, Some(*from), None)
         {
             return Some(why);
         }
-        let open: Vec<NodeIdx> = self.usable_nodes();
+        let usable: Vec<NodeIdx> = self.usable_nodes();
         let bans = |node: NodeIdx| node_scores::bans(outcome, rsc, node);
         // A dependency that runs nowhere is a cause common to all nodes.
         let mut with: Vec<(RscIdx, &str)> = Vec::new();
-        for ban in open.iter().flat_map(|node| bans(*node)) {
+        for ban in usable.iter().flat_map(|node| bans(*node)) {
             if let Cause::Colocation {
                 constraint,
                 with: other,
                 apart: false,
             } = &ban.cause
-                && !with.iter().any(|(known, _)| known == other)
+                && !with.iter().any(|(entry, _)| entry == other)
             {
                 with.push((*other, constraint));
             }
@@ -118,7 +118,7 @@ impl RootCauseSearch<'_> {
             .map(|mut node| {
                 // Drop the per-node remedies: the summary shows one fix, verified by a dry run.
                 match &mut node.obstacle {
-                    Some((_, cure)) => *cure = None,
+                    Some((_, remedy)) => *remedy = None,
                     None if node.score.is_none() => {
                         let why = "no constraint allows it there (symmetric-cluster=false)";
                         node.obstacle = Some((why.to_owned(), None));
@@ -130,20 +130,23 @@ impl RootCauseSearch<'_> {
             .collect();
         // Omit nodes that already run an instance of the clone.
         let mut missing: Vec<NodeEvaluation> = all;
-        if one_of_many && missing.iter().any(|node| !node.has_one) {
-            missing.retain(|node| !node.has_one);
+        if is_instance && missing.iter().any(|node| !node.has_instance) {
+            missing.retain(|node| !node.has_instance);
         }
-        let told = node_scores::format_obstacles(&missing);
-        if told.is_empty()
+        let obstacles = node_scores::format_obstacles(&missing);
+        if obstacles.is_empty()
             && let Some(why) = self.why_start_unrunnable(rsc)
         {
             return Some(why);
         }
         Some(
-            if rsc == self.asked || outcome.facts.is_above(self.asked, rsc) {
-                format!("no node may run it{told}")
+            if rsc == self.queried || outcome.facts.is_above(self.queried, rsc) {
+                format!("no node may run it{obstacles}")
             } else {
-                format!("no node may run {}{told}", cause_text::id(outcome, rsc))
+                format!(
+                    "no node may run {}{obstacles}",
+                    cause_text::id(outcome, rsc)
+                )
             },
         )
     }
@@ -157,15 +160,16 @@ impl RootCauseSearch<'_> {
     ) -> Option<String> {
         let outcome = self.outcome;
         let rscs = &outcome.facts.rscs;
-        let is_near = |leaf: &RscIdx| {
+        let shares_node = |leaf: &RscIdx| {
             let mut active = rscs[rsc].active.iter();
             active.any(|node| rscs[*leaf].active.contains(node))
         };
         let mut leaves = outcome.facts.leaves(with).into_iter();
-        let near = leaves
-            .find(|leaf| is_near(leaf) && !planned_outcome::reaches_planned_node(outcome, *leaf));
+        let partner = leaves.find(|leaf| {
+            shares_node(leaf) && !planned_outcome::reaches_planned_node(outcome, *leaf)
+        });
         self.descend(with, Some(constraint), |search| {
-            let why = near.and_then(|it| {
+            let why = partner.and_then(|it| {
                 search.why_absent(it, planned_outcome::planned_outcome_of(outcome, it))
             });
             why.or_else(|| search.why_collective_absent(with))
@@ -188,26 +192,26 @@ impl RootCauseSearch<'_> {
         to: Option<NodeIdx>,
     ) -> Option<String> {
         if let Some(from) = from {
-            let fact = &self.outcome.facts.nodes[from];
-            if fact.unclean && !fact.online {
+            let node_facts = &self.outcome.facts.nodes[from];
+            if node_facts.unclean && !node_facts.online {
                 // The sentence about the target node already mentions the pending fencing.
-                let told = to.is_some() && self.chain.len() == 1;
-                return (!told).then(|| format!("{} is lost", fact.name));
+                let already_mentioned = to.is_some() && self.chain.len() == 1;
+                return (!already_mentioned).then(|| format!("{} is lost", node_facts.name));
             }
             if let Some(host) = self.outcome.facts.host_container(from)
-                && planned_outcome::planned_outcome_of(self.outcome, host).does
+                && planned_outcome::planned_outcome_of(self.outcome, host).action
                     != PlannedActionKind::Nothing
                 && let Some(why) = self.descend(host, None, |search| search.why_changed(host))
             {
                 return Some(why);
             }
             if let Some(why) = node_scores::why_fenced(self.outcome, from) {
-                return Some(format!("{} must be fenced: {why}", fact.name));
+                return Some(format!("{} must be fenced: {why}", node_facts.name));
             }
             if let Some(found) = node_scores::node_obstacle(self.outcome, from) {
                 return Some(match found.why.strip_prefix("it ") {
-                    Some(why) => format!("{} {why}", fact.name),
-                    None => format!("{} must be fenced", fact.name),
+                    Some(why) => format!("{} {why}", node_facts.name),
+                    None => format!("{} must be fenced", node_facts.name),
                 });
             }
             if let Some(why) = self.why_banned(rsc, from) {
@@ -215,14 +219,14 @@ impl RootCauseSearch<'_> {
             }
         }
         let mut handled = self.outcome.facts.handled.iter().rev();
-        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
-            return Some(cause_text::describe_cause(self.outcome, how));
+        if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc) {
+            return Some(cause_text::describe_cause(self.outcome, failure));
         }
         // Fall back to the lowest finite negative score on the node that the resource leaves.
         let contributions = from.map(|from| node_scores::contributions(self.outcome, rsc, from));
-        let mut against = contributions.unwrap_or_default();
-        against.retain(|it| it.score < Score::ZERO);
-        let worst = against.into_iter().min_by_key(|it| it.score);
+        let mut negative = contributions.unwrap_or_default();
+        negative.retain(|it| it.score < Score::ZERO);
+        let worst = negative.into_iter().min_by_key(|it| it.score);
         self.why_preferred(rsc, to?).or_else(|| {
             let worst = worst?;
             let cause = cause_text::describe_contribution(self.outcome, worst, rsc);
@@ -247,8 +251,8 @@ impl RootCauseSearch<'_> {
                 continue;
             };
             let leaves = outcome.facts.leaves(*with);
-            let mut there = leaves.iter();
-            if there.any(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node)) {
+            let mut instances = leaves.iter();
+            if instances.any(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node)) {
                 let with = cause_text::display_name(outcome, *with);
                 return Some(format!("colocation {constraint}: {with} is placed there"));
             }
@@ -296,13 +300,13 @@ impl RootCauseSearch<'_> {
             let was_here = |leaf: &&RscIdx| outcome.facts.rscs[**leaf].active.contains(&node);
             let why = self.descend(*with, Some(constraint), |search| {
                 leaves.iter().filter(was_here).find_map(|leaf| {
-                    let fate = planned_outcome::planned_outcome_of(outcome, *leaf);
+                    let planned = planned_outcome::planned_outcome_of(outcome, *leaf);
                     let stays = planned_outcome::reaches_planned_node(outcome, *leaf)
-                        && fate.care == ManagementState::Managed;
+                        && planned.management == ManagementState::Managed;
                     match stays {
-                        true if fate.to == Some(node) => None,
+                        true if planned.to == Some(node) => None,
                         true => search.explain_outcome(*leaf),
-                        false => search.why_absent(*leaf, fate),
+                        false => search.why_absent(*leaf, planned),
                     }
                 })
             });
@@ -330,24 +334,24 @@ impl RootCauseSearch<'_> {
     fn why_banned_by_colocation(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         // Each entry holds the resource, the index of its predecessor and the linking constraint.
-        let mut known: Vec<(RscIdx, usize, &str)> = vec![(rsc, 0, "")];
+        let mut queue: Vec<(RscIdx, usize, &str)> = vec![(rsc, 0, "")];
         let mut at = 0;
-        while at < known.len() && known.len() < MAX_COLOCATED_SEARCH {
-            let here = known[at].0;
-            let own = node_scores::bans(outcome, here, node);
+        while at < queue.len() && queue.len() < MAX_COLOCATED_SEARCH {
+            let current = queue[at].0;
+            let own = node_scores::bans(outcome, current, node);
             let own = own.into_iter().find(|it| !is_colocation(&it.cause));
             if let Some(own) = own.filter(|_| at > 0) {
                 let mut steps = Vec::new();
                 let mut back = at;
                 while back > 0 {
-                    steps.push((known[back].0, known[back].2));
-                    back = known[back].1;
+                    steps.push((queue[back].0, queue[back].2));
+                    back = queue[back].1;
                 }
                 for (to, constraint) in steps.into_iter().rev() {
                     self.chain.push(to);
                     self.record_step(to, Some(constraint));
                 }
-                return Some(cause_text::describe_contribution(outcome, own, here));
+                return Some(cause_text::describe_contribution(outcome, own, current));
             }
             for it in outcome.causes.scores.iter() {
                 let Cause::Colocation {
@@ -358,7 +362,7 @@ impl RootCauseSearch<'_> {
                 else {
                     continue;
                 };
-                let has_here = |rsc| rsc == here || outcome.facts.is_above(rsc, here);
+                let has_here = |rsc| rsc == current || outcome.facts.is_above(rsc, current);
                 let other = if has_here(it.rsc) {
                     *with
                 } else if has_here(*with) {
@@ -370,8 +374,8 @@ impl RootCauseSearch<'_> {
                     continue;
                 }
                 for leaf in outcome.facts.leaves(other) {
-                    if !known.iter().any(|(seen, ..)| *seen == leaf) {
-                        known.push((leaf, at, constraint));
+                    if !queue.iter().any(|(visited, ..)| *visited == leaf) {
+                        queue.push((leaf, at, constraint));
                     }
                 }
             }
@@ -428,10 +432,10 @@ impl RootCauseSearch<'_> {
         node: NodeIdx,
     ) -> String {
         let outcome = self.outcome;
-        let fact = &outcome.facts.rscs[leaf];
+        let node_facts = &outcome.facts.rscs[leaf];
         let promoted = outcome.plan.now.rscs[leaf].next_role == Role::Promoted;
-        let is = match (promoted, fact.active.contains(&node)) {
-            (true, true) if fact.role == Role::Promoted => "is promoted there",
+        let state = match (promoted, node_facts.active.contains(&node)) {
+            (true, true) if node_facts.role == Role::Promoted => "is promoted there",
             (true, _) => "will be promoted there",
             (false, true) => "runs there",
             (false, false) => {
@@ -444,19 +448,19 @@ impl RootCauseSearch<'_> {
         };
         let with = cause_text::display_name(outcome, with);
         match constraint.starts_with('#') {
-            true => format!("it is implicitly colocated with {with}, which {is}"),
-            false => format!("colocation {constraint}: {with} {is}"),
+            true => format!("it is implicitly colocated with {with}, which {state}"),
+            false => format!("colocation {constraint}: {with} {state}"),
         }
     }
 
     /// Explains placement among equal scores. Applies only to a resource placed on a new node.
     fn explain_tie(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let scores = final_scores(self.outcome, rsc);
-        let mut open = self.usable_nodes();
-        open.retain(|node| scores.get(node).is_some_and(|it| !it.is_minus_infinite()));
-        let alike = open.iter().all(|it| scores.get(it) == scores.get(&node));
+        let mut usable = self.usable_nodes();
+        usable.retain(|node| scores.get(node).is_some_and(|it| !it.is_minus_infinite()));
+        let all_equal = usable.iter().all(|it| scores.get(it) == scores.get(&node));
         let new = !self.outcome.facts.rscs[rsc].active.contains(&node);
-        if !new || !alike || open.len() < 2 {
+        if !new || !all_equal || usable.len() < 2 {
             return None;
         }
         // An active resource moves between nodes with equal scores only if it has no stickiness.

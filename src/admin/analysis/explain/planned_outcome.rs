@@ -49,13 +49,13 @@ impl PlannedActionKind {
 /// Planned outcome of a primitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PlannedOutcome {
-    pub(super) does: PlannedActionKind,
+    pub(super) action: PlannedActionKind,
     /// Whether the action is required but cannot run.
     pub(super) blocked: bool,
     pub(super) from: Option<NodeIdx>,
     pub(super) to: Option<NodeIdx>,
     /// Whether the cluster manages the resource.
-    pub(super) care: ManagementState,
+    pub(super) management: ManagementState,
 }
 
 /// Management state of a resource.
@@ -63,7 +63,7 @@ pub(super) struct PlannedOutcome {
 pub(super) enum ManagementState {
     Managed,
     /// Unmanaged or in maintenance.
-    LeftAlone,
+    Unmanaged,
     /// Blocked by a failure that the cluster may not recover.
     Blocked,
 }
@@ -71,33 +71,33 @@ pub(super) enum ManagementState {
 /// Returns the planned outcome of a primitive.
 pub(super) fn planned_outcome_of(outcome: &Outcome, rsc: RscIdx) -> PlannedOutcome {
     let now = &outcome.plan.now.rscs[rsc];
-    let care = match (now.blocked, now.managed) {
+    let management = match (now.blocked, now.managed) {
         (true, _) => ManagementState::Blocked,
-        (false, false) => ManagementState::LeftAlone,
+        (false, false) => ManagementState::Unmanaged,
         (false, true) => ManagementState::Managed,
     };
     let line = outcome.summary.iter().find_map(|line| match line {
         SummaryLine::Rsc {
             rsc: of,
-            word,
+            word: keyword,
             from,
             to,
             blocked,
             ..
-        } if *of == rsc => Some((*word, *blocked, *from, *to)),
+        } if *of == rsc => Some((*keyword, *blocked, *from, *to)),
         _ => None,
     });
     let active = outcome.facts.rscs[rsc].active.first().copied();
-    let Some((word, blocked, from, to)) = line else {
+    let Some((keyword, blocked, from, to)) = line else {
         return PlannedOutcome {
-            does: PlannedActionKind::Nothing,
+            action: PlannedActionKind::Nothing,
             blocked: false,
             from: active,
             to: active,
-            care,
+            management,
         };
     };
-    let does = match word {
+    let action = match keyword {
         "Start" => PlannedActionKind::Start,
         "Stop" => PlannedActionKind::Stop,
         "Move" => PlannedActionKind::Move,
@@ -110,30 +110,30 @@ pub(super) fn planned_outcome_of(outcome: &Outcome, rsc: RscIdx) -> PlannedOutco
         _ => PlannedActionKind::Restart,
     };
     // The summary has no target node for a restart in place.
-    let to = match does {
+    let to = match action {
         PlannedActionKind::Recover | PlannedActionKind::Restart => {
             to.or_else(|| cause_text::assigned_node(outcome, rsc))
         }
         _ => to,
     };
     PlannedOutcome {
-        does,
+        action,
         blocked,
         from,
         to,
-        care,
+        management,
     }
 }
 
 impl PlannedOutcome {
     /// Ranks the outcome by how much attention it needs; higher is worse.
     pub(super) fn severity(&self, active: bool) -> u8 {
-        match (self.care, self.does) {
+        match (self.management, self.action) {
             (ManagementState::Blocked, _) => 7,
             (ManagementState::Managed, _) if self.blocked => 6,
             (ManagementState::Managed, PlannedActionKind::Stop) => 5,
             (_, PlannedActionKind::Nothing) if !active => 4,
-            (ManagementState::LeftAlone, _) => 3,
+            (ManagementState::Unmanaged, _) => 3,
             (_, PlannedActionKind::Recover) => 3,
             (_, PlannedActionKind::Nothing) => 0,
             (_, PlannedActionKind::Start) => 1,
@@ -143,11 +143,11 @@ impl PlannedOutcome {
 
     /// Whether the resource will not run, or its start or promotion is blocked.
     pub(super) fn is_missing(&self, active: bool) -> bool {
-        self.does == PlannedActionKind::Stop
-            || (self.does == PlannedActionKind::Nothing && !active)
+        self.action == PlannedActionKind::Stop
+            || (self.action == PlannedActionKind::Nothing && !active)
             || (self.blocked
                 && matches!(
-                    self.does,
+                    self.action,
                     PlannedActionKind::Start | PlannedActionKind::Promote
                 ))
     }
@@ -155,8 +155,8 @@ impl PlannedOutcome {
 
 /// Whether the resource will reach its planned node, or stay there.
 pub(super) fn reaches_planned_node(outcome: &Outcome, rsc: RscIdx) -> bool {
-    let fate = planned_outcome_of(outcome, rsc);
-    !fate.blocked && !fate.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
+    let planned = planned_outcome_of(outcome, rsc);
+    !planned.blocked && !planned.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
 }
 
 /// Describes the current state and planned outcome of primitives that share an outcome.
@@ -164,11 +164,11 @@ pub(super) fn describe_outcome(
     outcome: &Outcome,
     subject: &str,
     members: &[RscIdx],
-    many: bool,
+    is_plural: bool,
 ) -> String {
     let facts = &outcome.facts;
-    let fate = planned_outcome_of(outcome, members[0]);
-    let verb = |one: &'static str, more: &'static str| if many { more } else { one };
+    let planned = planned_outcome_of(outcome, members[0]);
+    let verb = |one: &'static str, more: &'static str| if is_plural { more } else { one };
     let here = active_node_labels(outcome, members);
     let names: Vec<&str> = here.iter().map(String::as_str).collect();
     let own = &facts.rscs[members[0]].active;
@@ -186,9 +186,9 @@ pub(super) fn describe_outcome(
         ),
     };
     let (them, are) = (verb("it", "them"), verb("is", "are"));
-    match fate.care {
+    match planned.management {
         ManagementState::Managed => {}
-        ManagementState::LeftAlone => {
+        ManagementState::Unmanaged => {
             return out + &format!(", and the cluster takes no action on {them}");
         }
         ManagementState::Blocked => {
@@ -213,7 +213,7 @@ pub(super) fn describe_outcome(
     } else {
         ""
     };
-    let next = match (fate.does, fate.blocked) {
+    let next = match (planned.action, planned.blocked) {
         (PlannedActionKind::Nothing, _) if names.is_empty() => String::new(),
         (PlannedActionKind::Nothing, _) => format!(", and {} there", verb("stays", "stay")),
         (PlannedActionKind::Start, true) => format!(", and can't be started on {to}"),
@@ -225,7 +225,7 @@ pub(super) fn describe_outcome(
             format!(", and will be started and promoted on {to}")
         }
         (PlannedActionKind::Move | PlannedActionKind::Recover, false)
-            if lost.is_some() && fate.from != fate.to =>
+            if lost.is_some() && planned.from != planned.to =>
         {
             format!(
                 " (last known state), and will be started on {to} as soon as {} is proven to be off",
@@ -245,7 +245,7 @@ pub(super) fn describe_outcome(
         (PlannedActionKind::Recover | PlannedActionKind::Restart, false) if own.len() > 1 => {
             format!(", and will be stopped on all of them and started only on {to}")
         }
-        (PlannedActionKind::Recover, false) if fate.from == fate.to => {
+        (PlannedActionKind::Recover, false) if planned.from == planned.to => {
             ", but failed, and will be restarted there".to_owned()
         }
         (PlannedActionKind::Recover, false) => {
@@ -263,10 +263,12 @@ pub(super) fn describe_outcome(
         (PlannedActionKind::Repromote, false) => {
             ", and will be demoted and promoted again".to_owned()
         }
-        (does, true) => {
-            let what = match does {
+        (action, true) => {
+            let what = match action {
                 PlannedActionKind::Stop => "stopped".to_owned(),
-                PlannedActionKind::Move | PlannedActionKind::Recover if fate.from != fate.to => {
+                PlannedActionKind::Move | PlannedActionKind::Recover
+                    if planned.from != planned.to =>
+                {
                     format!("moved to {to}")
                 }
                 PlannedActionKind::Promote => "promoted".to_owned(),
@@ -309,23 +311,23 @@ fn active_node_labels(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
     for member in members {
         let it = &outcome.facts.rscs[*member];
         for node in &it.active {
-            match found.iter_mut().find(|(known, _)| known == node) {
+            match found.iter_mut().find(|(other, _)| other == node) {
                 Some((_, role)) => *role = it.role.max(*role),
                 None => found.push((*node, it.role)),
             }
         }
     }
-    let told = found.iter().map(|(node, role)| {
+    let labels = found.iter().map(|(node, role)| {
         // With several members, unmarked ones are implicitly unpromoted.
-        let said = *role == Role::Promoted || members.len() == 1;
-        let role = if said {
+        let show_role = *role == Role::Promoted || members.len() == 1;
+        let role = if show_role {
             cause_text::role_suffix(*role)
         } else {
             String::new()
         };
         node_display_name(outcome, *node) + &role
     });
-    told.collect()
+    labels.collect()
 }
 
 /// Returns the resource's node if the resource is active only on lost nodes that are not yet

@@ -53,21 +53,21 @@ pub struct ScoreTableRow {
 }
 
 /// Explains a resource, including its members.
-pub fn explain_resource(asked: &ExplainContext, top: RscIdx, only: Option<NodeIdx>) -> Story {
-    let told = summary::build_summary(asked, &mut DryRunner::new(asked), top, only);
-    let changes = told.changes.iter();
+pub fn explain_resource(context: &ExplainContext, top: RscIdx, only: Option<NodeIdx>) -> Story {
+    let explanation = summary::build_summary(context, &mut DryRunner::new(context), top, only);
+    let changes = explanation.changes.iter();
     Story {
         changes: changes
             .map(|change| (change.shell_commands(), change.effect.clone()))
             .collect(),
-        head: told.head,
-        more: told.more,
+        head: explanation.head,
+        more: explanation.more,
     }
 }
 
 /// Returns the score table of each primitive in a resource, with the primitive's id.
-pub fn score_tables(asked: &ExplainContext, top: RscIdx) -> Vec<(String, Vec<ScoreTableRow>)> {
-    let outcome = &asked.outcome;
+pub fn score_tables(context: &ExplainContext, top: RscIdx) -> Vec<(String, Vec<ScoreTableRow>)> {
+    let outcome = &context.outcome;
     let leaves = outcome.facts.leaves(top).into_iter();
     let table = |rsc| {
         let id = cause_text::id(outcome, rsc).to_owned();
@@ -78,25 +78,25 @@ pub fn score_tables(asked: &ExplainContext, top: RscIdx) -> Vec<(String, Vec<Sco
 
 /// Formats the explanation as text. With `scores`, appends each primitive's score table.
 pub fn format_text(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     top: RscIdx,
     only: Option<NodeIdx>,
     scores: bool,
 ) -> String {
-    let facts = &asked.outcome.facts;
-    let told = explain_resource(asked, top, only);
-    let mut lines = vec![told.head];
-    lines.extend(told.more.iter().map(|line| format!("  {line}")));
-    if !told.changes.is_empty() {
+    let facts = &context.outcome.facts;
+    let explanation = explain_resource(context, top, only);
+    let mut lines = vec![explanation.head];
+    lines.extend(explanation.more.iter().map(|line| format!("  {line}")));
+    if !explanation.changes.is_empty() {
         lines.push("Suggested changes (verified on a copy of the CIB):".to_owned());
-        let changes = told.changes.iter();
-        lines.extend(changes.map(|(typed, effect)| format!("  {typed}   # {effect}")));
+        let changes = explanation.changes.iter();
+        lines.extend(changes.map(|(commands, effect)| format!("  {commands}   # {effect}")));
     }
     lines.truncate(MAX_LINES);
     let mut out = lines.join("\n") + "\n";
     if scores {
         for rsc in facts.leaves(top) {
-            out.push_str(&format_score_table(&asked.outcome, rsc, only));
+            out.push_str(&format_score_table(&context.outcome, rsc, only));
         }
     }
     out
@@ -104,19 +104,19 @@ pub fn format_text(
 
 /// Explains each primitive of a resource, and attaches its own part of `agent_output`.
 pub fn explain_primitives(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     top: RscIdx,
     only: Option<NodeIdx>,
     agent_output: &[FailureOutput],
     format: TimeFormat,
 ) -> Vec<ResourceExplanation> {
-    let facts = &asked.outcome.facts;
-    let mut trials = DryRunner::new(asked);
+    let facts = &context.outcome.facts;
+    let mut runner = DryRunner::new(context);
     let explain = |rsc: RscIdx| {
         let id = facts.rscs[rsc].id.as_str();
         let own = agent_output.iter().filter(|output| output.rsc == id);
         let failures = own.map(|output| agent_failure(output, format)).collect();
-        explain_primitive(asked, &mut trials, rsc, only, failures)
+        explain_primitive(context, &mut runner, rsc, only, failures)
     };
     facts.leaves(top).into_iter().map(explain).collect()
 }
@@ -136,20 +136,20 @@ pub(super) fn final_scores(outcome: &Outcome, rsc: RscIdx) -> BTreeMap<NodeIdx, 
 }
 
 fn explain_primitive(
-    asked: &ExplainContext,
-    trials: &mut DryRunner<'_>,
+    context: &ExplainContext,
+    runner: &mut DryRunner<'_>,
     rsc: RscIdx,
     only: Option<NodeIdx>,
     failures: Vec<AgentFailure>,
 ) -> ResourceExplanation {
-    let outcome = &asked.outcome;
+    let outcome = &context.outcome;
     let it = &outcome.facts.rscs[rsc];
     let name = |node: NodeIdx| cause_text::name(outcome, node).to_owned();
     let plan = planned_outcome::planned_outcome_of(outcome, rsc);
-    let summary = summary::build_summary(asked, trials, rsc, only);
+    let summary = summary::build_summary(context, runner, rsc, only);
     let mut sentences = vec![summary.head];
     sentences.extend(summary.more);
-    let (cause, dependency_path) = summary.root.map(|root| (root.why, root.way)).unzip();
+    let (cause, dependency_path) = summary.root.map(|root| (root.why, root.path)).unzip();
     let actions = required_actions(outcome, rsc).into_iter();
     let suggestions = summary.all_changes.into_iter().map(|change| Suggestion {
         commands: change
@@ -167,7 +167,7 @@ fn explain_primitive(
         sentence: summary.sentence,
         answer: sentences.join(" "),
         plan: PlannedAction {
-            action: plan.does.name(),
+            action: plan.action.name(),
             blocked: plan.blocked,
         },
         cause,
@@ -223,8 +223,8 @@ pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
     }
     if facts.rscs[rsc].flags.blocked {
         let mut handled = facts.handled.iter();
-        let why = handled.find(|(whose, ..)| *whose == rsc);
-        let why = why.map(|(.., how)| cause_text::describe_cause(outcome, how));
+        let why = handled.find(|(owner, ..)| *owner == rsc);
+        let why = why.map(|(.., failure)| cause_text::describe_cause(outcome, failure));
         return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
     }
     let placed = cause_text::assigned_node(outcome, rsc);
@@ -252,15 +252,15 @@ pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
 pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     let all = outcome.causes.actions.iter();
     all.filter(|action| {
-        let whom = outcome.whom(action.action);
-        action.required && whom.is_some_and(|whom| whom.rsc == Some(rsc))
+        let target = outcome.whom(action.action);
+        action.required && target.is_some_and(|target| target.rsc == Some(rsc))
     })
     .collect()
 }
 
 /// Returns an action and its causes.
 pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionExplanation {
-    let whom = outcome.whom(action.action);
+    let target = outcome.whom(action.action);
     let because = |effect: CauseEffect| -> Vec<ActionReason> {
         let own = action.causes.iter().filter(|it| it.0 == effect);
         let own = own.map(|(_, cause)| ActionReason::Cause(cause_text::describe(outcome, cause)));
@@ -279,14 +279,14 @@ pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionE
         }
         all
     };
-    let rsc = whom.as_ref().and_then(|whom| whom.rsc);
-    let node = whom.as_ref().and_then(|whom| whom.node);
+    let rsc = target.as_ref().and_then(|target| target.rsc);
+    let node = target.as_ref().and_then(|target| target.node);
     ActionExplanation {
         number: action.action.0,
-        task: whom.as_ref().map(|whom| whom.task.to_string()),
+        task: target.as_ref().map(|target| target.task.to_string()),
         resource: rsc.map(|rsc| cause_text::id(outcome, rsc).to_owned()),
         node: node.map(|node| cause_text::name(outcome, node).to_owned()),
-        interval_ms: whom.as_ref().map(|whom| whom.interval_ms),
+        interval_ms: target.as_ref().map(|target| target.interval_ms),
         runnable: action.runnable,
         reason: action.reason.as_deref().map(str::to_owned),
         required_by: because(CauseEffect::Required),
@@ -299,11 +299,11 @@ fn stopping_setting(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     if outcome.facts.options.stop_all_resources {
         return Some("stop-all-resources=true".to_owned());
     }
-    let whose = root_cause::outermost_disabled(outcome, rsc)?;
-    Some(if whose == rsc {
+    let owner = root_cause::outermost_disabled(outcome, rsc)?;
+    Some(if owner == rsc {
         "target-role=Stopped".to_owned()
     } else {
-        format!("target-role=Stopped of {}", cause_text::id(outcome, whose))
+        format!("target-role=Stopped of {}", cause_text::id(outcome, owner))
     })
 }
 

@@ -31,25 +31,29 @@ pub(super) struct RootCause {
     /// Description of the cause.
     pub(super) why: String,
     /// Each resource on the path with the constraint that leads to it, nearest first.
-    pub(super) way: Vec<String>,
+    pub(super) path: Vec<String>,
     /// The resources on the path, starting with the resource itself. Used to search for fixes.
     pub(super) chain: Vec<RscIdx>,
 }
 
-/// Finds the root cause of a primitive's planned outcome. `asked` is the resource that the user
+/// Finds the root cause of a primitive's planned outcome. `queried` is the resource that the user
 /// named: the primitive or an ancestor.
-pub(super) fn find_root_cause(outcome: &Outcome, asked: RscIdx, rsc: RscIdx) -> Option<RootCause> {
+pub(super) fn find_root_cause(
+    outcome: &Outcome,
+    queried: RscIdx,
+    rsc: RscIdx,
+) -> Option<RootCause> {
     let mut search = RootCauseSearch {
         outcome,
-        asked,
-        way: Vec::new(),
+        queried,
+        path: Vec::new(),
         chain: vec![rsc],
-        seen: BTreeSet::new(),
+        visited: BTreeSet::new(),
     };
     let why = search.explain_outcome(rsc)?;
     Some(RootCause {
         why,
-        way: search.way,
+        path: search.path,
         chain: search.chain,
     })
 }
@@ -61,25 +65,25 @@ pub(super) fn outermost_disabled(outcome: &Outcome, rsc: RscIdx) -> Option<RscId
     if outcome.facts.bundle_of(rsc).is_none() && own != Some(Role::Stopped) {
         return None;
     }
-    let mut family = node_scores::self_and_ancestors(outcome, rsc);
-    family.reverse();
+    let mut lineage = node_scores::self_and_ancestors(outcome, rsc);
+    lineage.reverse();
     let stopped = |member: &RscIdx| outcome.facts.rscs[*member].target_role == Some(Role::Stopped);
-    family.into_iter().find(stopped)
+    lineage.into_iter().find(stopped)
 }
 
 pub(super) struct RootCauseSearch<'a> {
     pub(super) outcome: &'a Outcome,
-    pub(super) asked: RscIdx,
-    way: Vec<String>,
+    pub(super) queried: RscIdx,
+    path: Vec<String>,
     pub(super) chain: Vec<RscIdx>,
-    seen: BTreeSet<ActionId>,
+    visited: BTreeSet<ActionId>,
 }
 
 impl<'a> RootCauseSearch<'a> {
     /// Returns "it" for the queried resource, otherwise the id.
     pub(super) fn subject(&self, rsc: RscIdx) -> String {
         let facts = &self.outcome.facts;
-        if rsc == self.asked {
+        if rsc == self.queried {
             return "it".to_owned();
         }
         facts.rscs[rsc].xml_id.to_string()
@@ -95,12 +99,12 @@ impl<'a> RootCauseSearch<'a> {
         if self.chain.contains(&to) || self.chain.len() > MAX_CHAIN_LENGTH {
             return None;
         }
-        let (way, chain) = (self.way.len(), self.chain.len());
+        let (path, chain) = (self.path.len(), self.chain.len());
         self.chain.push(to);
         self.record_step(to, constraint);
         let found = then(self);
         if found.is_none() {
-            self.way.truncate(way);
+            self.path.truncate(path);
             self.chain.truncate(chain);
         }
         found
@@ -110,43 +114,46 @@ impl<'a> RootCauseSearch<'a> {
     pub(super) fn record_step(&mut self, to: RscIdx, constraint: Option<&str>) {
         if let Some(name) = constraint.filter(|name| !name.starts_with('#')) {
             let id = self.outcome.facts.rscs[to].xml_id.as_str();
-            self.way.push(format!("{id} ({name})"));
+            self.path.push(format!("{id} ({name})"));
         }
     }
 
     pub(super) fn explain_outcome(&mut self, rsc: RscIdx) -> Option<String> {
-        let fate = planned_outcome::planned_outcome_of(self.outcome, rsc);
+        let planned = planned_outcome::planned_outcome_of(self.outcome, rsc);
         let active = !self.outcome.facts.rscs[rsc].active.is_empty();
-        if fate.care != ManagementState::Managed || fate.is_missing(active) || fate.blocked {
-            return self.why_absent(rsc, fate);
+        if planned.management != ManagementState::Managed
+            || planned.is_missing(active)
+            || planned.blocked
+        {
+            return self.why_absent(rsc, planned);
         }
-        match fate.does {
+        match planned.action {
             PlannedActionKind::Promote | PlannedActionKind::Demote => self.why_role_changed(rsc),
             PlannedActionKind::Move | PlannedActionKind::Migrate | PlannedActionKind::Recover
-                if fate.from != fate.to =>
+                if planned.from != planned.to =>
             {
-                self.why_leaves_node(rsc, fate.from, fate.to)
+                self.why_leaves_node(rsc, planned.from, planned.to)
             }
             PlannedActionKind::Recover
             | PlannedActionKind::Restart
             | PlannedActionKind::Reload
             | PlannedActionKind::Repromote => self.why_restarted(rsc),
-            _ => self.why_preferred(rsc, fate.to?),
+            _ => self.why_preferred(rsc, planned.to?),
         }
     }
 
     /// Explains why the resource is not running, will be stopped or is blocked.
-    pub(super) fn why_absent(&mut self, rsc: RscIdx, fate: PlannedOutcome) -> Option<String> {
+    pub(super) fn why_absent(&mut self, rsc: RscIdx, planned: PlannedOutcome) -> Option<String> {
         let facts = &self.outcome.facts;
         if facts.options.fencing_enabled && !facts.fence_device_known {
             return Some("fencing is on, but there is no fence device".to_owned());
         }
-        match fate.care {
+        match planned.management {
             ManagementState::Blocked => return Some(self.blocked_by_failure(rsc)),
-            ManagementState::LeftAlone => return Some(self.why_unmanaged(rsc)),
+            ManagementState::Unmanaged => return Some(self.why_unmanaged(rsc)),
             ManagementState::Managed => {}
         }
-        if fate.blocked && fate.does != PlannedActionKind::Start {
+        if planned.blocked && planned.action != PlannedActionKind::Start {
             let stuck = required_actions(self.outcome, rsc);
             let stuck = stuck.into_iter().filter(|action| !action.runnable);
             for action in stuck.map(|action| action.action).collect::<Vec<_>>() {
@@ -158,8 +165,8 @@ impl<'a> RootCauseSearch<'a> {
         if facts.options.stop_all_resources {
             return Some("all resources are disabled (stop-all-resources=true)".into());
         }
-        if let Some(told) = outermost_disabled(self.outcome, rsc) {
-            let subject = self.subject(told);
+        if let Some(disabled) = outermost_disabled(self.outcome, rsc) {
+            let subject = self.subject(disabled);
             return Some(format!("{subject} is disabled (target-role=Stopped)"));
         }
         if cause_text::assigned_node(self.outcome, rsc).is_some()
@@ -180,17 +187,17 @@ impl<'a> RootCauseSearch<'a> {
     fn unrunnable_actions(&self, rsc: RscIdx) -> Vec<ActionId> {
         let all = self.outcome.causes.actions.iter();
         let own = all.filter(|action| {
-            let whom = self.outcome.whom(action.action);
+            let target = self.outcome.whom(action.action);
             !action.runnable
-                && whom.is_some_and(|whom| whom.rsc == Some(rsc) && whom.interval_ms == 0)
+                && target.is_some_and(|target| target.rsc == Some(rsc) && target.interval_ms == 0)
         });
         own.map(|action| action.action).collect()
     }
 
     fn blocked_by_failure(&self, rsc: RscIdx) -> String {
         let mut handled = self.outcome.facts.handled.iter();
-        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc) {
-            return cause_text::describe_cause(self.outcome, how);
+        if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc) {
+            return cause_text::describe_cause(self.outcome, failure);
         }
         if self.outcome.facts.rscs[rsc].active.len() > 1 {
             return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
@@ -216,36 +223,36 @@ impl<'a> RootCauseSearch<'a> {
             let name = cause_text::name(self.outcome, *node);
             return format!("{name} is in maintenance");
         }
-        let mut family = node_scores::self_and_ancestors(self.outcome, rsc);
-        family.reverse();
+        let mut lineage = node_scores::self_and_ancestors(self.outcome, rsc);
+        lineage.reverse();
         let (what, why) = if facts.rscs[rsc].flags.maintenance {
             ("maintenance", "is in maintenance (maintenance=true)")
         } else {
             ("is-managed", "is not managed (is-managed=false)")
         };
-        let mut said = family.iter().filter(|member| {
+        let mut setters = lineage.iter().filter(|member| {
             let meta = facts.rscs[**member].meta.get(what);
             meta.is_some_and(|it| text::is_true(Some(it)) == (what == "maintenance"))
         });
-        let whose = said.next().copied().unwrap_or(rsc);
-        format!("{} {why}", self.subject(whose))
+        let owner = setters.next().copied().unwrap_or(rsc);
+        format!("{} {why}", self.subject(owner))
     }
 
     /// Traces an unrunnable action to its cause.
     fn why_blocked(&mut self, action: ActionId) -> Option<String> {
-        if !self.seen.insert(action) {
+        if !self.visited.insert(action) {
             return None;
         }
         let outcome = self.outcome;
-        let whose = outcome.whom(action).and_then(|whom| whom.rsc);
-        let known = outcome.causes.actions.iter().find(|it| it.action == action);
-        let own = known.into_iter().flat_map(|it| &it.causes);
+        let owner = outcome.whom(action).and_then(|target| target.rsc);
+        let action_cause = outcome.causes.actions.iter().find(|it| it.action == action);
+        let own = action_cause.into_iter().flat_map(|it| &it.causes);
         let mut own = own.filter(|(effect, _)| *effect == CauseEffect::Blocked);
         if let Some((_, cause)) = own.next() {
-            let follow = match cause {
-                Cause::Unmanaged => match whose {
+            let traced = match cause {
+                Cause::Unmanaged => match owner {
                     Some(rsc)
-                        if planned_outcome::planned_outcome_of(outcome, rsc).care
+                        if planned_outcome::planned_outcome_of(outcome, rsc).management
                             == ManagementState::Blocked =>
                     {
                         Some(self.blocked_by_failure(rsc))
@@ -254,7 +261,7 @@ impl<'a> RootCauseSearch<'a> {
                     None => None,
                 },
                 Cause::NodeState(state) => {
-                    let node = outcome.whom(action).and_then(|whom| whom.node);
+                    let node = outcome.whom(action).and_then(|target| target.node);
                     let state = state.strip_prefix("it ");
                     node.zip(state).map(|(node, state)| {
                         let name = cause_text::name(outcome, node);
@@ -273,13 +280,14 @@ impl<'a> RootCauseSearch<'a> {
                 } => self.why_dependency_missing(*with, Some(constraint)),
                 _ => None,
             };
-            return Some(follow.unwrap_or_else(|| cause_text::describe_cause(outcome, cause)));
+            return Some(traced.unwrap_or_else(|| cause_text::describe_cause(outcome, cause)));
         }
-        let follows = outcome.causes.consequences.iter();
-        for it in follows.filter(|it| it.action == action && it.effect == CauseEffect::Blocked) {
-            let other = outcome.whom(it.by).and_then(|whom| whom.rsc);
+        let consequences = outcome.causes.consequences.iter();
+        for it in consequences.filter(|it| it.action == action && it.effect == CauseEffect::Blocked)
+        {
+            let other = outcome.whom(it.by).and_then(|target| target.rsc);
             let found = match other {
-                Some(other) if Some(other) != whose => {
+                Some(other) if Some(other) != owner => {
                     let by = it.by;
                     self.descend(other, it.constraint.as_deref(), |search| {
                         search
@@ -293,12 +301,12 @@ impl<'a> RootCauseSearch<'a> {
                 return found;
             }
         }
-        self.why_too_few_runnable(action, whose)
+        self.why_too_few_runnable(action, owner)
     }
 
     /// Explains an action that is blocked because too few of its predecessors are runnable
     /// (`clone-min`, `require-all=false`), by tracing an unrunnable one.
-    fn why_too_few_runnable(&mut self, action: ActionId, whose: Option<RscIdx>) -> Option<String> {
+    fn why_too_few_runnable(&mut self, action: ActionId, owner: Option<RscIdx>) -> Option<String> {
         let plan = &self.outcome.plan;
         let at = ActIdx(action.0.checked_sub(1)?);
         if plan.get(at).min_before == 0 {
@@ -307,7 +315,7 @@ impl<'a> RootCauseSearch<'a> {
         let before: Vec<ActIdx> = plan.get(at).ins.iter().map(|input| input.first).collect();
         before.into_iter().find_map(|first| {
             let it = plan.get(first);
-            let other = it.rsc.filter(|rsc| Some(*rsc) != whose && !it.runnable())?;
+            let other = it.rsc.filter(|rsc| Some(*rsc) != owner && !it.runnable())?;
             let action = ActionId(first.0 + 1);
             self.descend(other, None, |search| {
                 search
@@ -341,10 +349,10 @@ impl<'a> RootCauseSearch<'a> {
     pub(super) fn why_collective_absent(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         for leaf in facts.leaves(rsc) {
-            let fate = planned_outcome::planned_outcome_of(self.outcome, leaf);
-            let missing = fate.is_missing(!facts.rscs[leaf].active.is_empty());
-            if (missing || fate.blocked || fate.care != ManagementState::Managed)
-                && let Some(why) = self.why_absent(leaf, fate)
+            let planned = planned_outcome::planned_outcome_of(self.outcome, leaf);
+            let missing = planned.is_missing(!facts.rscs[leaf].active.is_empty());
+            if (missing || planned.blocked || planned.management != ManagementState::Managed)
+                && let Some(why) = self.why_absent(leaf, planned)
             {
                 if !self.chain.contains(&leaf) {
                     self.chain.push(leaf);
@@ -367,7 +375,7 @@ impl<'a> RootCauseSearch<'a> {
         }
         let id = cause_text::display_name(self.outcome, rsc);
         let starts = |leaf: &RscIdx| {
-            planned_outcome::planned_outcome_of(self.outcome, *leaf).does
+            planned_outcome::planned_outcome_of(self.outcome, *leaf).action
                 == PlannedActionKind::Start
         };
         let runs = |leaf: &RscIdx| !facts.rscs[*leaf].active.is_empty();
@@ -384,27 +392,27 @@ impl<'a> RootCauseSearch<'a> {
     fn why_restarted(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
         let handled = outcome.facts.handled.iter().rev();
-        let mut own = handled.clone().filter(|(whose, ..)| *whose == rsc);
+        let mut own = handled.clone().filter(|(owner, ..)| *owner == rsc);
         // A guest is restarted when a resource inside it or its connection fails.
-        let mut inside = handled.filter(|(whose, node, _)| {
+        let mut inside = handled.filter(|(owner, node, _)| {
             let facts = &outcome.facts;
-            facts.rscs[*whose].launcher == Some(rsc) || facts.host_container(*node) == Some(rsc)
+            facts.rscs[*owner].launcher == Some(rsc) || facts.host_container(*node) == Some(rsc)
         });
-        if let Some((.., how)) = own.next().or_else(|| inside.next()) {
-            return Some(cause_text::describe_cause(outcome, how));
+        if let Some((.., failure)) = own.next().or_else(|| inside.next()) {
+            return Some(cause_text::describe_cause(outcome, failure));
         }
         if outcome.facts.rscs[rsc].active.len() > 1 {
             return Some("it may run on only one node (multiple-active)".to_owned());
         }
         // Ignore monitors: they never cause a restart.
         let probe = |action: &&ActionCause| {
-            let whom = outcome.whom(action.action);
-            whom.is_some_and(|whom| whom.task == Task::Resource(Verb::Monitor))
+            let target = outcome.whom(action.action);
+            target.is_some_and(|target| target.task == Task::Resource(Verb::Monitor))
         };
         let mut actions = required_actions(outcome, rsc);
         actions.retain(|action| !probe(action));
         let own = actions.iter().flat_map(|action| &action.causes);
-        let telling = |cause: &Cause| {
+        let is_specific = |cause: &Cause| {
             !matches!(
                 cause,
                 Cause::Placed { .. }
@@ -418,16 +426,16 @@ impl<'a> RootCauseSearch<'a> {
             )
         };
         let own: Vec<&Cause> = own
-            .filter(|(effect, cause)| *effect == CauseEffect::Required && telling(cause))
+            .filter(|(effect, cause)| *effect == CauseEffect::Required && is_specific(cause))
             .map(|(_, cause)| cause)
             .collect();
         if let Some(cause) = own.first() {
             return Some(cause_text::describe_cause(outcome, cause));
         }
         for action in &actions {
-            let follows = outcome.causes.consequences.iter();
-            for it in follows.filter(|it| it.action == action.action) {
-                let Some(other) = outcome.whom(it.by).and_then(|whom| whom.rsc) else {
+            let consequences = outcome.causes.consequences.iter();
+            for it in consequences.filter(|it| it.action == action.action) {
+                let Some(other) = outcome.whom(it.by).and_then(|target| target.rsc) else {
                     continue;
                 };
                 if other == rsc || it.effect != CauseEffect::Required {
@@ -435,7 +443,7 @@ impl<'a> RootCauseSearch<'a> {
                 }
                 let leaves = outcome.facts.leaves(other);
                 let changed = |leaf: &RscIdx| {
-                    planned_outcome::planned_outcome_of(outcome, *leaf).does
+                    planned_outcome::planned_outcome_of(outcome, *leaf).action
                         != PlannedActionKind::Nothing
                 };
                 let Some(leaf) = leaves.into_iter().find(changed) else {
@@ -452,15 +460,16 @@ impl<'a> RootCauseSearch<'a> {
         // The resource restarts with its container.
         let mut nodes = outcome.facts.rscs[rsc].active.iter();
         if let Some(host) = nodes.find_map(|node| outcome.facts.host_container(*node))
-            && planned_outcome::planned_outcome_of(outcome, host).does != PlannedActionKind::Nothing
+            && planned_outcome::planned_outcome_of(outcome, host).action
+                != PlannedActionKind::Nothing
             && let Some(why) = self.descend(host, None, |search| search.why_changed(host))
         {
             return Some(why);
         }
         // An action on a node, such as unfencing, is itself a root cause.
         let numbers: Vec<ActionId> = actions.iter().map(|action| action.action).collect();
-        let mut follows = outcome.causes.consequences.iter();
-        let of_node = follows.find(|it| {
+        let mut consequences = outcome.causes.consequences.iter();
+        let of_node = consequences.find(|it| {
             let by = outcome.whom(it.by);
             numbers.contains(&it.action) && by.is_some_and(|by| by.rsc.is_none())
         });
@@ -476,9 +485,9 @@ impl<'a> RootCauseSearch<'a> {
     pub(super) fn why_changed(&mut self, rsc: RscIdx) -> Option<String> {
         let why = self.explain_outcome(rsc);
         let id = cause_text::id(self.outcome, rsc);
-        let fate = planned_outcome::planned_outcome_of(self.outcome, rsc);
-        let becomes = match fate.does {
-            PlannedActionKind::Recover if fate.from != fate.to => "is moved",
+        let planned = planned_outcome::planned_outcome_of(self.outcome, rsc);
+        let becomes = match planned.action {
+            PlannedActionKind::Recover if planned.from != planned.to => "is moved",
             // A start needs no further cause.
             PlannedActionKind::Start => return Some(format!("{id} is started")),
             PlannedActionKind::Promote => return Some(format!("{id} is promoted")),
@@ -499,13 +508,13 @@ impl<'a> RootCauseSearch<'a> {
         let outcome = self.outcome;
         let top = outcome.facts.top_of(rsc);
         let node = cause_text::assigned_node(outcome, rsc)?;
-        let known = outcome.causes.of_score(top, node);
+        let contributions = outcome.causes.of_score(top, node);
         let promoted = outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
         let mut handled = outcome.facts.handled.iter().rev();
-        if let Some((.., how)) = handled.find(|(whose, ..)| *whose == rsc && !promoted) {
-            return Some(cause_text::describe_cause(outcome, how));
+        if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc && !promoted) {
+            return Some(cause_text::describe_cause(outcome, failure));
         }
-        let mut bans = known.filter(|it| !promoted && it.score.is_minus_infinite());
+        let mut bans = contributions.filter(|it| !promoted && it.score.is_minus_infinite());
         if let Some(ban) = bans.next() {
             return Some(cause_text::describe_cause(outcome, &ban.cause));
         }
@@ -517,16 +526,16 @@ impl<'a> RootCauseSearch<'a> {
             .filter(|it| (it.score > Score::ZERO) == promoted)
             .collect();
         with.sort_by_key(|it| it.score);
-        let most = if promoted { with.last() } else { with.first() };
-        if let Some(most) = most {
-            if let Cause::PromotedWith { constraint, with } = &most.cause
+        let strongest = if promoted { with.last() } else { with.first() };
+        if let Some(strongest) = strongest {
+            if let Cause::PromotedWith { constraint, with } = &strongest.cause
                 && self.is_fully_stopped(*with)
                 && let Some(why) = self.why_dependency_missing(*with, Some(constraint))
             {
                 return Some(why);
             }
-            let cause = cause_text::describe_cause(outcome, &most.cause);
-            return Some(cause_text::describe_with_score(&cause, most.score));
+            let cause = cause_text::describe_cause(outcome, &strongest.cause);
+            return Some(cause_text::describe_with_score(&cause, strongest.score));
         }
         describe_promotion_scores(outcome, rsc)
     }

@@ -44,7 +44,7 @@ pub(super) enum SuggestedAction {
     /// Take a node out of maintenance.
     Ready(String),
     /// Delete a node's transient or permanent health attribute.
-    Healthy {
+    ClearHealthAttribute {
         node: String,
         name: String,
         transient: bool,
@@ -64,7 +64,7 @@ pub(super) enum SuggestedAction {
     /// Delete a configuration object.
     Delete(String),
     /// Add a configuration object, given in crm syntax.
-    Put(String),
+    Configure(String),
 }
 
 impl fmt::Display for SuggestedAction {
@@ -82,7 +82,7 @@ impl fmt::Display for SuggestedAction {
             SuggestedAction::Move { rsc, node } => write!(f, "resource move {rsc} {node}"),
             SuggestedAction::Online(node) => write!(f, "node online {node}"),
             SuggestedAction::Ready(node) => write!(f, "node ready {node}"),
-            SuggestedAction::Healthy {
+            SuggestedAction::ClearHealthAttribute {
                 node,
                 name,
                 transient,
@@ -105,7 +105,7 @@ impl fmt::Display for SuggestedAction {
             SuggestedAction::Grant(ticket) => write!(f, "-F site ticket grant {ticket}"),
             SuggestedAction::Activate(ticket) => write!(f, "site ticket activate {ticket}"),
             SuggestedAction::Delete(id) => write!(f, "configure delete {id}"),
-            SuggestedAction::Put(text) => write!(f, "configure {text}"),
+            SuggestedAction::Configure(text) => write!(f, "configure {text}"),
         }
     }
 }
@@ -145,7 +145,7 @@ impl SuggestedAction {
     /// Whether `text` names the action's object. Such actions are suggested before others that
     /// would also help.
     pub(super) fn is_mentioned_in(&self, text: &str) -> bool {
-        let about = match self {
+        let object = match self {
             SuggestedAction::Start(it)
             | SuggestedAction::Manage(it)
             | SuggestedAction::CleanUp(it)
@@ -158,13 +158,13 @@ impl SuggestedAction {
             | SuggestedAction::Activate(it)
             | SuggestedAction::Delete(it) => it,
             SuggestedAction::Meta { rsc, .. } | SuggestedAction::Move { rsc, .. } => rsc,
-            SuggestedAction::Healthy { node, .. }
+            SuggestedAction::ClearHealthAttribute { node, .. }
             | SuggestedAction::Capacity { node, .. }
             | SuggestedAction::Promote { node, .. } => node,
-            SuggestedAction::Put(_) => return false,
+            SuggestedAction::Configure(_) => return false,
         };
         let mut words = text.split([' ', ',', ':', ';', '(', ')']);
-        words.any(|word| word == about)
+        words.any(|word| word == object)
     }
 
     /// Applies the action without safety checks.
@@ -209,12 +209,12 @@ impl SuggestedAction {
                     Some("off"),
                 )
             }
-            SuggestedAction::Healthy {
+            SuggestedAction::ClearHealthAttribute {
                 node,
                 name,
                 transient: true,
             } => node::set_transient(access, node, name, None),
-            SuggestedAction::Healthy { node, name, .. } => {
+            SuggestedAction::ClearHealthAttribute { node, name, .. } => {
                 node::set(access, AttributeSetKind::Params, node, name, None)
             }
             SuggestedAction::Capacity { node, name, value } => {
@@ -237,10 +237,10 @@ impl SuggestedAction {
             SuggestedAction::Grant(id) => ticket(access, id, "granted", "true"),
             SuggestedAction::Activate(id) => ticket(access, id, "standby", "false"),
             SuggestedAction::Delete(id) => configuration::edit(access, |document| {
-                let gone = document.delete(id).map(drop);
-                gone.map_err(|message| Failure::new(CrmExit::NO_SUCH, message))
+                let result = document.delete(id).map(drop);
+                result.map_err(|message| Failure::new(CrmExit::NO_SUCH, message))
             }),
-            SuggestedAction::Put(text) => configuration::edit(access, |document| {
+            SuggestedAction::Configure(text) => configuration::edit(access, |document| {
                 configuration::add_statements(document, text, Mode::Update)
             }),
         }

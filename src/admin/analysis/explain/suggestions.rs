@@ -44,7 +44,7 @@ pub(super) struct SuggestedChange {
     pub(super) only_if: Option<&'static str>,
     /// Explanation of the resulting state, if another obstacle remains.
     pub(super) then: Option<String>,
-    deeds: Vec<SuggestedAction>,
+    actions: Vec<SuggestedAction>,
 }
 
 impl SuggestedChange {
@@ -59,14 +59,14 @@ impl SuggestedChange {
 
     /// Formats the suggestion as the closing sentence of an explanation.
     pub(super) fn describe(&self) -> String {
-        let ends = match self.commands.len() {
+        let verb = match self.commands.len() {
             1 => "resolves",
             _ => "resolve",
         };
         let only_if = self.only_if.map(|only_if| format!(", but {only_if}"));
         let then = self.then.as_ref().map(|then| format!(" Then {then}"));
         let (only_if, then) = (only_if.unwrap_or_default(), then.unwrap_or_default());
-        format!("{} {ends} this{only_if}.{then}", self.quoted_commands())
+        format!("{} {verb} this{only_if}.{then}", self.quoted_commands())
     }
 
     /// Formats the commands for pasting into a shell.
@@ -115,38 +115,38 @@ fn apply_to_copy(cib: &Cib, commands: &[SuggestedAction]) -> Option<Cib> {
 
 /// Evaluates candidate fixes on copies of the CIB, up to a limited number of runs.
 pub(super) struct DryRunner<'a> {
-    asked: &'a ExplainContext,
-    left: usize,
+    context: &'a ExplainContext,
+    remaining_runs: usize,
 }
 
 impl<'a> DryRunner<'a> {
     /// Creates the dry-run budget for one explanation.
-    pub(super) fn new(asked: &'a ExplainContext) -> Self {
-        let facts = &asked.outcome.facts;
-        let places = facts.rscs.len() * facts.nodes.len();
-        let left = PLACEMENT_BUDGET / places.max(1);
+    pub(super) fn new(context: &'a ExplainContext) -> Self {
+        let facts = &context.outcome.facts;
+        let placements = facts.rscs.len() * facts.nodes.len();
+        let remaining_runs = PLACEMENT_BUDGET / placements.max(1);
         DryRunner {
-            asked,
-            left: left.clamp(MIN_DRY_RUNS, MAX_DRY_RUNS),
+            context,
+            remaining_runs: remaining_runs.clamp(MIN_DRY_RUNS, MAX_DRY_RUNS),
         }
     }
 
     /// Returns the policy engine's result after these commands.
     fn outcome(&mut self, commands: &[SuggestedAction]) -> Option<Outcome> {
-        self.left = self.left.checked_sub(1)?;
-        let cib = apply_to_copy(&self.asked.cib, commands)?;
+        self.remaining_runs = self.remaining_runs.checked_sub(1)?;
+        let cib = apply_to_copy(&self.context.cib, commands)?;
         let input = Input {
             causes: false,
-            ..self.asked.input.clone()
+            ..self.context.input.clone()
         };
         Some(schedule(cib.root(), &input))
     }
 
     /// Like `outcome`, but records causes so that the result can be explained.
     fn outcome_with_causes(&mut self, commands: &[SuggestedAction]) -> Option<ExplainContext> {
-        self.left = self.left.checked_sub(1)?;
-        let cib = apply_to_copy(&self.asked.cib, commands)?;
-        Some(ExplainContext::with_input(cib, self.asked.input.clone()))
+        self.remaining_runs = self.remaining_runs.checked_sub(1)?;
+        let cib = apply_to_copy(&self.context.cib, commands)?;
+        Some(ExplainContext::with_input(cib, self.context.input.clone()))
     }
 
     /// Returns the explanation and root cause of a primitive after these commands, if it still has
@@ -157,20 +157,22 @@ impl<'a> DryRunner<'a> {
         rsc: RscIdx,
     ) -> Option<(String, Option<String>)> {
         let next = self.outcome_with_causes(commands)?;
-        let id = self.asked.outcome.facts.rscs[rsc].id.as_str();
+        let id = self.context.outcome.facts.rscs[rsc].id.as_str();
         let outcome = &next.outcome;
         let rsc = outcome.facts.rsc_by_id(id)?;
-        let fate = planned_outcome::planned_outcome_of(outcome, rsc);
+        let planned = planned_outcome::planned_outcome_of(outcome, rsc);
         let active = !outcome.facts.rscs[rsc].active.is_empty();
-        let bad = fate.blocked || fate.care != ManagementState::Managed || fate.is_missing(active);
+        let has_problem = planned.blocked
+            || planned.management != ManagementState::Managed
+            || planned.is_missing(active);
         let why = root_cause::find_root_cause(outcome, rsc, rsc).map(|root| root.why);
-        bad.then(|| (summary::opening_sentence(outcome, rsc), why))
+        has_problem.then(|| (summary::opening_sentence(outcome, rsc), why))
     }
 
     /// Whether the commands achieve `goal` for the resource.
     fn achieves_goal(&mut self, commands: &[SuggestedAction], rsc: RscIdx, goal: &Goal) -> bool {
         let outcome = self.outcome(commands);
-        let id = self.asked.outcome.facts.rscs[rsc].xml_id.as_str();
+        let id = self.context.outcome.facts.rscs[rsc].xml_id.as_str();
         outcome.is_some_and(|outcome| goal.is_reached(&outcome, id))
     }
 }
@@ -187,7 +189,7 @@ pub(super) enum Goal {
     /// An instance is promoted.
     Promoted,
     /// No planned action of the resource is blocked.
-    Done,
+    Unblocked,
 }
 
 impl Goal {
@@ -201,17 +203,17 @@ impl Goal {
             Goal::On(_) | Goal::Anywhere => {}
             Goal::Managed => {
                 return own.all(|rsc| {
-                    planned_outcome::planned_outcome_of(outcome, rsc).care
+                    planned_outcome::planned_outcome_of(outcome, rsc).management
                         == ManagementState::Managed
                 });
             }
             Goal::Promoted => {
                 return own.any(|rsc| {
-                    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
-                    outcome.plan.now.rscs[rsc].next_role == Role::Promoted && !fate.blocked
+                    let planned = planned_outcome::planned_outcome_of(outcome, rsc);
+                    outcome.plan.now.rscs[rsc].next_role == Role::Promoted && !planned.blocked
                 });
             }
-            Goal::Done => {
+            Goal::Unblocked => {
                 return own.all(|rsc| !planned_outcome::planned_outcome_of(outcome, rsc).blocked);
             }
         }
@@ -223,7 +225,7 @@ impl Goal {
             };
             outcome.facts.rscs[*rsc].xml_id.as_str() == id
                 && match self {
-                    Goal::On(wanted) => cause_text::name(outcome, node) == wanted,
+                    Goal::On(goal_node) => cause_text::name(outcome, node) == goal_node,
                     _ => true,
                 }
         })
@@ -233,105 +235,109 @@ impl Goal {
 /// Returns alternative fixes, starting with the one for the root cause. `chain` is the resource
 /// followed by its dependencies.
 pub(super) fn find_fixes(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     chain: &[RscIdx],
     goal: &Goal,
     why: &str,
 ) -> Vec<SuggestedChange> {
-    let outcome = &trials.asked.outcome;
+    let outcome = &runner.context.outcome;
     let rsc = chain[0];
     if goal.is_reached(outcome, outcome.facts.rscs[rsc].xml_id.as_str()) {
         return Vec::new();
     }
-    let mut tried: Vec<SuggestedAction> = Vec::new();
+    let mut candidates: Vec<SuggestedAction> = Vec::new();
     for member in chain.iter().rev() {
-        for deed in candidate_actions(trials.asked, *member, None) {
-            if !tried.contains(&deed) {
-                tried.push(deed);
+        for action in candidate_actions(runner.context, *member, None) {
+            if !candidates.contains(&action) {
+                candidates.push(action);
             }
         }
     }
     // Do not suggest starting a resource whose stop is blocked.
-    if *goal == Goal::Done {
-        tried.retain(|deed| !matches!(deed, SuggestedAction::Start(_)));
+    if *goal == Goal::Unblocked {
+        candidates.retain(|action| !matches!(action, SuggestedAction::Start(_)));
     }
     // Least invasive first; among equally invasive commands, those for objects named in the cause
     // come first.
-    tried.sort_by_key(|deed| (deed.invasiveness(), !deed.is_mentioned_in(why)));
-    let mut ways: Vec<Vec<SuggestedAction>> = Vec::new();
-    for deed in &tried {
+    candidates.sort_by_key(|action| (action.invasiveness(), !action.is_mentioned_in(why)));
+    let mut fixes: Vec<Vec<SuggestedAction>> = Vec::new();
+    for action in &candidates {
         // Starting or managing a group or clone also applies to its members, so one command of each
         // kind is enough.
-        let alike = |way: &Vec<SuggestedAction>| discriminant(&way[0]) == discriminant(deed);
-        let commands = vec![deed.clone()];
-        let again = matches!(
-            deed,
+        let is_same_kind =
+            |fix: &Vec<SuggestedAction>| discriminant(&fix[0]) == discriminant(action);
+        let commands = vec![action.clone()];
+        let is_redundant = matches!(
+            action,
             SuggestedAction::Start(_)
                 | SuggestedAction::EndMaintenance(_)
                 | SuggestedAction::Manage(_)
-        ) && ways.iter().any(alike);
+        ) && fixes.iter().any(is_same_kind);
         // Skip invasive fixes once another fix works.
-        let worse = !ways.is_empty() && deed.invasiveness() > 0;
-        if !again && !worse && trials.achieves_goal(&commands, rsc, goal) {
-            ways.push(commands);
+        let is_more_invasive = !fixes.is_empty() && action.invasiveness() > 0;
+        if !is_redundant && !is_more_invasive && runner.achieves_goal(&commands, rsc, goal) {
+            fixes.push(commands);
         }
-        if ways.len() == MAX_ALTERNATIVE_NODES {
+        if fixes.len() == MAX_ALTERNATIVE_NODES {
             break;
         }
     }
     // Try combinations. Deleting configuration is the last resort.
-    if ways.is_empty() {
-        let mut light = tried.clone();
-        light.retain(|deed| deed.invasiveness() < 2);
-        let way = minimal_combination(trials, rsc, goal, light.clone());
-        ways.extend(way.or_else(|| fix_masked_causes(trials, rsc, goal, light)));
+    if fixes.is_empty() {
+        let mut non_invasive = candidates.clone();
+        non_invasive.retain(|action| action.invasiveness() < 2);
+        let fix = minimal_combination(runner, rsc, goal, non_invasive.clone());
+        fixes.extend(fix.or_else(|| fix_masked_causes(runner, rsc, goal, non_invasive)));
     }
-    if ways.is_empty() {
-        ways.extend(minimal_combination(trials, rsc, goal, tried.clone()));
+    if fixes.is_empty() {
+        fixes.extend(minimal_combination(runner, rsc, goal, candidates.clone()));
     }
-    if ways.is_empty() {
-        return find_partial_fix(trials, rsc, goal, why, &tried)
+    if fixes.is_empty() {
+        return find_partial_fix(runner, rsc, goal, why, &candidates)
             .into_iter()
             .collect();
     }
-    let ways = ways.into_iter();
-    let mut found: Vec<SuggestedChange> = ways
+    let fixes = fixes.into_iter();
+    let mut found: Vec<SuggestedChange> = fixes
         .map(|commands| build_suggestion(outcome, rsc, goal, commands, why))
         .collect();
     // A resource that is managed again does not necessarily run. After a cleanup or refresh it is
     // probed first, so the result cannot be predicted.
-    let foretold = !found[0].deeds.iter().any(SuggestedAction::discards_history);
-    if foretold && matches!(goal, Goal::Managed | Goal::Done) {
-        let then = trials.remaining_problem(&found[0].deeds, rsc);
-        found[0].then = then.map(|(told, _)| told);
+    let is_predictable = !found[0]
+        .actions
+        .iter()
+        .any(SuggestedAction::discards_history);
+    if is_predictable && matches!(goal, Goal::Managed | Goal::Unblocked) {
+        let then = runner.remaining_problem(&found[0].actions, rsc);
+        found[0].then = then.map(|(explanation, _)| explanation);
     }
     found
 }
 
 /// Returns a fix that removes the current cause but exposes one that no command fixes.
 fn find_partial_fix(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
     why: &str,
-    tried: &[SuggestedAction],
+    candidates: &[SuggestedAction],
 ) -> Option<SuggestedChange> {
-    let outcome = &trials.asked.outcome;
-    let named_in_cause = tried
+    let outcome = &runner.context.outcome;
+    let named_in_cause = candidates
         .iter()
-        .filter(|deed| deed.is_mentioned_in(why) || why.contains("it is"));
-    for deed in named_in_cause
-        .filter(|deed| deed.invasiveness() < 3)
+        .filter(|action| action.is_mentioned_in(why) || why.contains("it is"));
+    for action in named_in_cause
+        .filter(|action| action.invasiveness() < 3)
         .take(MAX_HIDDEN_CAUSES)
     {
-        let commands = vec![deed.clone()];
-        let Some((told, next)) = trials.remaining_problem(&commands, rsc) else {
+        let commands = vec![action.clone()];
+        let Some((explanation, next)) = runner.remaining_problem(&commands, rsc) else {
             continue;
         };
         if next.is_some_and(|next| next != why) {
             let mut change = build_suggestion(outcome, rsc, goal, commands, why);
-            change.effect = format!("then {told}");
-            change.then = Some(told);
+            change.effect = format!("then {explanation}");
+            change.then = Some(explanation);
             return Some(change);
         }
     }
@@ -341,29 +347,29 @@ fn find_partial_fix(
 /// Handles causes that mask each other: fixes the first on a copy, then looks for the next obstacle
 /// there.
 fn fix_masked_causes(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
-    mut deeds: Vec<SuggestedAction>,
+    mut actions: Vec<SuggestedAction>,
 ) -> Option<Vec<SuggestedAction>> {
-    let id = trials.asked.outcome.facts.rscs[rsc].id.clone();
+    let id = runner.context.outcome.facts.rscs[rsc].id.clone();
     for _ in 0..MAX_HIDDEN_CAUSES {
-        let next = trials.outcome_with_causes(&deeds)?;
+        let next = runner.outcome_with_causes(&actions)?;
         let rsc_then = next.outcome.facts.rsc_by_id(id.as_str())?;
         let root = root_cause::find_root_cause(&next.outcome, rsc_then, rsc_then)?;
-        let before = deeds.len();
+        let before = actions.len();
         for member in root.chain.iter().rev() {
-            for deed in candidate_actions(&next, *member, None) {
-                if deed.invasiveness() < 2 && !deeds.contains(&deed) {
-                    deeds.push(deed);
+            for action in candidate_actions(&next, *member, None) {
+                if action.invasiveness() < 2 && !actions.contains(&action) {
+                    actions.push(action);
                 }
             }
         }
-        if deeds.len() == before {
+        if actions.len() == before {
             return None;
         }
-        if let Some(way) = minimal_combination(trials, rsc, goal, deeds.clone()) {
-            return Some(way);
+        if let Some(fix) = minimal_combination(runner, rsc, goal, actions.clone()) {
+            return Some(fix);
         }
     }
     None
@@ -372,12 +378,12 @@ fn fix_masked_causes(
 /// Returns changes that would move a primitive to another node, or to `only`. `chain` is the
 /// resource followed by those that move with it.
 pub(super) fn suggest_moves(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     chain: &[RscIdx],
     only: Option<NodeIdx>,
 ) -> Vec<SuggestedChange> {
     let rsc = chain[0];
-    let outcome = &trials.asked.outcome;
+    let outcome = &runner.context.outcome;
     let here = cause_text::assigned_node(outcome, rsc);
     let xml_id = outcome.facts.rscs[rsc].xml_id.as_str();
     let taken = |node: NodeIdx| {
@@ -386,24 +392,27 @@ pub(super) fn suggest_moves(
         })
     };
     let reachable = |node: &NodeIdx| {
-        let fact = &outcome.facts.nodes[*node];
+        let node_facts = &outcome.facts.nodes[*node];
         // No command brings back an offline node, and bundle nodes run only their own resources.
         !taken(*node)
             && outcome.facts.node_kind(*node) != NodeKind::Bundle
             && only.is_none_or(|only| only == *node)
-            && fact.online
-            && !fact.unclean
-            && !fact.shutdown
-            && !fact.pending
+            && node_facts.online
+            && !node_facts.unclean
+            && !node_facts.shutdown
+            && !node_facts.pending
     };
     let nodes = outcome.facts.node_order.iter().copied().filter(reachable);
     let mut found: Vec<SuggestedChange> = Vec::new();
     for change in nodes
         .take(MAX_ALTERNATIVE_NODES)
-        .filter_map(|node| suggest_move_to(trials, chain, here, node))
+        .filter_map(|node| suggest_move_to(runner, chain, here, node))
     {
         // The same command may apply to several nodes.
-        if !found.iter().any(|known| known.commands == change.commands) {
+        if !found
+            .iter()
+            .any(|existing| existing.commands == change.commands)
+        {
             found.push(change);
         }
     }
@@ -413,60 +422,60 @@ pub(super) fn suggest_moves(
 /// Returns the smallest change that places the resource on `node`: a single command, an added
 /// score, a move, or a combination.
 fn suggest_move_to(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     chain: &[RscIdx],
     here: Option<NodeIdx>,
     node: NodeIdx,
 ) -> Option<SuggestedChange> {
     let rsc = chain[0];
-    let outcome = &trials.asked.outcome;
+    let outcome = &runner.context.outcome;
     let to = cause_text::name(outcome, node);
     let goal = Goal::On(to.to_owned());
-    let mut tried: Vec<SuggestedAction> = Vec::new();
+    let mut candidates: Vec<SuggestedAction> = Vec::new();
     for member in chain {
-        for deed in candidate_actions(trials.asked, *member, Some(node)) {
-            if !tried.contains(&deed) {
-                tried.push(deed);
+        for action in candidate_actions(runner.context, *member, Some(node)) {
+            if !candidates.contains(&action) {
+                candidates.push(action);
             }
         }
     }
-    tried.sort_by_key(SuggestedAction::invasiveness);
-    for command in &tried {
+    candidates.sort_by_key(SuggestedAction::invasiveness);
+    for command in &candidates {
         let commands = vec![command.clone()];
-        if trials.achieves_goal(&commands, rsc, &goal) {
+        if runner.achieves_goal(&commands, rsc, &goal) {
             return Some(build_suggestion(outcome, rsc, &goal, commands, ""));
         }
     }
-    if let Some(change) = suggest_location_score(trials, rsc, here, node) {
+    if let Some(change) = suggest_location_score(runner, rsc, here, node) {
         return Some(change);
     }
     let moved = vec![SuggestedAction::Move {
         rsc: command_target_id(outcome, rsc).to_owned(),
         node: to.to_owned(),
     }];
-    let commands = if trials.achieves_goal(&moved, rsc, &goal) {
+    let commands = if runner.achieves_goal(&moved, rsc, &goal) {
         moved
     } else {
-        let all = [tried, moved].concat();
-        minimal_combination(trials, rsc, &goal, all)?
+        let all = [candidates, moved].concat();
+        minimal_combination(runner, rsc, &goal, all)?
     };
     Some(build_suggestion(outcome, rsc, &goal, commands, ""))
 }
 
 /// Tries all commands together, then drops the unnecessary ones.
 fn minimal_combination(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     rsc: RscIdx,
     goal: &Goal,
     mut commands: Vec<SuggestedAction>,
 ) -> Option<Vec<SuggestedAction>> {
-    if commands.len() < 2 || !trials.achieves_goal(&commands, rsc, goal) {
+    if commands.len() < 2 || !runner.achieves_goal(&commands, rsc, goal) {
         return None;
     }
     for at in (0..commands.len()).rev() {
         let mut fewer = commands.clone();
         fewer.remove(at);
-        if !fewer.is_empty() && trials.achieves_goal(&fewer, rsc, goal) {
+        if !fewer.is_empty() && runner.achieves_goal(&fewer, rsc, goal) {
             commands = fewer;
         }
     }
@@ -490,7 +499,7 @@ fn build_suggestion(
         Goal::Anywhere => format!("{id} would run"),
         Goal::Managed => format!("the cluster would manage {id}"),
         Goal::Promoted => format!("{} would be promoted", command_target_id(outcome, rsc)),
-        Goal::Done => format!("the planned actions for {id} could run"),
+        Goal::Unblocked => format!("the planned actions for {id} could run"),
     };
     let only_if = commands
         .iter()
@@ -509,38 +518,38 @@ fn build_suggestion(
         effect,
         only_if,
         then: None,
-        deeds: commands,
+        actions: commands,
     }
 }
 
 /// Returns a location constraint with the lowest sufficient score, if only the score difference
 /// keeps the resource off the node.
 fn suggest_location_score(
-    trials: &mut DryRunner<'_>,
+    runner: &mut DryRunner<'_>,
     rsc: RscIdx,
     here: Option<NodeIdx>,
     node: NodeIdx,
 ) -> Option<SuggestedChange> {
-    let outcome = &trials.asked.outcome;
+    let outcome = &runner.context.outcome;
     let scores = super::resource::final_scores(outcome, rsc);
-    let theirs = *scores.get(&here?)?;
-    let mine = *scores.get(&node)?;
-    if theirs.is_infinite() || mine.is_infinite() {
+    let current_score = *scores.get(&here?)?;
+    let target_score = *scores.get(&node)?;
+    if current_score.is_infinite() || target_score.is_infinite() {
         return None;
     }
     let target = command_target_id(outcome, rsc).to_owned();
     let to = cause_text::name(outcome, node).to_owned();
     let goal = Goal::On(to.clone());
     let command = |score: i64| {
-        vec![SuggestedAction::Put(format!(
+        vec![SuggestedAction::Configure(format!(
             "location {target}-on-{to} {target} {score}: {to}"
         ))]
     };
-    let difference = i64::from(theirs.value()) - i64::from(mine.value());
+    let difference = i64::from(current_score.value()) - i64::from(target_score.value());
     // With equal scores, placement depends on the number of resources per node.
     let enough = [difference, difference + 1]
         .into_iter()
         .filter(|score| *score > 0 && Score::new(*score) < Score::INFINITY)
-        .find(|score| trials.achieves_goal(&command(*score), rsc, &goal))?;
+        .find(|score| runner.achieves_goal(&command(*score), rsc, &goal))?;
     Some(build_suggestion(outcome, rsc, &goal, command(enough), ""))
 }

@@ -54,15 +54,15 @@ struct OutcomeGroup {
 
 /// Explains a resource with all its members, or a single member.
 pub(super) fn build_summary(
-    asked: &ExplainContext,
-    trials: &mut DryRunner<'_>,
+    context: &ExplainContext,
+    runner: &mut DryRunner<'_>,
     top: RscIdx,
     only: Option<NodeIdx>,
 ) -> ExplanationSummary {
-    let outcome = &asked.outcome;
+    let outcome = &context.outcome;
     let all = relevant_primitives(outcome, top);
-    let tales = group_by_outcome(outcome, top, &all);
-    let Some(first) = tales.first() else {
+    let groups = group_by_outcome(outcome, top, &all);
+    let Some(first) = groups.first() else {
         let head = format!("{} has no instance.", cause_text::id(outcome, top));
         return ExplanationSummary {
             sentence: head.clone(),
@@ -75,91 +75,91 @@ pub(super) fn build_summary(
         };
     };
     let rsc = first.members[0];
-    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
-    let mut told = describe_group(outcome, top, first, tales.len() == 1);
-    let plain = told.clone();
-    let lost = awaited_fencing(asked, rsc);
-    let mut cures = Vec::new();
-    let missing = first.severity > 2 && fate.does != PlannedActionKind::Recover;
+    let planned = planned_outcome::planned_outcome_of(outcome, rsc);
+    let mut text = describe_group(outcome, top, first, groups.len() == 1);
+    let sentence = text.clone();
+    let lost = awaited_fencing(context, rsc);
+    let mut fixes = Vec::new();
+    let missing = first.severity > 2 && planned.action != PlannedActionKind::Recover;
     if lost.is_empty() && only.is_none() {
-        cures = fixes_for_group(outcome, trials, first);
+        fixes = fixes_for_group(outcome, runner, first);
     }
-    let mut more = load_balancer::describe_load_balancers(asked, top, only);
+    let mut more = load_balancer::describe_load_balancers(context, top, only);
     if let Some(node) = only {
-        let there = evaluate_nodes(
+        let evaluations = evaluate_nodes(
             outcome,
             representative_instance(outcome, top, rsc),
             Some(node),
         );
-        if let Some(answer) = there
+        if let Some(answer) = evaluations
             .first()
             .and_then(|it| why_not_on_node(outcome, rsc, it))
         {
-            more.push(std::mem::replace(&mut told, answer));
+            more.push(std::mem::replace(&mut text, answer));
         }
     }
-    if let Some(cure) = cures.first() {
-        told.push_str(&format!(" {}", cure.describe()));
-    } else if let Some(back) =
+    if let Some(remedy) = fixes.first() {
+        text.push_str(&format!(" {}", remedy.describe()));
+    } else if let Some(awaited) =
         describe_awaited_nodes(outcome, first).filter(|_| lost.is_empty() && missing)
     {
-        told.push_str(&format!(" {back}"));
+        text.push_str(&format!(" {awaited}"));
     }
-    if let Some(root) = first.root.as_ref().filter(|root| !root.way.is_empty()) {
-        more.push(format!("Dependency chain: {}.", root.way.join(", then ")));
+    if let Some(root) = first.root.as_ref().filter(|root| !root.path.is_empty()) {
+        more.push(format!("Dependency chain: {}.", root.path.join(", then ")));
     }
-    for tale in tales.iter().skip(1).take(MAX_GROUPS) {
-        let told = describe_group(outcome, top, tale, false);
+    for group in groups.iter().skip(1).take(MAX_GROUPS) {
+        let text = describe_group(outcome, top, group, false);
         // Do not repeat the cause.
-        let known = first.root.as_ref().map(|root| format!(": {}.", root.why));
-        let same = known.and_then(|why| told.strip_suffix(&why).map(str::to_owned));
+        let known_cause = first.root.as_ref().map(|root| format!(": {}.", root.why));
+        let same = known_cause.and_then(|why| text.strip_suffix(&why).map(str::to_owned));
         if let Some(same) = same {
             more.push(format!("{same}, for the same reason."));
             continue;
         }
         let own = match lost.is_empty() && only.is_none() {
-            true => fixes_for_group(outcome, trials, tale),
+            true => fixes_for_group(outcome, runner, group),
             false => Vec::new(),
         };
         more.push(match own.first() {
-            Some(cure) => format!("{told} {}", cure.describe()),
-            None => told,
+            Some(remedy) => format!("{text} {}", remedy.describe()),
+            None => text,
         });
     }
     // A bundled resource cannot run elsewhere.
-    let at_home = outcome.facts.bundle_of(rsc).is_some();
-    if !missing && only.is_none() && !at_home {
+    let in_bundle = outcome.facts.bundle_of(rsc).is_some();
+    if !missing && only.is_none() && !in_bundle {
         let other = representative_instance(outcome, top, rsc);
         more.extend(explain_promotion(outcome, rsc).filter(|_| all.len() == 1));
         let why = first.root.as_ref().map_or("", |root| &root.why);
         more.extend(why_not_other_nodes(outcome, other, why));
     }
-    for shots in &lost {
-        more.push(match shots.describe() {
-            Some(told) => told,
-            None => format!("{} is not fenced yet.", shots.node),
+    for attempts in &lost {
+        more.push(match attempts.describe() {
+            Some(text) => text,
+            None => format!("{} is not fenced yet.", attempts.node),
         });
     }
     let own = vec![rsc];
     let chain = first.root.as_ref().map_or(&own, |root| &root.chain);
-    let times = time::describe_timed_changes(asked, chain);
+    let times = time::describe_timed_changes(context, chain);
     more.extend(times.iter().take(MAX_TIMED_CHANGES).cloned());
-    let mut changes: Vec<SuggestedChange> = cures.iter().skip(1).cloned().collect();
-    if lost.is_empty() && (!missing || only.is_some()) && cures.is_empty() && !at_home {
+    let mut changes: Vec<SuggestedChange> = fixes.iter().skip(1).cloned().collect();
+    if lost.is_empty() && (!missing || only.is_some()) && fixes.is_empty() && !in_bundle {
         let other = representative_instance(outcome, top, rsc);
         // If all instances are placed, there is nowhere to move them.
         if other != rsc || all.len() == 1 || outcome.facts.rscs[top].group().is_some() {
             let chain = if other == rsc { chain } else { &[other][..] };
-            cures = suggestions::suggest_moves(trials, chain, only);
+            fixes = suggestions::suggest_moves(runner, chain, only);
         }
-        changes.clone_from(&cures);
+        changes.clone_from(&fixes);
     }
     ExplanationSummary {
-        sentence: plain,
-        head: told,
+        sentence,
+        head: text,
         more,
         changes,
-        all_changes: cures,
+        all_changes: fixes,
         root: first.root.clone(),
         times,
     }
@@ -168,29 +168,29 @@ pub(super) fn build_summary(
 /// Returns fixes for the members' problem, if they have one.
 fn fixes_for_group(
     outcome: &Outcome,
-    trials: &mut DryRunner<'_>,
-    tale: &OutcomeGroup,
+    runner: &mut DryRunner<'_>,
+    group: &OutcomeGroup,
 ) -> Vec<SuggestedChange> {
-    let rsc = tale.members[0];
-    let fate = planned_outcome::planned_outcome_of(outcome, rsc);
-    let missing = tale.severity > 2 && fate.does != PlannedActionKind::Recover;
-    if !missing && fate.does != PlannedActionKind::Demote {
+    let rsc = group.members[0];
+    let planned = planned_outcome::planned_outcome_of(outcome, rsc);
+    let missing = group.severity > 2 && planned.action != PlannedActionKind::Recover;
+    if !missing && planned.action != PlannedActionKind::Demote {
         return Vec::new();
     }
     let own = vec![rsc];
-    let chain = tale.root.as_ref().map_or(&own, |root| &root.chain);
-    let why = tale.root.as_ref().map_or("", |root| &root.why);
+    let chain = group.root.as_ref().map_or(&own, |root| &root.chain);
+    let why = group.root.as_ref().map_or("", |root| &root.why);
     if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
         return Vec::new();
     }
-    suggestions::find_fixes(trials, chain, &goal_for(outcome, rsc, &fate), why)
+    suggestions::find_fixes(runner, chain, &goal_for(outcome, rsc, &planned), why)
 }
 
 /// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
 /// change is suggested instead: nothing can be written without quorum, and two partitions that both
 /// continued would run every resource twice.
-fn describe_awaited_nodes(outcome: &Outcome, tale: &OutcomeGroup) -> Option<String> {
-    let why = &tale.root.as_ref()?.why;
+fn describe_awaited_nodes(outcome: &Outcome, group: &OutcomeGroup) -> Option<String> {
+    let why = &group.root.as_ref()?.why;
     let facts = &outcome.facts;
     let members = facts.node_order.iter().copied();
     let members = members.filter(|node| !facts.nodes[*node].pacemaker_remote);
@@ -199,14 +199,16 @@ fn describe_awaited_nodes(outcome: &Outcome, tale: &OutcomeGroup) -> Option<Stri
     }
     let start = "run `systemctl start systole` there";
     if why.contains("quorum") {
-        let away = members.filter(|node| !facts.nodes[*node].online);
-        let away: Vec<&str> = away.map(|node| cause_text::name(outcome, node)).collect();
-        return Some(match away.is_empty() {
+        let offline = members.filter(|node| !facts.nodes[*node].online);
+        let offline: Vec<&str> = offline
+            .map(|node| cause_text::name(outcome, node))
+            .collect();
+        return Some(match offline.is_empty() {
             true => "No member is known to be offline: `crm doctor` shows which votes are missing."
                 .into(),
             false => format!(
                 "This is resolved when enough of these nodes rejoin ({start}): {}.",
-                away.join(", ")
+                offline.join(", ")
             ),
         });
     }
@@ -214,19 +216,19 @@ fn describe_awaited_nodes(outcome: &Outcome, tale: &OutcomeGroup) -> Option<Stri
         let mut words = why.split([' ', ',', ':', ';', '(', ')']);
         words.any(|word| word == cause_text::name(outcome, *node))
     };
-    let gone = members.filter(named).filter(|node| {
+    let unavailable = members.filter(named).filter(|node| {
         let it = &facts.nodes[*node];
         !it.online || it.shutdown
     });
-    let gone: Vec<NodeIdx> = gone.collect();
-    let unproven = gone.iter().find(|node| facts.nodes[**node].unclean);
+    let unavailable: Vec<NodeIdx> = unavailable.collect();
+    let unproven = unavailable.iter().find(|node| facts.nodes[**node].unclean);
     if let Some(lost) = unproven.map(|node| cause_text::name(outcome, *node)) {
         return Some(format!(
             "This is resolved when {lost} is proven to be off: if you are certain that it is, run \
              `crm node clearstate {lost}`."
         ));
     }
-    let names: Vec<&str> = gone
+    let names: Vec<&str> = unavailable
         .iter()
         .map(|node| cause_text::name(outcome, *node))
         .collect();
@@ -242,10 +244,11 @@ fn describe_awaited_nodes(outcome: &Outcome, tale: &OutcomeGroup) -> Option<Stri
 
 /// Returns the opening sentence for each group of `parts` with the same outcome, worst first.
 pub(super) fn opening_sentences(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
-    let tales = group_by_outcome(outcome, top, parts);
-    let whole = tales.len() == 1 && self::relevant_primitives(outcome, top).len() == parts.len();
-    let told = tales.iter();
-    told.map(|tale| describe_group(outcome, top, tale, whole))
+    let groups = group_by_outcome(outcome, top, parts);
+    let whole = groups.len() == 1 && self::relevant_primitives(outcome, top).len() == parts.len();
+    let group_iter = groups.iter();
+    group_iter
+        .map(|group| describe_group(outcome, top, group, whole))
         .collect()
 }
 
@@ -287,12 +290,12 @@ fn relevant_primitives(outcome: &Outcome, top: RscIdx) -> Vec<RscIdx> {
 /// Groups members by outcome and cause, worst first.
 fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<OutcomeGroup> {
     let facts = &outcome.facts;
-    let mut tales: Vec<OutcomeGroup> = Vec::new();
+    let mut groups: Vec<OutcomeGroup> = Vec::new();
     let single = parts.len() == 1;
     for rsc in parts {
-        let fate = planned_outcome::planned_outcome_of(outcome, *rsc);
+        let planned = planned_outcome::planned_outcome_of(outcome, *rsc);
         let active = !facts.rscs[*rsc].active.is_empty();
-        let severity = fate.severity(active);
+        let severity = planned.severity(active);
         let in_group = matches!(facts.rscs[top].kind, ResourceKind::Group(_));
         // Look for a root cause only where one is shown: not for clone instances that stay or start
         // normally.
@@ -300,15 +303,16 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
             .then(|| root_cause::find_root_cause(outcome, top, *rsc))
             .flatten();
         let why = |root: &Option<RootCause>| root.as_ref().map(|root| root.why.clone());
-        let alike = |tale: &&mut OutcomeGroup| {
-            let other = planned_outcome::planned_outcome_of(outcome, tale.members[0]);
-            (other.does, other.blocked, other.care) == (fate.does, fate.blocked, fate.care)
-                && facts.rscs[tale.members[0]].active.is_empty() != active
-                && (why(&tale.root) == why(&root) || severity <= 2)
+        let is_same_group = |group: &&mut OutcomeGroup| {
+            let other = planned_outcome::planned_outcome_of(outcome, group.members[0]);
+            (other.action, other.blocked, other.management)
+                == (planned.action, planned.blocked, planned.management)
+                && facts.rscs[group.members[0]].active.is_empty() != active
+                && (why(&group.root) == why(&root) || severity <= 2)
         };
-        match tales.iter_mut().find(alike) {
-            Some(tale) => tale.members.push(*rsc),
-            None => tales.push(OutcomeGroup {
+        match groups.iter_mut().find(is_same_group) {
+            Some(group) => group.members.push(*rsc),
+            None => groups.push(OutcomeGroup {
                 members: vec![*rsc],
                 severity,
                 root,
@@ -316,23 +320,23 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
         }
     }
     // Report a demotion before the promotion that replaces it.
-    tales.sort_by_key(|tale| {
-        let demoted = planned_outcome::planned_outcome_of(outcome, tale.members[0]).does
+    groups.sort_by_key(|group| {
+        let demoted = planned_outcome::planned_outcome_of(outcome, group.members[0]).action
             == PlannedActionKind::Demote;
-        std::cmp::Reverse((tale.severity, demoted))
+        std::cmp::Reverse((group.severity, demoted))
     });
-    tales
+    groups
 }
 
 /// Describes the state, planned outcome and cause of a group of members.
-fn describe_group(outcome: &Outcome, top: RscIdx, tale: &OutcomeGroup, whole: bool) -> String {
-    let ids: Vec<&str> = tale
+fn describe_group(outcome: &Outcome, top: RscIdx, group: &OutcomeGroup, whole: bool) -> String {
+    let ids: Vec<&str> = group
         .members
         .iter()
         .map(|rsc| cause_text::id(outcome, *rsc))
         .collect();
     let all = cause_text::id(outcome, top);
-    let (subject, many) = match ids.as_slice() {
+    let (subject, is_plural) = match ids.as_slice() {
         _ if whole => (all.to_owned(), false),
         [one] => ((*one).to_owned(), false),
         ids if ids.len() <= MAX_LISTED_IDS => (cause_text::join_with_and(ids), true),
@@ -347,39 +351,41 @@ fn describe_group(outcome: &Outcome, top: RscIdx, tale: &OutcomeGroup, whole: bo
     };
     let facts = &outcome.facts;
     if facts.options.fencing_enabled && !facts.fence_device_known {
-        let runs = planned_outcome::describe_outcome(outcome, &subject, &tale.members, many);
+        let runs = planned_outcome::describe_outcome(outcome, &subject, &group.members, is_plural);
         let runs = runs.split(", and ").next().unwrap_or(&runs).to_owned();
         return runs
             + ", and the cluster takes no action at all: fencing is on, but there is no fence \
                  device (`crm configure primitive ID stonith:AGENT ...` adds one; `crm configure \
                  property stonith-enabled=false` disables fencing, if no data is shared).";
     }
-    let mut told = planned_outcome::describe_outcome(outcome, &subject, &tale.members, many);
-    if let Some(root) = &tale.root {
+    let mut text = planned_outcome::describe_outcome(outcome, &subject, &group.members, is_plural);
+    if let Some(root) = &group.root {
         // Avoid repeating the subject's name.
         let own = root.why.strip_prefix(&format!("{subject} "));
-        let own = own.filter(|_| !many).map(|why| format!("it {why}"));
-        told.push_str(&format!(": {}", own.as_ref().unwrap_or(&root.why)));
+        let own = own.filter(|_| !is_plural).map(|why| format!("it {why}"));
+        text.push_str(&format!(": {}", own.as_ref().unwrap_or(&root.why)));
     }
-    told + "."
+    text + "."
 }
 
 /// Returns the goal that a fix must achieve.
-fn goal_for(outcome: &Outcome, rsc: RscIdx, fate: &PlannedOutcome) -> Goal {
+fn goal_for(outcome: &Outcome, rsc: RscIdx, planned: &PlannedOutcome) -> Goal {
     let active = !outcome.facts.rscs[rsc].active.is_empty();
-    match fate.does {
-        _ if fate.care != ManagementState::Managed => Goal::Managed,
+    match planned.action {
+        _ if planned.management != ManagementState::Managed => Goal::Managed,
         PlannedActionKind::Demote => Goal::Promoted,
-        _ if fate.is_missing(active) && !(fate.blocked && fate.does == PlannedActionKind::Stop) => {
+        _ if planned.is_missing(active)
+            && !(planned.blocked && planned.action == PlannedActionKind::Stop) =>
+        {
             // If other instances of the clone run, "anywhere" already holds, so require this
             // instance's node.
-            let own = fate.from.or(fate.to);
+            let own = planned.from.or(planned.to);
             match own.filter(|_| !planned_node_names(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
                 None => Goal::Anywhere,
             }
         }
-        _ => Goal::Done,
+        _ => Goal::Unblocked,
     }
 }
 
@@ -438,34 +444,34 @@ fn why_node_rejected(
     best: Option<&str>,
 ) -> (bool, String) {
     match (&node.obstacle, node.score) {
-        (Some((why, cure)), _) => {
-            let cure = cure
+        (Some((why, remedy)), _) => {
+            let remedy = remedy
                 .as_ref()
                 .map(|it| format!(" (`crm {it}` resolves this)"));
-            (true, format!("{why}{}", cure.unwrap_or_default()))
+            (true, format!("{why}{}", remedy.unwrap_or_default()))
         }
         (None, None) => (
             true,
             "no constraint allows it there (symmetric-cluster=false, or resource-discovery)"
                 .to_owned(),
         ),
-        (None, Some(mine)) if mine.is_minus_infinite() => (true, format!("its score is {mine}")),
-        (None, Some(mine)) => {
+        (None, Some(score)) if score.is_minus_infinite() => (true, format!("its score is {score}")),
+        (None, Some(score)) => {
             let scores = final_scores(outcome, rsc);
             let best = best.and_then(|name| outcome.facts.node_by_name(name));
-            let theirs: Option<Score> = best.and_then(|node| scores.get(&node).copied());
-            let than = if theirs == Some(mine) {
+            let best_score: Option<Score> = best.and_then(|node| scores.get(&node).copied());
+            let than = if best_score == Some(score) {
                 "the same"
             } else {
                 "a lower"
             };
-            (false, format!("{than} score, {mine}"))
+            (false, format!("{than} score, {score}"))
         }
     }
 }
 
 /// Explains why other nodes were not chosen, grouped by reason.
-fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<String> {
+fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known_cause: &str) -> Vec<String> {
     let taken = planned_node_names(outcome, rsc);
     let active = outcome.facts.rscs[rsc].active.iter();
     let left: Vec<&str> = active
@@ -475,32 +481,32 @@ fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known: &str) -> Vec<Strin
     for node in evaluate_nodes(outcome, rsc, None) {
         // Why it leaves its node has already been explained.
         if taken.contains(&node.name.as_str())
-            || (!known.is_empty() && left.contains(&node.name.as_str()))
+            || (!known_cause.is_empty() && left.contains(&node.name.as_str()))
         {
             continue;
         }
-        let (never, why) = why_node_rejected(outcome, rsc, &node, taken.first().copied());
-        if !known.is_empty() && why.starts_with(known) {
+        let (is_excluded, why) = why_node_rejected(outcome, rsc, &node, taken.first().copied());
+        if !known_cause.is_empty() && why.starts_with(known_cause) {
             continue;
         }
         match groups.iter_mut().find(|it| it.1 == why) {
             Some((.., names)) => names.push(node.name),
-            None => groups.push((never, why, vec![node.name])),
+            None => groups.push((is_excluded, why, vec![node.name])),
         }
     }
-    let mut told: Vec<String> = groups
+    let mut sentences: Vec<String> = groups
         .iter()
         .take(MAX_GROUPS)
-        .map(|(never, why, names)| {
-            let not = if *never { "Not on " } else { "" };
+        .map(|(is_excluded, why, names)| {
+            let not = if *is_excluded { "Not on " } else { "" };
             format!("{not}{}: {why}.", names.join(", "))
         })
         .collect();
     let left: usize = groups.iter().skip(MAX_GROUPS).map(|it| it.2.len()).sum();
     if left > 0 {
-        told.push(format!("{left} more nodes are in the table (--scores)."));
+        sentences.push(format!("{left} more nodes are in the table (--scores)."));
     }
-    told
+    sentences
 }
 
 /// Explains why an instance of a promotable clone is or is not promoted.
@@ -516,16 +522,16 @@ fn explain_promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
 
 /// Returns the lost nodes that must be fenced before the resource can start. Until they are fenced,
 /// changing constraints has no effect.
-fn awaited_fencing(asked: &ExplainContext, rsc: RscIdx) -> Vec<&FencingAttempts> {
-    let facts = &asked.outcome.facts;
+fn awaited_fencing(context: &ExplainContext, rsc: RscIdx) -> Vec<&FencingAttempts> {
+    let facts = &context.outcome.facts;
     let it = &facts.rscs[rsc];
-    let placed = cause_text::assigned_node(&asked.outcome, rsc);
+    let placed = cause_text::assigned_node(&context.outcome, rsc);
     let stays = placed.is_none_or(|node| it.active.contains(&node));
-    let was_there = |shots: &&FencingAttempts| {
+    let was_there = |attempts: &&FencingAttempts| {
         let mut active = it.active.iter();
-        active.any(|node| facts.nodes[*node].name.as_str() == shots.node)
+        active.any(|node| facts.nodes[*node].name.as_str() == attempts.node)
     };
-    let all = asked.shots.iter();
+    let all = context.fencing_attempts.iter();
     if it.active.is_empty() && !stays && it.requires >= Requires::Fencing {
         return all.collect();
     }

@@ -8,68 +8,68 @@ use crate::{
 };
 
 /// Describes the time-based changes for a primitive and its dependencies.
-pub(super) fn describe_timed_changes(asked: &ExplainContext, chain: &[RscIdx]) -> Vec<String> {
-    let mut said = Vec::new();
+pub(super) fn describe_timed_changes(context: &ExplainContext, chain: &[RscIdx]) -> Vec<String> {
+    let mut sentences = Vec::new();
     for rsc in chain {
-        said.extend(describe_failure_expiry(asked, *rsc));
+        sentences.extend(describe_failure_expiry(context, *rsc));
     }
     for rsc in chain {
-        said.extend(describe_reconnect(asked, *rsc));
-        said.extend(describe_date_rules(asked, *rsc));
+        sentences.extend(describe_reconnect(context, *rsc));
+        sentences.extend(describe_date_rules(context, *rsc));
     }
-    let mut once: Vec<String> = Vec::new();
-    for line in said {
-        if !once.contains(&line) {
-            once.push(line);
+    let mut unique: Vec<String> = Vec::new();
+    for line in sentences {
+        if !unique.contains(&line) {
+            unique.push(line);
         }
     }
-    once
+    unique
 }
 
 /// Describes when bans caused by failures expire.
-fn describe_failure_expiry(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
-    let facts = &asked.outcome.facts;
-    let mut told = Vec::new();
+fn describe_failure_expiry(context: &ExplainContext, rsc: RscIdx) -> Vec<String> {
+    let facts = &context.outcome.facts;
+    let mut sentences = Vec::new();
     for node in &facts.node_order {
-        let found = node_scores::bans(&asked.outcome, rsc, *node);
-        let whose = found.iter().find_map(|ban| match ban.cause {
+        let found = node_scores::bans(&context.outcome, rsc, *node);
+        let owner = found.iter().find_map(|ban| match ban.cause {
             Cause::Threshold { rsc, .. } => Some(rsc),
             _ => None,
         });
-        let Some(whose) = whose else { continue };
-        let (count, last_s) = facts.failures(whose, *node);
+        let Some(owner) = owner else { continue };
+        let (count, last_s) = facts.failures(owner, *node);
         if count == Score::ZERO {
             continue;
         }
-        let it = &facts.rscs[whose];
-        let (id, name) = (&it.id, cause_text::name(&asked.outcome, *node));
+        let it = &facts.rscs[owner];
+        let (id, name) = (&it.id, cause_text::name(&context.outcome, *node));
         let timeout_ms = it.failure_timeout_ms;
-        if timeout_ms == 0 || facts.timeouts_off.contains(&whose) || last_s == 0 {
-            told.push(format!(
+        if timeout_ms == 0 || facts.timeouts_off.contains(&owner) || last_s == 0 {
+            sentences.push(format!(
                 "{id} is not retried on {name} automatically (no failure-timeout)."
             ));
             continue;
         }
         let seconds = i64::try_from(timeout_ms / 1000).unwrap_or(i64::MAX);
         let at = DateTime::from_epoch(last_s.saturating_add(seconds).saturating_add(1));
-        told.push(format!(
+        sentences.push(format!(
             "{id} can be retried on {name} at {at} (failure-timeout={}).",
             span::readable(timeout_ms)
         ));
     }
-    told
+    sentences
 }
 
 /// Describes when a remote node is reconnected.
-fn describe_reconnect(asked: &ExplainContext, rsc: RscIdx) -> Option<String> {
-    let facts = &asked.outcome.facts;
+fn describe_reconnect(context: &ExplainContext, rsc: RscIdx) -> Option<String> {
+    let facts = &context.outcome.facts;
     let it = &facts.rscs[rsc];
     let interval_ms = it.reconnect_interval_ms;
     let failed = facts.failed_ops.iter().any(|op| op.rsc == rsc);
-    if interval_ms == 0 || !failed || cause_text::assigned_node(&asked.outcome, rsc).is_some() {
+    if interval_ms == 0 || !failed || cause_text::assigned_node(&context.outcome, rsc).is_some() {
         return None;
     }
-    let at = DateTime::from_epoch(asked.outcome.graph.recheck_by?);
+    let at = DateTime::from_epoch(context.outcome.graph.recheck_by?);
     let every = span::readable(interval_ms);
     Some(format!(
         "{} is retried at {at} (reconnect_interval={every}).",
@@ -78,24 +78,24 @@ fn describe_reconnect(asked: &ExplainContext, rsc: RscIdx) -> Option<String> {
 }
 
 /// Describes when date expressions in the resource's location constraints start or end.
-fn describe_date_rules(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
-    let family = node_scores::self_and_ancestors(&asked.outcome, rsc);
+fn describe_date_rules(context: &ExplainContext, rsc: RscIdx) -> Vec<String> {
+    let lineage = node_scores::self_and_ancestors(&context.outcome, rsc);
     let own = |id: &str| {
-        let mut family = family.iter();
-        family.any(|member| asked.outcome.facts.rscs[*member].xml_id.as_str() == id)
+        let mut lineage = lineage.iter();
+        lineage.any(|member| context.outcome.facts.rscs[*member].xml_id.as_str() == id)
     };
-    let root = asked.cib.root();
+    let root = context.cib.root();
     let constraints = root.descend(&["configuration", "constraints"]);
     let all = constraints.into_iter().flat_map(Element::children);
-    let about = |it: &&Element| {
+    let is_relevant = |it: &&Element| {
         it.get("rsc").is_some_and(own)
             || it
                 .descendants()
                 .any(|inner| inner.is("resource_ref") && inner.id().is_some_and(own))
     };
-    let now = DateTime::from_epoch(asked.input.now_s).at_offset(asked.input.utc_offset_s);
-    let mut told = Vec::new();
-    for constraint in all.filter(|it| it.is("rsc_location")).filter(about) {
+    let now = DateTime::from_epoch(context.input.now_s).at_offset(context.input.utc_offset_s);
+    let mut sentences = Vec::new();
+    for constraint in all.filter(|it| it.is("rsc_location")).filter(is_relevant) {
         let id = constraint.id().unwrap_or_default();
         for date in constraint
             .descendants()
@@ -114,8 +114,8 @@ fn describe_date_rules(asked: &ExplainContext, rsc: RscIdx) -> Vec<String> {
                 _ => continue,
             };
             let rule = date.id().unwrap_or_default();
-            told.push(format!("Location {id} {text} ({rule})."));
+            sentences.push(format!("Location {id} {text} ({rule})."));
         }
     }
-    told
+    sentences
 }

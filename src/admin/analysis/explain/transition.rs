@@ -25,11 +25,11 @@ const MAX_REASONS: usize = 4;
 /// Explains the transition computed from a CIB, as text and in structured form. `name` identifies
 /// a saved scheduler input.
 pub fn explain(
-    asked: &ExplainContext,
+    context: &ExplainContext,
     name: Option<&str>,
     format: TimeFormat,
 ) -> (String, TransitionExplanation) {
-    let outcome = &asked.outcome;
+    let outcome = &context.outcome;
     let steps = topological_order(&outcome.graph);
     let blocked: Vec<&ActionCause> = outcome
         .causes
@@ -39,7 +39,7 @@ pub fn explain(
         .filter(|action| steps.iter().all(|step| step.id != action.action))
         .filter(|action| !is_unplaced(outcome, action))
         .collect();
-    let mut text = format_short(asked, name);
+    let mut text = format_short(context, name);
     if !steps.is_empty() {
         text.push_str("\nReasons for each action:\n");
         for step in &steps {
@@ -69,7 +69,7 @@ pub fn explain(
     });
     let explanation = TransitionExplanation {
         input: name.map(str::to_owned),
-        time: TimeFields::new(asked.input.now_s, format),
+        time: TimeFields::new(context.input.now_s, format),
         quorum: outcome.facts.quorate,
         summary: summary(outcome),
         sentences: super::summarize_changes(outcome, usize::MAX),
@@ -85,26 +85,26 @@ pub fn explain(
 
 /// Whether the action belongs to an unplaced resource. Such actions are not reported as blocked.
 fn is_unplaced(outcome: &Outcome, action: &ActionCause) -> bool {
-    outcome.whom(action.action).is_some_and(|whom| {
-        whom.node.is_none()
-            && whom
+    outcome.whom(action.action).is_some_and(|target| {
+        target.node.is_none()
+            && target
                 .rsc
                 .is_some_and(|rsc| cause_text::assigned_node(outcome, rsc).is_none())
     })
 }
 
-fn format_short(asked: &ExplainContext, name: Option<&str>) -> String {
-    let outcome = &asked.outcome;
+fn format_short(context: &ExplainContext, name: Option<&str>) -> String {
+    let outcome = &context.outcome;
     let count = outcome.graph.synapses.len();
-    let when = DateTime::from_epoch(asked.input.now_s);
-    let (what, was) = match name {
+    let when = DateTime::from_epoch(context.input.now_s);
+    let (what, verb) = match name {
         Some(name) => (format!("{name} was computed at {when}: it"), "had"),
         None => ("The plan".to_owned(), "has"),
     };
     let mut out = match count {
-        0 => format!("{what} {was} nothing to do.\n"),
-        1 => format!("{what} {was} 1 action.\n"),
-        count => format!("{what} {was} {count} actions.\n"),
+        0 => format!("{what} {verb} nothing to do.\n"),
+        1 => format!("{what} {verb} 1 action.\n"),
+        count => format!("{what} {verb} {count} actions.\n"),
     };
     if !outcome.facts.quorate {
         out.push_str(&format!(
@@ -140,9 +140,9 @@ fn describe_action(outcome: &Outcome, step: &Action) -> String {
         out.push_str(" (pseudo action)");
     }
     out.push('\n');
-    let known = outcome.causes.actions.iter();
-    let known = known.clone().find(|it| it.action == step.id);
-    let mut why = known.map_or_else(Vec::new, |it| {
+    let causes = outcome.causes.actions.iter();
+    let causes = causes.clone().find(|it| it.action == step.id);
+    let mut why = causes.map_or_else(Vec::new, |it| {
         action_reasons(outcome, it, CauseEffect::Required)
     });
     if why.is_empty() {
@@ -160,12 +160,12 @@ fn describe_action(outcome: &Outcome, step: &Action) -> String {
     if more > 0 {
         out.push_str(&format!("       and {more} more\n"));
     }
-    let waits: Vec<String> = input_ids(&outcome.graph, step.id)
+    let inputs: Vec<String> = input_ids(&outcome.graph, step.id)
         .iter()
         .map(u32::to_string)
         .collect();
-    if !waits.is_empty() {
-        out.push_str(&format!("       after {}\n", waits.join(", ")));
+    if !inputs.is_empty() {
+        out.push_str(&format!("       after {}\n", inputs.join(", ")));
     }
     out
 }

@@ -45,7 +45,7 @@ pub struct SimulationRun {
     /// Final CIB.
     pub(crate) cib: Element,
     /// Whether the cluster converged.
-    pub(crate) settled: bool,
+    pub(crate) converged: bool,
 }
 
 impl SimulationRun {
@@ -67,12 +67,12 @@ impl SimulationRun {
         if let Some(configuration) = next.child("configuration") {
             *self.cib.child_or_new("configuration") = configuration.clone();
         }
-        let mut played = simulate_until_stable(&self.cib, input)?;
-        self.rounds.append(&mut played.rounds);
+        let mut run = simulate_until_stable(&self.cib, input)?;
+        self.rounds.append(&mut run.rounds);
         Ok(Self {
             standing: self.standing,
             rounds: self.rounds,
-            ..played
+            ..run
         })
     }
 
@@ -99,10 +99,10 @@ pub fn current_placement(facts: &Facts) -> PlacementMap {
 /// Whether the resource is an orphan: removed from the configuration but still active.
 pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
-    let mut alike = all.filter(|it| it.xml_id.as_str() == rsc);
+    let mut instances = all.filter(|it| it.xml_id.as_str() == rsc);
     // Require this of every instance: in a configured clone, instances beyond `clone-max` are also
     // marked as removed.
-    alike.all(|it| it.flags.removed)
+    instances.all(|it| it.flags.removed)
 }
 
 /// Simulates transitions until the cluster converges, or until `MAX_TRANSITIONS` is reached.
@@ -112,7 +112,7 @@ pub fn simulate_until_stable(
 ) -> Result<SimulationRun, simulate::Error> {
     let mut cib = cib.clone();
     let mut rounds: Vec<SimulatedTransition> = Vec::new();
-    let (last, settled) = loop {
+    let (last, converged) = loop {
         let outcome = schedule(&cib, input);
         // Ignore pseudo actions: they change nothing, and with utilization every graph has some.
         let idle = outcome
@@ -125,15 +125,15 @@ pub fn simulate_until_stable(
         if rounds.len() == MAX_TRANSITIONS {
             break (outcome, false);
         }
-        let mut draft = WorkingCib::new(&cib, input.now_s);
-        draft.forgets = true;
+        let mut working_cib = WorkingCib::new(&cib, input.now_s);
+        working_cib.forgets = true;
         simulate::execute(
             &outcome.graph,
-            &mut draft,
+            &mut working_cib,
             &KnownResources::of(&outcome.facts),
             &[],
         )?;
-        cib = draft.cib().clone();
+        cib = working_cib.cib().clone();
         rounds.push(SimulatedTransition { outcome });
     };
     let first = rounds.first().map_or(&last, |round| &round.outcome);
@@ -143,6 +143,6 @@ pub fn simulate_until_stable(
         rounds,
         last,
         cib,
-        settled,
+        converged,
     })
 }

@@ -100,7 +100,7 @@ pub struct DrillResult {
 impl DrillResult {
     /// Returns the lost resources.
     pub fn lost_resources(&self) -> impl Iterator<Item = &str> {
-        let lost = self.fates.iter().filter(|(_, fate)| fate.is_lost());
+        let lost = self.fates.iter().filter(|(_, outcome)| outcome.is_lost());
         lost.map(|(rsc, _)| rsc.as_str())
     }
 }
@@ -112,8 +112,8 @@ pub fn simulate_failure(
     input: &Input,
 ) -> Result<DrillResult, simulate::Error> {
     let before = facts::read(cib, input);
-    let standing = super::converge::current_placement(&before);
-    let times = OperationDurations::from_cib(cib);
+    let placement = super::converge::current_placement(&before);
+    let durations = OperationDurations::from_cib(cib);
     let survivors = before
         .nodes
         .iter()
@@ -123,42 +123,42 @@ pub fn simulate_failure(
         .collect();
     survivors.sort();
     let Some((coordinator, _)) = survivors.first() else {
-        return Ok(total_loss_result(failure, &standing));
+        return Ok(total_loss_result(failure, &placement));
     };
     // If fencing is enabled but there is neither a fence device nor quorum, the policy engine
     // schedules nothing, yet each node stops its resources when its run lease expires. Model that
     // by simulating with fencing disabled.
     let fences = before.options.fencing_enabled
         && (before.fence_device_known || failure.quorate != Some(false));
-    let alone = before.options.fencing_enabled && !fences;
-    let alone = alone.then(|| without_fencing(cib));
-    let cib = alone.as_ref().unwrap_or(cib);
-    let mut draft = WorkingCib::new(cib, input.now_s);
-    draft.set("dc-uuid", coordinator);
+    let unfenced = before.options.fencing_enabled && !fences;
+    let unfenced = unfenced.then(|| without_fencing(cib));
+    let cib = unfenced.as_ref().unwrap_or(cib);
+    let mut working_cib = WorkingCib::new(cib, input.now_s);
+    working_cib.set("dc-uuid", coordinator);
     for node in &failure.nodes {
         if fences {
-            draft.set_membership(node, false, true)?;
+            working_cib.set_membership(node, false, true)?;
         } else {
             // Without fencing, the loss is written once it is proven, and the node's state is
             // discarded.
-            draft.take_down(node, None)?;
+            working_cib.take_down(node, None)?;
         }
     }
     let input = Input {
         quorum: failure.quorate.or(input.quorum),
         ..input.clone()
     };
-    let played = simulate_until_stable(draft.cib(), &input)?;
-    let fates = standing
+    let run = simulate_until_stable(working_cib.cib(), &input)?;
+    let outcomes = placement
         .iter()
         .filter(|(rsc, nodes)| !nodes.is_empty() && !super::converge::is_orphan(&before, rsc))
-        .map(|(rsc, nodes)| (rsc.clone(), resource_outcome(rsc, nodes, &played, failure)));
+        .map(|(rsc, nodes)| (rsc.clone(), resource_outcome(rsc, nodes, &run, failure)));
     Ok(DrillResult {
         failure: failure.clone(),
-        fates: fates.collect(),
-        interruptions: interruptions_after(&failure.nodes, &standing, &played.rounds, &times),
-        fenced: fenced_nodes(&played),
-        capacity: remaining_capacity(&played.last),
+        fates: outcomes.collect(),
+        interruptions: interruptions_after(&failure.nodes, &placement, &run.rounds, &durations),
+        fenced: fenced_nodes(&run),
+        capacity: remaining_capacity(&run.last),
         waits: Default::default(),
     })
 }
@@ -170,8 +170,8 @@ fn without_fencing(cib: &Element) -> Element {
     let options = cib.child_or_new("configuration").child_or_new("crm_config");
     for set in options.children_mut() {
         let pairs = set.children_mut();
-        let known = pairs.filter(|pair| pair.get("name") == Some(OPTION));
-        known.for_each(|pair| pair.set("value", "false"));
+        let matching = pairs.filter(|pair| pair.get("name") == Some(OPTION));
+        matching.for_each(|pair| pair.set("value", "false"));
     }
     // Fencing is enabled by default, so also add the option in case no set has it. The last set has
     // the lowest precedence.
@@ -184,8 +184,8 @@ fn without_fencing(cib: &Element) -> Element {
     cib
 }
 
-fn total_loss_result(failure: &FailureScenario, standing: &PlacementMap) -> DrillResult {
-    let ran = standing.iter().filter(|(_, nodes)| !nodes.is_empty());
+fn total_loss_result(failure: &FailureScenario, placement: &PlacementMap) -> DrillResult {
+    let ran = placement.iter().filter(|(_, nodes)| !nodes.is_empty());
     let why = "no node is left".to_owned();
     DrillResult {
         waits: Default::default(),
@@ -200,19 +200,19 @@ fn total_loss_result(failure: &FailureScenario, standing: &PlacementMap) -> Dril
 }
 
 fn node_names(nodes: &BTreeMap<String, Role>, promoted: bool) -> Vec<String> {
-    let wanted = nodes
+    let matching = nodes
         .iter()
         .filter(|(_, role)| !promoted || **role == Role::Promoted);
-    wanted.map(|(node, _)| node.clone()).collect()
+    matching.map(|(node, _)| node.clone()).collect()
 }
 
 fn resource_outcome(
     rsc: &str,
     before: &BTreeMap<String, Role>,
-    played: &SimulationRun,
+    run: &SimulationRun,
     failure: &FailureScenario,
 ) -> DrillOutcome {
-    let mut after = played.ends.get(rsc).cloned().unwrap_or_default();
+    let mut after = run.ends.get(rsc).cloned().unwrap_or_default();
     // Until the loss can be proven, the cluster considers the resource active on the lost node.
     let listed = after.len();
     after.retain(|node, _| !failure.nodes.contains(node));
@@ -223,15 +223,17 @@ fn resource_outcome(
                 "no quorum is left to start it elsewhere".to_owned()
             }
             (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
-            (0, _) => explain::why_not_running(&played.last, rsc),
+            (0, _) => explain::why_not_running(&run.last, rsc),
             _ => "its node cannot be proven to be off".to_owned(),
         };
         return DrillOutcome::Lost { why };
     }
-    let (was, is) = (node_names(before, true), node_names(&after, true));
-    match (was.is_empty(), is.is_empty()) {
+    let (promoted_before, promoted_after) = (node_names(before, true), node_names(&after, true));
+    match (promoted_before.is_empty(), promoted_after.is_empty()) {
         (false, true) => return DrillOutcome::Unpromoted { on: to },
-        (false, false) if was != is => return DrillOutcome::Promotes { on: is },
+        (false, false) if promoted_before != promoted_after => {
+            return DrillOutcome::Promotes { on: promoted_after };
+        }
         _ => {}
     }
     if from == to {
@@ -246,8 +248,8 @@ fn resource_outcome(
     }
 }
 
-fn fenced_nodes(played: &SimulationRun) -> Vec<String> {
-    let graphs = played.rounds.iter().map(|round| &round.outcome.graph);
+fn fenced_nodes(run: &SimulationRun) -> Vec<String> {
+    let graphs = run.rounds.iter().map(|round| &round.outcome.graph);
     let actions = graphs.flat_map(|graph| graph.actions());
     let mut nodes: Vec<String> = actions
         .filter(|action| action.kills_node())
@@ -264,7 +266,7 @@ fn remaining_capacity(outcome: &Outcome) -> Vec<RemainingCapacity> {
     if facts.options.placement_strategy == PlacementStrategy::Default {
         return Vec::new();
     }
-    let mut left = Vec::new();
+    let mut remaining = Vec::new();
     for index in &facts.node_order {
         let node = &facts.nodes[*index];
         if !node.online || node.standby {
@@ -279,10 +281,10 @@ fn remaining_capacity(outcome: &Outcome) -> Vec<RemainingCapacity> {
                 .filter_map(|rsc| rsc.utilization.get(what))
                 .map(parse_number)
                 .sum();
-            left.push((node.name.to_string(), what.to_owned(), all - used, all));
+            remaining.push((node.name.to_string(), what.to_owned(), all - used, all));
         }
     }
-    left
+    remaining
 }
 
 fn parse_number(text: &str) -> i64 {

@@ -9,8 +9,8 @@ pub fn join_names(nodes: &[String]) -> String {
 }
 
 /// Describes a resource's outcome briefly.
-pub fn outcome_text(fate: &DrillOutcome) -> String {
-    match fate {
+pub fn outcome_text(outcome: &DrillOutcome) -> String {
+    match outcome {
         DrillOutcome::Stays => "survives".to_owned(),
         DrillOutcome::Fewer { on, before } => {
             format!(
@@ -31,8 +31,8 @@ pub fn outcome_text(fate: &DrillOutcome) -> String {
 }
 
 /// Describes a resource's downtime, as a suffix to its outcome.
-pub fn downtime_suffix(verdict: &DrillResult, rsc: &str) -> String {
-    let found = verdict.interruptions.iter().find(|it| it.rsc == rsc);
+pub fn downtime_suffix(result: &DrillResult, rsc: &str) -> String {
+    let found = result.interruptions.iter().find(|it| it.rsc == rsc);
     let Some(it) = found else {
         return String::new();
     };

@@ -10,11 +10,11 @@ use crate::{graph::Action, xml::Element};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OperationDurations {
     /// Duration by resource, task and node.
-    there: BTreeMap<(String, String, String), u64>,
+    by_node: BTreeMap<(String, String, String), u64>,
     /// Longest duration by resource and task.
-    anywhere: BTreeMap<(String, String), u64>,
+    by_resource: BTreeMap<(String, String), u64>,
     /// Longest duration by agent and task.
-    of_agent: BTreeMap<(String, String), u64>,
+    by_agent: BTreeMap<(String, String), u64>,
 }
 
 /// Strips the instance number from a clone instance's id.
@@ -28,37 +28,37 @@ pub(crate) fn strip_instance_number(id: &str) -> &str {
 impl OperationDurations {
     /// Reads the durations from the status section of a CIB.
     pub(crate) fn from_cib(cib: &Element) -> OperationDurations {
-        let mut times = OperationDurations::default();
+        let mut durations = OperationDurations::default();
         let states = cib.child("status").into_iter();
         for state in states.flat_map(|status| status.children_named("node_state")) {
             let node = state.get("uname").unwrap_or_default();
             let resources = state.descend(&["lrm", "lrm_resources"]).into_iter();
             for rsc in resources.flat_map(Element::children) {
                 for op in rsc.children_named("lrm_rsc_op") {
-                    times.record(node, rsc, op);
+                    durations.record(node, rsc, op);
                 }
             }
         }
-        times
+        durations
     }
 
     fn record(&mut self, node: &str, rsc: &Element, op: &Element) {
-        let once = op.get("interval").is_none_or(|interval| interval == "0");
+        let is_one_shot = op.get("interval").is_none_or(|interval| interval == "0");
         let done = op.get("op-status") == Some("0");
         let ms = op.get("exec-time").and_then(|text| text.parse().ok());
         let (Some(id), Some(task), Some(ms)) = (rsc.id(), op.get("operation"), ms) else {
             return;
         };
-        if !once || !done {
+        if !is_one_shot || !done {
             return;
         }
         let (id, task) = (strip_instance_number(id).to_owned(), task.to_owned());
         let agent = ["class", "provider", "type"].map(|name| rsc.get(name).unwrap_or_default());
-        let longest = |known: &mut u64| *known = (*known).max(ms);
-        self.there
+        let longest = |longest_ms: &mut u64| *longest_ms = (*longest_ms).max(ms);
+        self.by_node
             .insert((id.clone(), task.clone(), node.to_owned()), ms);
-        longest(self.anywhere.entry((id, task.clone())).or_default());
-        longest(self.of_agent.entry((agent.join(":"), task)).or_default());
+        longest(self.by_resource.entry((id, task.clone())).or_default());
+        longest(self.by_agent.entry((agent.join(":"), task)).or_default());
     }
 
     /// Returns the expected duration of an action.
@@ -69,10 +69,10 @@ impl OperationDurations {
         let task = action.task.to_string();
         let provider = rsc.provider.as_deref().unwrap_or_default();
         let agent = [&*rsc.class, provider, &*rsc.kind].join(":");
-        self.there
+        self.by_node
             .get(&(id.clone(), task.clone(), node))
-            .or_else(|| self.anywhere.get(&(id, task.clone())))
-            .or_else(|| self.of_agent.get(&(agent, task)))
+            .or_else(|| self.by_resource.get(&(id, task.clone())))
+            .or_else(|| self.by_agent.get(&(agent, task)))
             .copied()
     }
 }

@@ -152,7 +152,7 @@ pub(crate) fn new_warnings(
     if now.options.maintenance_mode && !old.options.maintenance_mode {
         found.push(ChangeWarning::Maintenance);
     }
-    if without.settled && !with.settled {
+    if without.converged && !with.converged {
         found.push(ChangeWarning::NeverSettles);
     }
     found
@@ -165,13 +165,13 @@ fn risks_split_brain(facts: &Facts) -> bool {
         && facts.nodes.len() > 1
 }
 
-fn active_nodes(standing: &PlacementMap, rsc: &str) -> Vec<String> {
-    let nodes = standing.get(rsc).into_iter().flatten();
+fn active_nodes(placement: &PlacementMap, rsc: &str) -> Vec<String> {
+    let nodes = placement.get(rsc).into_iter().flatten();
     nodes.map(|(node, _)| node.clone()).collect()
 }
 
-fn is_promoted(standing: &PlacementMap, rsc: &str) -> bool {
-    let nodes = standing.get(rsc).into_iter().flatten();
+fn is_promoted(placement: &PlacementMap, rsc: &str) -> bool {
+    let nodes = placement.get(rsc).into_iter().flatten();
     nodes.into_iter().any(|(_, role)| *role == Role::Promoted)
 }
 
@@ -215,11 +215,8 @@ fn placement_warnings(
 }
 
 /// Returns the fenced nodes, with reasons.
-fn fenced_nodes(played: &SimulationRun) -> Vec<(String, String)> {
-    let lines = played
-        .rounds
-        .iter()
-        .flat_map(|round| &round.outcome.summary);
+fn fenced_nodes(run: &SimulationRun) -> Vec<(String, String)> {
+    let lines = run.rounds.iter().flat_map(|round| &round.outcome.summary);
     lines
         .filter_map(|line| match line {
             SummaryLine::Node {
@@ -231,10 +228,10 @@ fn fenced_nodes(played: &SimulationRun) -> Vec<(String, String)> {
 }
 
 fn fencing_warnings(without: &SimulationRun, with: &SimulationRun) -> Vec<ChangeWarning> {
-    let anyway = fenced_nodes(without);
+    let fenced_without_change = fenced_nodes(without);
     fenced_nodes(with)
         .into_iter()
-        .filter(|(node, _)| !anyway.iter().any(|(known, _)| known == node))
+        .filter(|(node, _)| !fenced_without_change.iter().any(|(other, _)| other == node))
         .map(|(node, why)| ChangeWarning::Fences { node, why })
         .collect()
 }

@@ -40,7 +40,7 @@ pub struct Forecast {
     /// Changed configuration objects.
     pub(crate) objects: Vec<ForecastObject>,
     /// Summary lines of the transitions, in order.
-    pub(crate) deeds: Vec<String>,
+    pub(crate) summary: Vec<String>,
     /// Number of actions.
     pub(crate) actions: usize,
     /// Expected downtime.
@@ -56,9 +56,9 @@ pub struct Forecast {
 impl Forecast {
     /// Returns a digest of the actions and warnings, ignoring durations.
     pub fn digest(&self) -> String {
-        let rails = self.rails.iter().map(ToString::to_string);
-        let said: Vec<String> = self.deeds.iter().cloned().chain(rails).collect();
-        digest::bytes(format!("{said:?}{}", self.settles).as_bytes())
+        let warnings = self.rails.iter().map(ToString::to_string);
+        let lines: Vec<String> = self.summary.iter().cloned().chain(warnings).collect();
+        digest::bytes(format!("{lines:?}{}", self.settles).as_bytes())
     }
 }
 
@@ -78,15 +78,15 @@ pub fn forecast(
     for step in rest {
         with = with.continue_with(step, input)?;
     }
-    let times = OperationDurations::from_cib(old);
-    let deeds = with.rounds.iter().flat_map(|round| round.summary_lines());
+    let durations = OperationDurations::from_cib(old);
+    let summary = with.rounds.iter().flat_map(|round| round.summary_lines());
     Ok(Forecast {
         objects: changed_objects(&patch, old, new),
-        deeds: deeds.collect(),
+        summary: summary.collect(),
         actions: with.action_count(),
-        interruptions: interruptions(&without.standing, &with.rounds, &times),
+        interruptions: interruptions(&without.standing, &with.rounds, &durations),
         rails: guard_rails::new_warnings(&without, &with, new),
-        settles: with.settled,
+        settles: with.converged,
         due_anyway: without.action_count(),
     })
 }

@@ -17,7 +17,7 @@ use crate::{
 pub struct ForecastObject {
     /// The object's id and the kind of change.
     #[serde(flatten)]
-    pub(crate) touched: AffectedObject,
+    pub(crate) affected: AffectedObject,
     /// The group, clone or bundle that the object moves into.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) into: Option<String>,
@@ -28,11 +28,11 @@ pub struct ForecastObject {
 
 impl fmt::Display for ForecastObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let touched = &self.touched;
+        let affected = &self.affected;
         match (&self.into, &self.out_of) {
-            (Some(into), _) => write!(f, "{touched} (into {into})"),
-            (None, Some(out_of)) => write!(f, "{touched} (out of {out_of})"),
-            (None, None) => write!(f, "{touched}"),
+            (Some(into), _) => write!(f, "{affected} (into {into})"),
+            (None, Some(out_of)) => write!(f, "{affected} (out of {out_of})"),
+            (None, None) => write!(f, "{affected}"),
         }
     }
 }
@@ -40,47 +40,47 @@ impl fmt::Display for ForecastObject {
 /// Returns the objects affected by the patch from `old` to `new`, without duplicates.
 pub(super) fn changed_objects(patch: &Patch, old: &Element, new: &Element) -> Vec<ForecastObject> {
     let mut found: Vec<ForecastObject> = Vec::new();
-    let mut note = |object: ForecastObject| {
-        if found.iter().all(|it| it.touched.id != object.touched.id) {
+    let mut add = |object: ForecastObject| {
+        if found.iter().all(|it| it.affected.id != object.affected.id) {
             found.push(object);
         }
     };
-    for touched in AffectedObject::of(patch) {
-        let members = match touched.how {
-            ObjectChangeKind::Added => find_resource_element(new, &touched.id).map(|(it, _)| it),
+    for affected in AffectedObject::of(patch) {
+        let members = match affected.how {
+            ObjectChangeKind::Added => find_resource_element(new, &affected.id).map(|(it, _)| it),
             ObjectChangeKind::Changed | ObjectChangeKind::Removed => None,
         };
         for member in members.into_iter().flat_map(Element::descendants) {
             let id = member.id().filter(|_| is_resource(member.tag()));
-            if let Some(id) = id.filter(|id| *id != touched.id) {
+            if let Some(id) = id.filter(|id| *id != affected.id) {
                 let id = id.to_owned();
                 let how = ObjectChangeKind::Added;
-                note(classify_object(AffectedObject { id, how }, old, new));
+                add(classify_object(AffectedObject { id, how }, old, new));
             }
         }
-        note(classify_object(touched, old, new));
+        add(classify_object(affected, old, new));
     }
     found
 }
 
 /// Marks a resource that exists in both CIBs as changed, and records a change of parent.
-fn classify_object(touched: AffectedObject, old: &Element, new: &Element) -> ForecastObject {
-    let place = |root| {
-        let (_, parent) = find_resource_element(root, &touched.id)?;
+fn classify_object(affected: AffectedObject, old: &Element, new: &Element) -> ForecastObject {
+    let parent_id = |root| {
+        let (_, parent) = find_resource_element(root, &affected.id)?;
         Some(parent.and_then(Element::id).map(str::to_owned))
     };
-    let (Some(before), Some(after)) = (place(old), place(new)) else {
+    let (Some(before), Some(after)) = (parent_id(old), parent_id(new)) else {
         return ForecastObject {
-            touched,
+            affected,
             into: None,
             out_of: None,
         };
     };
     let moved = before != after;
     ForecastObject {
-        touched: AffectedObject {
+        affected: AffectedObject {
             how: ObjectChangeKind::Changed,
-            ..touched
+            ..affected
         },
         into: after.filter(|_| moved),
         out_of: before.filter(|_| moved),
@@ -93,7 +93,7 @@ mod tests {
     use crate::cib::patch;
     use crate::xml::{Limits, parse};
 
-    fn told(old: &str, new: &str) -> String {
+    fn describe_changes(old: &str, new: &str) -> String {
         let read = |text: &str| {
             let text =
                 format!("<cib><configuration><resources>{text}</resources></configuration></cib>");
@@ -109,9 +109,9 @@ mod tests {
     fn resource_moved_into_group_is_not_reported_as_deleted() {
         let (vip, db) = ("<primitive id='vip'/>", "<primitive id='db'/>");
         let app = format!("<group id='app'>{vip}{db}</group>");
-        assert_eq!(told(vip, &app), "~vip (into app) +db +app");
-        assert_eq!(told(&app, vip), "-app ~vip (out of app)");
-        assert_eq!(told(&app, ""), "-app");
-        assert_eq!(told(vip, db), "-vip +db");
+        assert_eq!(describe_changes(vip, &app), "~vip (into app) +db +app");
+        assert_eq!(describe_changes(&app, vip), "-app ~vip (out of app)");
+        assert_eq!(describe_changes(&app, ""), "-app");
+        assert_eq!(describe_changes(vip, db), "-vip +db");
     }
 }

@@ -54,27 +54,27 @@ struct TimedEvent {
 
 /// Returns the downtime caused by these transitions.
 pub(crate) fn interruptions(
-    standing: &PlacementMap,
+    placement: &PlacementMap,
     rounds: &[SimulatedTransition],
     times: &OperationDurations,
 ) -> Vec<Interruption> {
-    interruptions_after(&[], standing, rounds, times)
+    interruptions_after(&[], placement, rounds, times)
 }
 
 /// Returns the downtime caused by the loss of these nodes and the transitions that follow.
 pub(crate) fn interruptions_after(
     lost: &[String],
-    standing: &PlacementMap,
+    placement: &PlacementMap,
     rounds: &[SimulatedTransition],
     times: &OperationDurations,
 ) -> Vec<Interruption> {
     let graphs: Vec<&Graph> = rounds.iter().map(|round| &round.outcome.graph).collect();
-    interruptions_in_graphs(lost, standing, &graphs, times)
+    interruptions_in_graphs(lost, placement, &graphs, times)
 }
 
 fn interruptions_in_graphs(
     lost: &[String],
-    standing: &PlacementMap,
+    placement: &PlacementMap,
     graphs: &[&Graph],
     times: &OperationDurations,
 ) -> Vec<Interruption> {
@@ -84,15 +84,15 @@ fn interruptions_in_graphs(
         event: AvailabilityEvent::Lost(node.clone()),
         known: true,
     };
-    let mut moments: Vec<TimedEvent> = lost.iter().map(first).collect();
+    let mut events: Vec<TimedEvent> = lost.iter().map(first).collect();
     let (mut begin, mut worst) = (0, 0);
     let mut fencing = false;
     for graph in graphs {
-        let usual = timeline(graph, |action| times.expected_ms(action).unwrap_or(0));
+        let expected = timeline(graph, |action| times.expected_ms(action).unwrap_or(0));
         let longest = timeline(graph, |action| action.timeout_ms().unwrap_or(0));
         fencing |= graph.actions().any(Action::kills_node);
         for action in topological_order(graph) {
-            let (from, to) = usual[&action.id];
+            let (from, to) = expected[&action.id];
             let (worst_from, worst_to) = longest[&action.id];
             let known = action.kind != ActionKind::Resource || times.expected_ms(action).is_some();
             for (event, at_end) in availability_events(action) {
@@ -101,7 +101,7 @@ fn interruptions_in_graphs(
                 } else {
                     (from, worst_from)
                 };
-                moments.push(TimedEvent {
+                events.push(TimedEvent {
                     ms: begin + ms,
                     worst_ms: worst + worst_ms,
                     event,
@@ -109,21 +109,21 @@ fn interruptions_in_graphs(
                 });
             }
         }
-        begin += usual.values().map(|(_, to)| *to).max().unwrap_or(0);
+        begin += expected.values().map(|(_, to)| *to).max().unwrap_or(0);
         worst += longest.values().map(|(_, to)| *to).max().unwrap_or(0);
     }
     // The sort is stable, so simultaneous events keep their graph order.
-    moments.sort_by_key(|moment| moment.ms);
+    events.sort_by_key(|timed| timed.ms);
     let mut found = Vec::new();
     for promoted in [false, true] {
-        for (rsc, nodes) in standing {
-            let counts = |role: &Role| !promoted || *role == Role::Promoted;
-            let there: BTreeSet<String> = nodes
+        for (rsc, nodes) in placement {
+            let has_role = |role: &Role| !promoted || *role == Role::Promoted;
+            let active: BTreeSet<String> = nodes
                 .iter()
-                .filter(|(_, role)| counts(role))
+                .filter(|(_, role)| has_role(role))
                 .map(|(node, _)| node.clone())
                 .collect();
-            found.extend(compute_downtime(rsc, promoted, there, &moments, fencing));
+            found.extend(compute_downtime(rsc, promoted, active, &events, fencing));
         }
     }
     // Omit the promoted role of a resource that is down entirely.
@@ -139,43 +139,43 @@ fn interruptions_in_graphs(
 fn compute_downtime(
     rsc: &str,
     promoted: bool,
-    mut there: BTreeSet<String>,
-    moments: &[TimedEvent],
+    mut active: BTreeSet<String>,
+    events: &[TimedEvent],
     fencing: bool,
 ) -> Option<Interruption> {
     let (mut since, mut total, mut worst) = (None, 0, 0);
-    let (mut was_away, mut known) = (false, true);
+    let (mut was_down, mut known) = (false, true);
     let mut lost = false;
-    for moment in moments {
-        let before = there.len();
-        match &moment.event {
+    for timed in events {
+        let before = active.len();
+        match &timed.event {
             AvailabilityEvent::Up(id, node, role) if id == rsc && *role == promoted => {
-                there.insert(node.clone());
+                active.insert(node.clone());
             }
             AvailabilityEvent::Down(id, node, role) if id == rsc && *role == promoted => {
-                there.remove(node);
+                active.remove(node);
             }
             AvailabilityEvent::Lost(node) => {
-                lost |= there.remove(node);
+                lost |= active.remove(node);
             }
             _ => continue,
         }
-        let concerns_it = !matches!(moment.event, AvailabilityEvent::Lost(_));
-        known &= moment.known || !concerns_it;
-        match (before, there.len(), since) {
+        let is_own_action = !matches!(timed.event, AvailabilityEvent::Lost(_));
+        known &= timed.known || !is_own_action;
+        match (before, active.len(), since) {
             (1.., 0, _) => {
-                was_away = true;
-                since = Some((moment.ms, moment.worst_ms));
+                was_down = true;
+                since = Some((timed.ms, timed.worst_ms));
             }
             (0, 1.., Some((from, worst_from))) => {
-                total += moment.ms - from;
-                worst += moment.worst_ms.saturating_sub(worst_from);
+                total += timed.ms - from;
+                worst += timed.worst_ms.saturating_sub(worst_from);
                 since = None;
             }
             _ => {}
         }
     }
-    was_away.then(|| Interruption {
+    was_down.then(|| Interruption {
         rsc: rsc.to_owned(),
         promoted,
         ms: since.is_none().then_some(total),
@@ -246,11 +246,11 @@ fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u
     for action in topological_order(graph) {
         let ends = inputs[&action.id].iter().map(|input| times[input].1);
         let from = ends.max().unwrap_or(0);
-        let lasts = match action.kind {
+        let duration_ms = match action.kind {
             ActionKind::Resource => ms(action),
             _ => 0,
         };
-        times.insert(action.id, (from, from + lasts));
+        times.insert(action.id, (from, from + duration_ms));
     }
     times
 }
@@ -309,13 +309,13 @@ mod tests {
         OperationDurations::from_cib(&parse(&text, &Limits::CIB).expect("well-formed"))
     }
 
-    fn at(places: &[(&str, &str, Role)]) -> PlacementMap {
-        let mut standing = PlacementMap::new();
+    fn placement_of(places: &[(&str, &str, Role)]) -> PlacementMap {
+        let mut placement = PlacementMap::new();
         for (rsc, node, role) in places {
-            let nodes = standing.entry((*rsc).to_owned()).or_default();
+            let nodes = placement.entry((*rsc).to_owned()).or_default();
             nodes.insert((*node).to_owned(), *role);
         }
-        standing
+        placement
     }
 
     #[test]
@@ -326,18 +326,18 @@ mod tests {
             ("fs", "start", "n2", &[1]),
             ("db", "stop", "n1", &[]),
         ];
-        let standing = at(&[
+        let placement = placement_of(&[
             ("db", "n1", Role::Started),
             ("fs", "n1", Role::Started),
             ("web", "n1", Role::Started),
         ]);
-        let found = interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times());
-        let told: Vec<_> = found
+        let found = interruptions_in_graphs(&[], &placement, &[&graph(&steps)], &times());
+        let downtimes: Vec<_> = found
             .iter()
             .map(|it| (it.rsc.as_str(), it.ms, it.known, it.worst_ms))
             .collect();
         assert_eq!(
-            told,
+            downtimes,
             [
                 ("db", Some(1150), true, 80_000),
                 ("fs", Some(150), true, 40_000)
@@ -347,7 +347,7 @@ mod tests {
 
     #[test]
     fn other_instance_or_live_migration_avoids_downtime() {
-        let standing = at(&[
+        let placement = placement_of(&[
             ("db", "n1", Role::Started),
             ("db", "n2", Role::Started),
             ("vm", "n1", Role::Started),
@@ -359,24 +359,27 @@ mod tests {
             ("vm", "stop", "n1", &[2]),
         ];
         assert_eq!(
-            interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times()),
+            interruptions_in_graphs(&[], &placement, &[&graph(&steps)], &times()),
             []
         );
     }
 
     #[test]
     fn promoted_role_has_downtime_while_instance_keeps_running() {
-        let standing = at(&[("db", "n1", Role::Promoted), ("db", "n2", Role::Started)]);
+        let placement = placement_of(&[("db", "n1", Role::Promoted), ("db", "n2", Role::Started)]);
         let steps: [(&str, &str, &str, &[u32]); 2] =
             [("db", "demote", "n1", &[]), ("db", "promote", "n2", &[0])];
-        let found = interruptions_in_graphs(&[], &standing, &[&graph(&steps)], &times());
-        let [away] = found.as_slice() else {
+        let found = interruptions_in_graphs(&[], &placement, &[&graph(&steps)], &times());
+        let [downtime] = found.as_slice() else {
             panic!("{found:?}");
         };
-        assert!(away.promoted && !away.known, "no such time is remembered");
-        assert_eq!((away.ms, away.worst_ms), (Some(0), 40_000));
+        assert!(
+            downtime.promoted && !downtime.known,
+            "no such time is remembered"
+        );
+        assert_eq!((downtime.ms, downtime.worst_ms), (Some(0), 40_000));
         let forever: [(&str, &str, &str, &[u32]); 1] = [("db", "demote", "n1", &[])];
-        let found = interruptions_in_graphs(&[], &standing, &[&graph(&forever)], &times());
+        let found = interruptions_in_graphs(&[], &placement, &[&graph(&forever)], &times());
         assert_eq!(found[0].ms, None);
     }
 }

@@ -19,8 +19,8 @@ pub struct WorstCase {
 
 /// Returns one failure scenario per online cluster node.
 pub fn single_node_scenarios(facts: &Facts, votes: &VoterAvailability) -> Vec<FailureScenario> {
-    let there = facts.nodes.iter();
-    let there = there.filter(|node| node.online && !node.pacemaker_remote);
+    let online = facts.nodes.iter();
+    let online = online.filter(|node| node.online && !node.pacemaker_remote);
     let failure = |name: String| {
         let nodes = vec![name.clone()];
         FailureScenario {
@@ -29,7 +29,7 @@ pub fn single_node_scenarios(facts: &Facts, votes: &VoterAvailability) -> Vec<Fa
             nodes,
         }
     };
-    there.map(|node| failure(node.name.to_string())).collect()
+    online.map(|node| failure(node.name.to_string())).collect()
 }
 
 /// Runs a drill for each single-node failure.
@@ -40,8 +40,8 @@ pub fn drill_each_node(
     let facts = facts_of(cib);
     let input = clock::input_at(clock::wall_s());
     let failures = single_node_scenarios(&facts, &VoterAvailability::from_status(cluster, &facts));
-    let verdicts = failures.iter();
-    verdicts
+    let results = failures.iter();
+    results
         .map(|failure| simulate_failure(cib.root(), failure, &input))
         .collect()
 }
@@ -52,18 +52,18 @@ pub fn worst_cases(
     cluster: &ClusterStatus,
 ) -> Result<BTreeMap<String, WorstCase>, simulate::Error> {
     let mut found: BTreeMap<String, WorstCase> = BTreeMap::new();
-    for verdict in drill_each_node(cib, Some(cluster))? {
-        for (rsc, fate) in &verdict.fates {
-            let away = verdict.interruptions.iter().find(|it| it.rsc == *rsc);
-            let away_ms = away.map_or(Some(0), |it| it.ms.filter(|_| it.known));
-            let prospect = found.entry(rsc.clone()).or_insert(WorstCase {
+    for result in drill_each_node(cib, Some(cluster))? {
+        for (rsc, outcome) in &result.fates {
+            let downtime = result.interruptions.iter().find(|it| it.rsc == *rsc);
+            let downtime_ms = downtime.map_or(Some(0), |it| it.ms.filter(|_| it.known));
+            let worst = found.entry(rsc.clone()).or_insert(WorstCase {
                 survives: true,
                 away_ms: Some(0),
             });
-            prospect.survives &= !fate.is_lost();
-            prospect.away_ms = prospect
+            worst.survives &= !outcome.is_lost();
+            worst.away_ms = worst
                 .away_ms
-                .zip(away_ms)
+                .zip(downtime_ms)
                 .map(|(one, other)| one.max(other));
         }
     }

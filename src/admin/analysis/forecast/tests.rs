@@ -28,28 +28,28 @@ fn input() -> Input {
 }
 
 /// Returns the CIB after the cluster has converged.
-fn settled(cib: &Element) -> Element {
-    let played = simulate_until_stable(cib, &input()).expect("it can be played");
-    let open: Vec<String> = played
+fn converge(cib: &Element) -> Element {
+    let run = simulate_until_stable(cib, &input()).expect("it can be played");
+    let pending: Vec<String> = run
         .last
         .graph
         .actions()
         .map(|action| action.key.clone())
         .collect();
-    assert!(played.settled, "left to do: {open:?}");
-    played.cib
+    assert!(run.converged, "left to do: {pending:?}");
+    run.cib
 }
 
 /// Forecasts applying the configuration of `new` to a cluster that has converged on `old`.
-fn becomes(old: &Element, new: &Element) -> Forecast {
-    let old = settled(old);
+fn forecast_change(old: &Element, new: &Element) -> Forecast {
+    let old = converge(old);
     let mut changed = old.clone();
     let configuration = new.child("configuration").expect("there").clone();
     *changed.child_or_new("configuration") = configuration;
     forecast(&old, &[changed], &input()).expect("it can be foreseen")
 }
 
-fn rails(forecast: &Forecast) -> Vec<String> {
+fn warning_texts(forecast: &Forecast) -> Vec<String> {
     forecast.rails.iter().map(ToString::to_string).collect()
 }
 
@@ -60,9 +60,9 @@ fn changed_monitor_interval_causes_no_warning() {
             format!("<operations><op id='m' name='monitor' interval='{interval}'/></operations>");
         cib(NO_FENCING, &dummy("db", &op), "")
     };
-    let told = becomes(&every("10s"), &every("12s"));
-    assert!(told.settles && told.rails.is_empty(), "{told:?}");
-    assert!(told.deeds.is_empty() && told.interruptions.is_empty());
+    let result = forecast_change(&every("10s"), &every("12s"));
+    assert!(result.settles && result.rails.is_empty(), "{result:?}");
+    assert!(result.summary.is_empty() && result.interruptions.is_empty());
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn changed_non_reloadable_parameter_causes_one_restart() {
         );
         cib(NO_FENCING, &dummy("vip", &ip), "")
     };
-    let mut old = settled(&at("10.0.0.1"));
+    let mut old = converge(&at("10.0.0.1"));
     // Record the restart digest as a node would for an agent whose `arp_count` is reloadable.
     let digest = crate::xml::digest::operation([("ip", "10.0.0.1")]);
     for state in old.child_or_new("status").children_mut() {
@@ -92,25 +92,25 @@ fn changed_non_reloadable_parameter_causes_one_restart() {
         .child("configuration")
         .expect("there")
         .clone();
-    let told = forecast(&old, std::slice::from_ref(&new), &input()).expect("it can be foreseen");
-    assert!(told.settles && told.rails.is_empty(), "{told:?}");
-    assert_eq!(told.deeds.len(), 1, "{told:?}");
-    assert!(told.deeds[0].starts_with("Restart vip"), "{told:?}");
+    let result = forecast(&old, std::slice::from_ref(&new), &input()).expect("it can be foreseen");
+    assert!(result.settles && result.rails.is_empty(), "{result:?}");
+    assert_eq!(result.summary.len(), 1, "{result:?}");
+    assert!(result.summary[0].starts_with("Restart vip"), "{result:?}");
 }
 
 #[test]
 fn move_causes_downtime_but_no_warning() {
-    let near = "<rsc_location id='l' rsc='db' node='n2' score='100'/>";
+    let preference = "<rsc_location id='l' rsc='db' node='n2' score='100'/>";
     let old = cib(NO_FENCING, &dummy("db", ""), "");
-    let told = becomes(&old, &cib(NO_FENCING, &dummy("db", ""), near));
-    assert_eq!(told.deeds, ["Move db (n1 -> n2)"]);
-    assert_eq!(told.objects[0].to_string(), "+l");
-    let [away] = told.interruptions.as_slice() else {
-        panic!("{told:?}");
+    let result = forecast_change(&old, &cib(NO_FENCING, &dummy("db", ""), preference));
+    assert_eq!(result.summary, ["Move db (n1 -> n2)"]);
+    assert_eq!(result.objects[0].to_string(), "+l");
+    let [downtime] = result.interruptions.as_slice() else {
+        panic!("{result:?}");
     };
-    assert_eq!((away.rsc.as_str(), away.ms), ("db", Some(0)));
-    assert!(told.rails.is_empty() && told.settles && told.due_anyway == 0);
-    let text = as_text(&told);
+    assert_eq!((downtime.rsc.as_str(), downtime.ms), ("db", Some(0)));
+    assert!(result.rails.is_empty() && result.settles && result.due_anyway == 0);
+    let text = as_text(&result);
     assert!(
         text.contains("Changed: +l\n") && text.contains("  Move db (n1 -> n2)\n"),
         "{text}"
@@ -119,23 +119,29 @@ fn move_causes_downtime_but_no_warning() {
 
 #[test]
 fn warns_with_reason_when_resource_would_run_nowhere() {
-    let never = "<rsc_location id='l1' rsc='db' node='n1' score='-INFINITY'/>\
+    let bans = "<rsc_location id='l1' rsc='db' node='n1' score='-INFINITY'/>\
                  <rsc_location id='l2' rsc='db' node='n2' score='-INFINITY'/>";
     let old = cib(NO_FENCING, &dummy("db", ""), "");
-    let told = rails(&becomes(&old, &cib(NO_FENCING, &dummy("db", ""), never)));
-    let [told] = told.as_slice() else {
-        panic!("{told:?}");
+    let result = warning_texts(&forecast_change(
+        &old,
+        &cib(NO_FENCING, &dummy("db", ""), bans),
+    ));
+    let [result] = result.as_slice() else {
+        panic!("{result:?}");
     };
     assert!(
-        told.starts_with(
+        result.starts_with(
             "stops db, which runs nowhere afterwards: no node may run it (n1: location l1"
         ),
-        "{told}"
+        "{result}"
     );
     let stopped = "<meta_attributes id='m'><nvpair id='m-r' name='target-role' value='Stopped'/></meta_attributes>";
-    let told = rails(&becomes(&old, &cib(NO_FENCING, &dummy("db", stopped), "")));
+    let result = warning_texts(&forecast_change(
+        &old,
+        &cib(NO_FENCING, &dummy("db", stopped), ""),
+    ));
     assert_eq!(
-        told,
+        result,
         ["stops db, which runs nowhere afterwards: it is disabled (target-role=Stopped)"]
     );
 }
@@ -148,27 +154,30 @@ fn warns_about_last_instance_and_deleting_running_resource() {
         "<meta_attributes id='m'><nvpair id='m-r' name='clone-max' value='1'/></meta_attributes>";
     let old = cib(NO_FENCING, &clone(""), "");
     assert_eq!(
-        rails(&becomes(&old, &cib(NO_FENCING, &clone(one), ""))),
+        warning_texts(&forecast_change(&old, &cib(NO_FENCING, &clone(one), ""))),
         [""; 0]
     );
-    let told = rails(&becomes(&old, &cib(NO_FENCING, &clone(none), "")));
+    let result = warning_texts(&forecast_change(&old, &cib(NO_FENCING, &clone(none), "")));
     assert!(
-        told[0].starts_with("stops the last of 2 instances of web: "),
-        "{told:?}"
+        result[0].starts_with("stops the last of 2 instances of web: "),
+        "{result:?}"
     );
-    let told = rails(&becomes(&old, &cib(NO_FENCING, "", "")));
+    let result = warning_texts(&forecast_change(&old, &cib(NO_FENCING, "", "")));
     assert_eq!(
-        told,
+        result,
         ["deletes web, which runs on n1 and n2: it is stopped"]
     );
     // An orphan from an earlier deletion causes no warning.
     let keep = "<nvpair id='k' name='stop-removed-resources' value='false'/>";
     let options = format!("{NO_FENCING}{keep}");
     let without = cib(&options, "", "");
-    let mut left = settled(&cib(&options, &dummy("web", ""), ""));
+    let mut left = converge(&cib(&options, &dummy("web", ""), ""));
     *left.child_or_new("configuration") = without.child("configuration").expect("there").clone();
-    let told = rails(&becomes(&left, &cib(&options, &dummy("db", ""), "")));
-    assert_eq!(told, [""; 0]);
+    let result = warning_texts(&forecast_change(
+        &left,
+        &cib(&options, &dummy("db", ""), ""),
+    ));
+    assert_eq!(result, [""; 0]);
 }
 
 #[test]
@@ -176,18 +185,22 @@ fn warns_once_when_safety_is_disabled() {
     let watchdog = "<nvpair id='w' name='have-watchdog' value='true'/>\
                     <nvpair id='t' name='stonith-watchdog-timeout' value='10s'/>";
     let old = cib(watchdog, "", "");
-    let told = rails(&becomes(
+    let result = warning_texts(&forecast_change(
         &old,
         &cib(&format!("{watchdog}{NO_FENCING}{SPLIT}"), "", ""),
     ));
-    assert!(told[0].starts_with("turns fencing off"), "{told:?}");
+    assert!(result[0].starts_with("turns fencing off"), "{result:?}");
     assert!(
-        told[1].starts_with("neither fencing nor quorum is left"),
-        "{told:?}"
+        result[1].starts_with("neither fencing nor quorum is left"),
+        "{result:?}"
     );
     let split = cib(&format!("{NO_FENCING}{SPLIT}"), "", "");
     let more = cib(&format!("{NO_FENCING}{SPLIT}"), &dummy("db", ""), "");
-    assert_eq!(rails(&becomes(&split, &more)), [""; 0], "it was so before");
+    assert_eq!(
+        warning_texts(&forecast_change(&split, &more)),
+        [""; 0],
+        "it was so before"
+    );
 }
 
 #[test]
@@ -232,35 +245,37 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         let own = Element::new("utilization").with("id", format!("u{id}"));
         node.push(own.with_child(pair));
     }
-    let now = settled(&start);
-    let told = simulate_failure(&now, &lost("n1", true), &input()).expect("it can be tried");
-    let fate = |rsc: &str| {
-        let found = told.fates.iter().find(|(id, _)| id == rsc);
-        found.map(|(_, fate)| fate.clone()).expect(rsc)
+    let now = converge(&start);
+    let result = simulate_failure(&now, &lost("n1", true), &input()).expect("it can be tried");
+    let outcome_of = |rsc: &str| {
+        let found = result.fates.iter().find(|(id, _)| id == rsc);
+        found.map(|(_, outcome_of)| outcome_of.clone()).expect(rsc)
     };
     assert_eq!(
-        fate("db"),
+        outcome_of("db"),
         DrillOutcome::Moves {
             from: vec!["n1".into()],
             to: vec!["n2".into()]
         }
     );
     assert_eq!(
-        fate("web"),
+        outcome_of("web"),
         DrillOutcome::Fewer {
             on: vec!["n2".into()],
             before: 2
         }
     );
-    assert!(matches!(fate("pinned"), DrillOutcome::Lost { why } if why.contains("location l")));
-    assert_eq!(told.lost_resources().collect::<Vec<_>>(), ["pinned"]);
-    assert_eq!(told.capacity, [("n2".into(), "memory".into(), 1, 4)]);
-    let away: Vec<&str> = told
+    assert!(
+        matches!(outcome_of("pinned"), DrillOutcome::Lost { why } if why.contains("location l"))
+    );
+    assert_eq!(result.lost_resources().collect::<Vec<_>>(), ["pinned"]);
+    assert_eq!(result.capacity, [("n2".into(), "memory".into(), 1, 4)]);
+    let downtime: Vec<&str> = result
         .interruptions
         .iter()
         .map(|it| it.rsc.as_str())
         .collect();
-    assert_eq!(away, ["db", "pinned"]);
+    assert_eq!(downtime, ["db", "pinned"]);
 
     let other = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
     assert_eq!(other.lost_resources().count(), 0);
@@ -275,48 +290,48 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
 #[test]
 fn drill_fences_failed_node_when_fencing_is_enabled() {
     let device = "<primitive id='f' class='stonith' type='fence_x'/>";
-    let now = settled(&cib("", &format!("{device}{}", dummy("db", "")), ""));
+    let now = converge(&cib("", &format!("{device}{}", dummy("db", "")), ""));
     let facts = crate::policy::facts::read(&now, &input());
     let db = current_placement(&facts)["db"]
         .keys()
         .next()
         .cloned()
         .expect("it runs");
-    let told = simulate_failure(&now, &lost(&db, true), &input()).expect("it can be tried");
-    assert_eq!(told.fenced, [db.as_str()]);
-    assert_eq!(told.lost_resources().count(), 0);
-    let told = simulate_failure(&now, &lost(&db, false), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost(&db, true), &input()).expect("it can be tried");
+    assert_eq!(result.fenced, [db.as_str()]);
+    assert_eq!(result.lost_resources().count(), 0);
+    let result = simulate_failure(&now, &lost(&db, false), &input()).expect("it can be tried");
     assert!(
-        told.lost_resources().any(|rsc| rsc == "db"),
-        "nobody may fence, so nobody takes over: {told:?}"
+        result.lost_resources().any(|rsc| rsc == "db"),
+        "nobody may fence, so nobody takes over: {result:?}"
     );
     let all = FailureScenario {
         name: "all".into(),
         nodes: vec!["n1".into(), "n2".into()],
         quorate: Some(false),
     };
-    let told = simulate_failure(&now, &all, &input()).expect("it can be tried");
-    assert_eq!(told.lost_resources().count(), 2);
+    let result = simulate_failure(&now, &all, &input()).expect("it can be tried");
+    assert_eq!(result.lost_resources().count(), 2);
 }
 
 #[test]
 fn survivors_stop_without_quorum_and_fence_device() {
     let clone = format!("<clone id='c'>{}</clone>", dummy("web", ""));
-    let mut now = settled(&cib(NO_FENCING, &clone, ""));
+    let mut now = converge(&cib(NO_FENCING, &clone, ""));
     let configuration = now.child_or_new("configuration");
     let options = configuration.child_or_new("crm_config");
     options.retain_children(|_| false);
-    let told = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
-    assert_eq!(told.lost_resources().collect::<Vec<_>>(), ["web"]);
+    let result = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
+    assert_eq!(result.lost_resources().collect::<Vec<_>>(), ["web"]);
 }
 
 #[test]
 fn drill_includes_clone_with_fewer_instances_than_nodes() {
-    let most =
+    let clone_max =
         "<meta_attributes id='m'><nvpair id='x' name='clone-max' value='1'/></meta_attributes>";
-    let clone = format!("<clone id='c'>{}{most}</clone>", dummy("web", ""));
-    let now = settled(&cib(NO_FENCING, &clone, ""));
-    let told = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
-    let told: Vec<&str> = told.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
-    assert_eq!(told, ["web"]);
+    let clone = format!("<clone id='c'>{}{clone_max}</clone>", dummy("web", ""));
+    let now = converge(&cib(NO_FENCING, &clone, ""));
+    let result = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
+    let result: Vec<&str> = result.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
+    assert_eq!(result, ["web"]);
 }

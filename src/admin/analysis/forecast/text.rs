@@ -26,28 +26,28 @@ pub fn as_text(forecast: &Forecast) -> String {
             }
         ));
     }
-    match (forecast.deeds.as_slice(), forecast.actions) {
+    match (forecast.summary.as_slice(), forecast.actions) {
         ([], 0) => out.push_str("Nothing is started, stopped or moved.\n"),
         ([], n) => out.push_str(&format!(
             "Nothing is started, stopped or moved ({}, such as monitors that change).\n",
             format_action_count(n)
         )),
-        (deeds, n) => {
+        (lines, n) => {
             out.push_str(&format!("Planned actions ({}):\n", format_action_count(n)));
-            for deed in deeds {
-                out.push_str(&format!("  {deed}\n"));
+            for line in lines {
+                out.push_str(&format!("  {line}\n"));
             }
         }
     }
-    let away: Vec<&Interruption> = forecast.interruptions.iter().collect();
-    if !away.is_empty() {
+    let downtimes: Vec<&Interruption> = forecast.interruptions.iter().collect();
+    if !downtimes.is_empty() {
         out.push_str("Downtime:\n");
-        let width = away
+        let width = downtimes
             .iter()
             .map(|it| interruption_label(it).len())
             .max()
             .unwrap_or(0);
-        for it in away {
+        for it in downtimes {
             out.push_str(&format!(
                 "  {:width$}  {}\n",
                 interruption_label(it),
@@ -57,8 +57,8 @@ pub fn as_text(forecast: &Forecast) -> String {
     }
     if !forecast.rails.is_empty() {
         out.push_str("Warnings:\n");
-        for rail in &forecast.rails {
-            out.push_str(&format!("  ! {rail}\n"));
+        for warning in &forecast.rails {
+            out.push_str(&format!("  ! {warning}\n"));
         }
     }
     out
@@ -100,7 +100,7 @@ fn format_downtime(it: &Interruption) -> String {
 
 /// Formats a forecast as JSON. The schema is stable.
 pub fn as_json(forecast: &Forecast) -> Value {
-    let away = |it: &Interruption| {
+    let interruption_json = |it: &Interruption| {
         json!({
             "resource": it.rsc,
             "promoted_role": it.promoted,
@@ -113,12 +113,12 @@ pub fn as_json(forecast: &Forecast) -> Value {
     };
     json!({
         "changed": forecast.objects,
-        "summary": forecast.deeds,
+        "summary": forecast.summary,
         "actions": forecast.actions,
-        "interrupted": forecast.interruptions.iter().map(away).collect::<Vec<_>>(),
-        "guard_rails": forecast.rails.iter().map(|rail| json!({
-            "kind": rail.kind(),
-            "text": rail.to_string(),
+        "interrupted": forecast.interruptions.iter().map(interruption_json).collect::<Vec<_>>(),
+        "guard_rails": forecast.rails.iter().map(|warning| json!({
+            "kind": warning.kind(),
+            "text": warning.to_string(),
         })).collect::<Vec<_>>(),
         "settles": forecast.settles,
         "due_anyway": forecast.due_anyway,

@@ -88,7 +88,7 @@ fn collect_misspellings(
     changed: &dyn Fn(&Element) -> bool,
     found: &mut Vec<Misspelling>,
 ) {
-    let fences = owner.get("class") == Some("stonith");
+    let is_fence_device = owner.get("class") == Some("stonith");
     for child in owner.children() {
         if is_resource(child.tag()) {
             collect_misspellings(child, changed, found);
@@ -100,7 +100,7 @@ fn collect_misspellings(
             continue;
         }
         let object = owner.id().or_else(|| child.id()).unwrap_or_default();
-        let mut note = |text: Option<String>| {
+        let mut report = |text: Option<String>| {
             found.extend(text.map(|text| Misspelling {
                 object: object.to_owned(),
                 text,
@@ -108,15 +108,15 @@ fn collect_misspellings(
         };
         match child.tag() {
             "meta_attributes" => {
-                nvpair_names(child).for_each(|name| note(suggest_meta_attribute(name)))
+                nvpair_names(child).for_each(|name| report(suggest_meta_attribute(name)))
             }
             "operations" => {
                 let ops = child.children().filter(|op| changed(op));
                 ops.filter_map(|op| op.get("name"))
-                    .for_each(|name| note(suggest_operation(name)));
+                    .for_each(|name| report(suggest_operation(name)));
             }
-            "instance_attributes" if fences => {
-                nvpair_names(child).for_each(|name| note(suggest_fencing_parameter(name)))
+            "instance_attributes" if is_fence_device => {
+                nvpair_names(child).for_each(|name| report(suggest_fencing_parameter(name)))
             }
             _ => {}
         }
@@ -155,13 +155,13 @@ fn suggest_fencing_parameter(name: &str) -> Option<String> {
         return None;
     }
     // These suffixes are valid for any agent action.
-    let of_action = ["_action", "_timeout", "_retries"];
-    let cure = match meant(name, known) {
+    let action_suffixes = ["_action", "_timeout", "_retries"];
+    let hint = match meant(name, known) {
         Some(meant) => format!(" (did you mean {meant:?}?)"),
-        None if of_action.iter().any(|end| name.ends_with(end)) => return None,
+        None if action_suffixes.iter().any(|end| name.ends_with(end)) => return None,
         None => String::new(),
     };
-    Some(format!("no fence device has a parameter {name:?}{cure}"))
+    Some(format!("no fence device has a parameter {name:?}{hint}"))
 }
 
 #[cfg(test)]

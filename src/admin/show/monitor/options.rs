@@ -74,14 +74,14 @@ impl MonitorOptions {
         head: &HtmlHead,
     ) -> Result<RenderedStatus, Failure> {
         let mut facts = facts_with_tickets(cib);
-        let (wanted, chosen) = self.selection(&facts)?;
+        let (options, selection) = self.selection(&facts)?;
         let view = StatusView {
             cib,
             instances: show::instances(&facts),
-            facts: apply_ticket_freeze(&mut facts, cib, chosen.sections),
+            facts: apply_ticket_freeze(&mut facts, cib, selection.sections),
             cluster,
-            wanted: &wanted,
-            chosen: &chosen,
+            options: &options,
+            selection: &selection,
             fencing: self.fencing(cluster),
         };
         Ok(match self.form {
@@ -127,22 +127,22 @@ impl MonitorOptions {
     /// Resolves the filters and sections against the cluster state.
     fn selection(&self, facts: &Facts) -> Result<(DisplayOptions, Selection), Failure> {
         let xml = matches!(self.form, MonitorFormat::Xml | MonitorFormat::OldXml);
-        let mut wanted = self.wanted.clone();
-        wanted.pending = true;
+        let mut options = self.wanted.clone();
+        options.pending = true;
         if xml {
-            (wanted.inactive, wanted.timing) = (true, true);
+            (options.inactive, options.timing) = (true, true);
         }
         if let Some(name) = &self.node {
-            wanted.only_node(facts, name);
+            options.only_node(facts, name);
         }
         if let Some(id) = &self.rsc {
-            wanted.only_rsc(facts, id);
+            options.only_rsc(facts, id);
         }
-        let mut chosen = Selection::new(xml, &self.changes)?;
+        let mut selection = Selection::new(xml, &self.changes)?;
         if !self.ban_prefix.is_empty() {
-            chosen.ban_prefix.clone_from(&self.ban_prefix);
+            selection.ban_prefix.clone_from(&self.ban_prefix);
         }
-        Ok((wanted, chosen))
+        Ok((options, selection))
     }
 }
 
@@ -182,7 +182,7 @@ fn apply_ticket_freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) 
 
 /// Renders the full status as `crm_mon --output-as=xml` does.
 pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String {
-    let wanted = DisplayOptions {
+    let options = DisplayOptions {
         inactive: true,
         pending: true,
         timing: true,
@@ -193,8 +193,8 @@ pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String 
         instances: show::instances(facts),
         facts,
         cluster,
-        wanted: &wanted,
-        chosen: &Selection {
+        options: &options,
+        selection: &Selection {
             sections: Sections::ALL,
             ban_prefix: String::new(),
         },

@@ -113,7 +113,7 @@ pub struct Selection {
 impl Selection {
     /// Applies changes from left to right.
     pub fn new(xml: bool, changes: &[SectionChange]) -> Result<Self, Failure> {
-        let mut chosen = Selection {
+        let mut selection = Selection {
             sections: Sections::defaults(xml),
             ban_prefix: String::new(),
         };
@@ -125,20 +125,20 @@ impl Selection {
         };
         for change in changes {
             match change {
-                SectionChange::Add(sections) => chosen.sections |= *sections,
+                SectionChange::Add(sections) => selection.sections |= *sections,
                 SectionChange::Include(list) => {
                     for word in list.split(',') {
                         match word {
-                            "all" => chosen.sections = all,
-                            "none" => chosen.sections = Sections::default(),
+                            "all" => selection.sections = all,
+                            "none" => selection.sections = Sections::default(),
                             "default" | "defaults" => {
-                                chosen.sections |= Sections::defaults(xml);
+                                selection.sections |= Sections::defaults(xml);
                             }
                             _ => {
                                 if let Some(prefix) = word.strip_prefix("bans:") {
-                                    chosen.ban_prefix = prefix.to_owned();
+                                    selection.ban_prefix = prefix.to_owned();
                                 }
-                                chosen.sections |= parse_section("--include", word)?;
+                                selection.sections |= parse_section("--include", word)?;
                             }
                         }
                     }
@@ -146,18 +146,18 @@ impl Selection {
                 SectionChange::Exclude(list) => {
                     for word in list.split(',') {
                         match word {
-                            "all" => chosen.sections = Sections::default(),
-                            "none" => chosen.sections = all,
+                            "all" => selection.sections = Sections::default(),
+                            "none" => selection.sections = all,
                             _ => {
-                                let gone = parse_section("--exclude", word)?;
-                                chosen.sections = chosen.sections.without(gone);
+                                let excluded = parse_section("--exclude", word)?;
+                                selection.sections = selection.sections.without(excluded);
                             }
                         }
                     }
                 }
             }
         }
-        Ok(chosen)
+        Ok(selection)
     }
 }
 
@@ -179,7 +179,7 @@ fn parse_section(option: &str, word: &str) -> Result<Sections, Failure> {
 mod tests {
     use super::*;
 
-    fn chosen(xml: bool, changes: &[SectionChange]) -> Selection {
+    fn select(xml: bool, changes: &[SectionChange]) -> Selection {
         Selection::new(xml, changes).expect("sections that exist")
     }
 
@@ -189,21 +189,21 @@ mod tests {
             SectionChange::Exclude("all".into()),
             SectionChange::Include("nodes,bans:cli-".into()),
         ];
-        let found = chosen(false, &list);
+        let found = select(false, &list);
         assert_eq!(found.sections, Sections::NODES | Sections::BANS);
         assert_eq!(found.ban_prefix, "cli-");
         let list = [
             SectionChange::Include("nodes".into()),
             SectionChange::Exclude("all".into()),
         ];
-        assert_eq!(chosen(true, &list).sections, Sections::default());
+        assert_eq!(select(true, &list).sections, Sections::default());
     }
 
     #[test]
     fn all_leaves_options_out_in_text_only() {
         let all = [SectionChange::Include("all".into())];
-        assert!(!chosen(false, &all).sections.has(Sections::OPTIONS));
-        assert!(chosen(true, &all).sections.has(Sections::OPTIONS));
+        assert!(!select(false, &all).sections.has(Sections::OPTIONS));
+        assert!(select(true, &all).sections.has(Sections::OPTIONS));
         assert!(Selection::new(true, &[SectionChange::Include("nonsense".into())]).is_err());
     }
 }

@@ -20,8 +20,8 @@ pub(crate) struct StatusView<'v> {
     /// Numbers of resource instances: total, disabled, and blocked by a failure.
     pub(crate) instances: (usize, usize, usize),
     pub(crate) cluster: Option<&'v ClusterStatus>,
-    pub(crate) wanted: &'v DisplayOptions,
-    pub(crate) chosen: &'v Selection,
+    pub(crate) options: &'v DisplayOptions,
+    pub(crate) selection: &'v Selection,
     /// The fencing history.
     pub(crate) fencing: FencingHistoryView,
 }
@@ -34,7 +34,7 @@ pub(crate) enum TextBlock {
 
 impl StatusView<'_> {
     fn has(&self, section: Sections) -> bool {
-        self.chosen.sections.has(section)
+        self.selection.sections.has(section)
     }
 
     fn root(&self) -> &Element {
@@ -83,7 +83,7 @@ impl StatusView<'_> {
 
     /// Returns the sections in display order.
     pub(crate) fn blocks(&self) -> Vec<TextBlock> {
-        let (facts, wanted) = (self.facts, self.wanted);
+        let (facts, options) = (self.facts, self.options);
         let mut blocks = Vec::new();
         let summary = self.summary_lines();
         if !summary.is_empty() {
@@ -97,35 +97,35 @@ impl StatusView<'_> {
         }
         let mut lists = Vec::new();
         if self.has(Sections::NODES) {
-            lists.extend(show::node_list(facts, wanted));
+            lists.extend(show::node_list(facts, options));
         }
-        if self.has(Sections::RESOURCES) && (!wanted.by_node || wanted.inactive) {
-            lists.push(show::resource_list(facts, wanted));
+        if self.has(Sections::RESOURCES) && (!options.by_node || options.inactive) {
+            lists.push(show::resource_list(facts, options));
         }
         if self.has(Sections::ATTRIBUTES) {
-            lists.extend(show::node_attributes(facts, wanted));
+            lists.extend(show::node_attributes(facts, options));
         }
         let operations = self.has(Sections::OPERATIONS);
         if operations || self.has(Sections::FAILCOUNTS) {
-            lists.extend(show::operations(facts, wanted, operations));
+            lists.extend(show::operations(facts, options, operations));
         }
         if self.has(Sections::FAILURES) {
-            lists.extend(show::failed_actions(facts, wanted));
+            lists.extend(show::failed_actions(facts, options));
         }
         if self.has(Sections::FENCING_FAILED) {
-            lists.extend(self.fencing.failed(wanted));
+            lists.extend(self.fencing.failed(options));
         }
         if self.has(Sections::TICKETS) {
-            lists.extend(show::tickets(facts, wanted));
+            lists.extend(show::tickets(facts, options));
         }
         if self.has(Sections::BANS) {
-            let prefix = &self.chosen.ban_prefix;
-            lists.extend(show::ban_list(facts, self.root(), prefix, wanted));
+            let prefix = &self.selection.ban_prefix;
+            lists.extend(show::ban_list(facts, self.root(), prefix, options));
         }
         if self.has(Sections::FENCING_SUCCEEDED) {
-            lists.extend(self.fencing.history(wanted));
+            lists.extend(self.fencing.history(options));
         } else if self.has(Sections::FENCING_PENDING) {
-            lists.extend(self.fencing.pending(wanted));
+            lists.extend(self.fencing.pending(options));
         }
         blocks.extend(lists.into_iter().map(TextBlock::List));
         blocks
@@ -159,7 +159,7 @@ impl StatusView<'_> {
         }
         lines.extend(self.dc_line());
         if self.has(Sections::TIMES) {
-            let now = DateTime::from_epoch(clock::wall_s()).at_offset(self.wanted.utc_offset_s);
+            let now = DateTime::from_epoch(clock::wall_s()).at_offset(self.options.utc_offset_s);
             let origin = self.origin().map(|name| format!(" on {name}"));
             lines.push(format!(
                 "Last updated: {}{}",
@@ -167,14 +167,14 @@ impl StatusView<'_> {
                 origin.unwrap_or_default()
             ));
             let mut line = format!("Last change:  {}", self.last_change("cib-last-written"));
-            for (word, name) in [
+            for (pick, name) in [
                 ("by", "update-user"),
                 ("via", "update-client"),
                 ("on", "update-origin"),
             ] {
                 let value = self.last_change(name);
                 if !value.is_empty() {
-                    line.push_str(&format!(" {word} {value}"));
+                    line.push_str(&format!(" {pick} {value}"));
                 }
             }
             lines.push(line);
@@ -200,7 +200,7 @@ impl StatusView<'_> {
             return None;
         }
         let node = self.facts.node_by_name(&name);
-        let name = node.map_or(name, |node| show::node_name(self.facts, node, self.wanted));
+        let name = node.map_or(name, |node| show::node_name(self.facts, node, self.options));
         let mixed = if show::mixed_version(self.facts) {
             "MIXED-VERSION "
         } else {
@@ -232,7 +232,7 @@ impl StatusView<'_> {
 
     fn option_lines(&self) -> Vec<String> {
         let options = &self.facts.options;
-        let word = |yes: bool, a: &'static str, b: &'static str| if yes { a } else { b };
+        let pick = |yes: bool, a: &'static str, b: &'static str| if yes { a } else { b };
         let policy = match self.quorum_policy() {
             "freeze" => "Freeze resources",
             "demote" => "Demote promotable resources and stop all other resources",
@@ -250,11 +250,11 @@ impl StatusView<'_> {
         vec![
             format!(
                 "Fencing of failed nodes {}",
-                word(options.fencing_enabled, "enabled", "disabled")
+                pick(options.fencing_enabled, "enabled", "disabled")
             ),
             format!(
                 "Cluster is {}",
-                word(options.symmetric_cluster, "symmetric", "asymmetric")
+                pick(options.symmetric_cluster, "symmetric", "asymmetric")
             ),
             format!("No quorum policy: {policy}"),
             format!("Resource management: {management}"),
@@ -284,24 +284,24 @@ impl StatusView<'_> {
 
     /// Renders the XML elements.
     pub(crate) fn elements(&self) -> Vec<Element> {
-        let (facts, wanted) = (self.facts, self.wanted);
+        let (facts, options) = (self.facts, self.options);
         let mut parts = Vec::new();
         parts.extend(self.summary_element());
         if self.has(Sections::NODES) {
-            parts.push(show::xml::nodes(facts, wanted));
+            parts.push(show::xml::nodes(facts, options));
         }
         if self.has(Sections::RESOURCES) {
-            parts.extend(show::xml::resources(facts, wanted));
+            parts.extend(show::xml::resources(facts, options));
         }
         if self.has(Sections::ATTRIBUTES) {
-            parts.extend(show::xml::node_attributes(facts, wanted));
+            parts.extend(show::xml::node_attributes(facts, options));
         }
         let operations = self.has(Sections::OPERATIONS);
         if operations || self.has(Sections::FAILCOUNTS) {
-            parts.extend(show::node_history(facts, wanted, operations));
+            parts.extend(show::node_history(facts, options, operations));
         }
         if self.has(Sections::FAILURES) {
-            parts.extend(show::xml::failures(facts, wanted));
+            parts.extend(show::xml::failures(facts, options));
         }
         let fencing = self.fencing.only(|record| {
             self.has(match record.state {
@@ -310,13 +310,13 @@ impl StatusView<'_> {
                 State::Querying | State::Executing => Sections::FENCING_PENDING,
             })
         });
-        parts.extend(fencing.element(wanted));
+        parts.extend(fencing.element(options));
         if self.has(Sections::TICKETS) {
             parts.extend(show::xml::tickets(facts));
         }
         if self.has(Sections::BANS) {
-            let prefix = &self.chosen.ban_prefix;
-            parts.extend(show::ban_elements(facts, self.root(), prefix, wanted));
+            let prefix = &self.selection.ban_prefix;
+            parts.extend(show::ban_elements(facts, self.root(), prefix, options));
         }
         parts
     }
@@ -347,7 +347,7 @@ impl StatusView<'_> {
             None => parts.push(Element::new("current_dc").with("present", "false")),
         }
         if self.has(Sections::TIMES) {
-            let now = DateTime::from_epoch(clock::wall_s()).at_offset(self.wanted.utc_offset_s);
+            let now = DateTime::from_epoch(clock::wall_s()).at_offset(self.options.utc_offset_s);
             parts.push(
                 Element::new("last_update")
                     .with("time", now.ctime())
