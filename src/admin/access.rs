@@ -632,7 +632,7 @@ mod tests {
         }
 
         fn ask(&mut self, _: AdminRequest) -> Result<AdminResponse, Failure> {
-            unreachable!("nothing is asked")
+            unreachable!("no request is sent")
         }
 
         fn live(&self) -> bool {
@@ -645,7 +645,9 @@ mod tests {
         let complete = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration></cib>";
         assert!(MockCluster(complete).deciding().is_ok());
         let partial = "<cib><configuration><nodes/><resources/></configuration></cib>";
-        let failure = MockCluster(partial).deciding().expect_err("a part");
+        let failure = MockCluster(partial)
+            .deciding()
+            .expect_err("partial CIB is rejected");
         assert_eq!(failure.exit, CrmExit::INSUFFICIENT_PRIV);
         let names_sections = failure.message.contains("(crm_config, constraints)");
         assert!(names_sections, "{}", failure.message);
@@ -653,16 +655,18 @@ mod tests {
 
     #[test]
     fn in_place_write_is_visible_through_open_handle() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("directory is accessible");
         let path = dir.path().join("cib.xml");
         let long = format!("<cib>{}</cib>", " ".repeat(100));
         store_in_place(&path, &long).expect("a new file");
-        let mut handle = fs::File::open(&path).expect("it is there");
+        let mut handle = fs::File::open(&path).expect("it exists");
         store_in_place(&path, "<cib/>").expect("it can be written");
         let mut text = String::new();
         handle.read_to_string(&mut text).expect("it can be read");
         assert_eq!(text, "<cib/>");
-        let entries = fs::read_dir(dir.path()).expect("a folder").count();
-        assert_eq!(entries, 1, "nothing is left beside it");
+        let entries = fs::read_dir(dir.path())
+            .expect("directory is accessible")
+            .count();
+        assert_eq!(entries, 1, "no temporary file remains");
     }
 }

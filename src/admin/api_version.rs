@@ -114,7 +114,7 @@ mod tests {
     fn old_schema_omits_later_attributes() {
         let old = adapt_to_version(Some((2, 25)), sample_result());
         assert_eq!(old.get("api-version"), Some("2.25"));
-        let rsc = old.find_id("r").expect("it is there");
+        let rsc = old.find_id("r").expect("it exists");
         assert!(!rsc.has("removed"));
         for new in [Some((2, 26)), None] {
             assert_eq!(adapt_to_version(new, sample_result()), sample_result());
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn picks_newest_schema() {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("directory is accessible");
         assert_eq!(newest_schema_version(&dir.path().join("none")), None);
         for name in [
             "api-result-2.9.rng",

@@ -23,7 +23,7 @@ pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, F
 pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<String>), Failure> {
     let decoded = decode_file(name, bytes)?;
     let guessed = decoded.guessed_from_line.map(|line| {
-        format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to be sure")
+        format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to avoid misread characters")
     });
     Ok((decoded.text.into_owned(), guessed))
 }

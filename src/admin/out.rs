@@ -106,7 +106,7 @@ pub struct OutputBuffer(Arc<Mutex<Vec<u8>>>);
 impl OutputBuffer {
     /// Takes the text written so far.
     pub fn take(&self) -> String {
-        let bytes = std::mem::take(&mut *self.0.lock().expect("no panic while held"));
+        let bytes = std::mem::take(&mut *self.0.lock().expect("buffer lock is not poisoned"));
         String::from_utf8_lossy(&bytes).into_owned()
     }
 }
@@ -115,7 +115,7 @@ impl Write for OutputBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0
             .lock()
-            .expect("no panic while held")
+            .expect("buffer lock is not poisoned")
             .extend_from_slice(bytes);
         Ok(bytes.len())
     }
@@ -144,9 +144,10 @@ mod tests {
                 writer: Box::new(buffer.clone()),
                 terminal,
             };
-            write!(out, "{text}").expect("it is kept");
+            write!(out, "{text}").expect("write to buffer succeeds");
             assert_eq!(buffer.take(), expected);
-            out.write_styled("\u{1b}[H").expect("it is kept");
+            out.write_styled("\u{1b}[H")
+                .expect("write to buffer succeeds");
             assert_eq!(buffer.take(), "\u{1b}[H");
         }
         assert_eq!(mask_controls(text).len(), text.len());

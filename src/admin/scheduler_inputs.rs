@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn pack_round_trips_with_time_and_transition_number() {
         let cib = Element::new("cib").with("have-quorum", "0");
-        let packed = pack(&cib, 42, 1_000).expect("memory takes all");
+        let packed = pack(&cib, 42, 1_000).expect("in-memory compression succeeds");
         let text = unpack(&packed).expect("it was just packed");
         assert_eq!(transition_of(&text), Some(42));
         let back = crate::xml::parse(&text, &Limits::STORED).expect("it is XML");

@@ -112,7 +112,7 @@ mod tests {
             origin: "a".into(),
             client: "t".into(),
             delegate: None,
-            completed_ms: Some(i64::try_from(number).expect("small") * 1000),
+            completed_ms: Some(i64::try_from(number).expect("number fits in i64") * 1000),
             state,
             reason: Some(format!("no answer {number}")),
         }
@@ -138,7 +138,7 @@ mod tests {
         ];
         let found = of(&history);
         assert_eq!((found[0].node.as_str(), found[0].failed), ("b", 2));
-        let description = found[0].describe().expect("it failed");
+        let description = found[0].describe().expect("failures are recorded");
         assert_eq!(
             description,
             "Fencing b has failed 2 times, last at 1970-01-01 00:00:04Z: no answer 4. If b is definitely off, confirm it: `crm node clearstate b`."

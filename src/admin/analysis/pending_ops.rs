@@ -106,7 +106,7 @@ mod tests {
             interval='0' transition-key='1:1:0:x' transition-magic='-1:193;1:1:0:x' last-rc-change='1000'/>\
             </lrm_resource></lrm_resources></lrm></node_state></status></cib>";
         let cib = Cib::parse(text, &Limits::CIB).expect("well-formed");
-        let operation = longest_pending(&facts_of(&cib), 1041).expect("it is under way");
+        let operation = longest_pending(&facts_of(&cib), 1041).expect("an operation is pending");
         assert_eq!(
             operation.to_string(),
             "the start of db on n1 (in progress for 41s of at most 1m)"

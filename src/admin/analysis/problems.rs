@@ -162,7 +162,7 @@ fn node_problem(
     } else if it.unclean {
         match protection.map(|one| one.by) {
             Some("nothing") => {
-                "lost, and nothing can prove that it is off: its resources are not recovered"
+                "lost, and no fencing method can confirm that it is off: its resources are not recovered"
             }
             _ => "lost, and not yet proven to be off: its resources are not recovered yet",
         }

@@ -122,7 +122,7 @@ mod tests {
             expected="member"><lrm id="1"><lrm_resources><lrm_resource id="d" class="ocf" provider="pacemaker" type="Dummy">
             {history}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
-        let cib = Cib::parse(&text, &Limits::STORED).expect("the test's XML is right");
+        let cib = Cib::parse(&text, &Limits::STORED).expect("test XML is valid");
         let (services, offline) = service_states(&cib, &facts_of(&cib));
         assert_eq!(offline.into_iter().collect::<Vec<_>>(), ["h2"]);
         let service = &services["d"];

@@ -305,7 +305,7 @@ fn collect_findings(
             let hint =
                 meant(node, nodes.iter().copied()).map(|name| format!(" (did you mean {name:?}?)"));
             found.push(ValidationFinding::warning(format!(
-                "{id}: the node {node:?} is not known{}",
+                "{id}: there is no node {node:?}{}",
                 hint.unwrap_or_default()
             )));
         }
@@ -447,7 +447,7 @@ fn check_primitive(
                     format!(
                         "{id}: cluster-glue plugins are not supported, so {agent} cannot fence"
                     ),
-                    format!("write instead: {replacement}"),
+                    format!("use instead: {replacement}"),
                 ));
                 return;
             }

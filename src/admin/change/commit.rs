@@ -184,7 +184,9 @@ pub fn write_if_preview_matches(
             Err(failure) => return Err(failure),
         }
     }
-    Err(outdated_error("the status changes too fast"))
+    Err(outdated_error(
+        "the cluster status kept changing during the commit",
+    ))
 }
 
 /// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
@@ -229,7 +231,7 @@ fn ensure_preview_current(previewed: &str, now: &Cib) -> Result<(), Failure> {
         return Ok(());
     }
     Err(outdated_error(&format!(
-        "the configuration is {now} now, and this was made for {previewed}"
+        "the change was prepared for configuration version {previewed}, but the current version is {now}"
     )))
 }
 

@@ -41,7 +41,7 @@ pub fn why_confirmation_unneeded(
     let states = NodeState::all(cib);
     let mut own = states.iter().filter(|state| state.id == *it.id);
     if own.any(NodeState::is_active) {
-        return Some(format!("{name} is up, as far as the cluster knows"));
+        return Some(format!("{name} is up according to the cluster status"));
     }
     let known_off = facts.node_kind(at) == NodeKind::Cluster && !it.unclean;
     known_off.then(|| format!("{name} is known to be off: no confirmation is needed"))
@@ -70,6 +70,6 @@ pub fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'st
     let facts = facts_of(&Cib::new(new.clone()));
     (facts.options.fencing_enabled && !facts.fence_device_known).then_some(
         "nothing starts yet: fencing is on, but there is no fence device. Configure one (`crm configure primitive fence1 \
-         stonith:AGENT params ...`), or do without: `crm configure property stonith-enabled=false`",
+         stonith:AGENT params ...`), or disable fencing: `crm configure property stonith-enabled=false`",
     )
 }

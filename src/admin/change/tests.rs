@@ -27,7 +27,7 @@ fn cluster() -> InMemoryCib {
     );
     let cib = parse(&text, &Limits::CIB).expect("well-formed");
     let input = clock::input_at(clock::wall_s());
-    let run = forecast::simulate_until_stable(&cib, &input).expect("it can be played");
+    let run = forecast::simulate_until_stable(&cib, &input).expect("simulation succeeds");
     assert!(run.converged);
     InMemoryCib(Cib::new(run.cib))
 }
@@ -85,7 +85,7 @@ fn plan_changes_nothing_and_commit_applies_it() {
     let mut cluster = cluster();
     let before = cluster.0.clone();
     let change = resource_change("vip", ResourceOperation::Stop);
-    let preview = plan(&mut cluster, &change).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &change).expect("forecast succeeds");
     assert_eq!(cluster.0.root(), before.root());
     assert_eq!(preview.command, "crm resource stop vip");
     assert_eq!(preview.mark.version, config_version(&before));
@@ -109,11 +109,11 @@ fn plan_changes_nothing_and_commit_applies_it() {
         shown: Some(preview.mark),
         ..CommitOptions::default()
     };
-    let done = commit(&mut cluster, &change, &options).expect("nothing moved on");
+    let done = commit(&mut cluster, &change, &options).expect("preview is current");
     assert!(done.changed);
-    let again = plan(&mut cluster, &change).expect("it can be foreseen");
+    let again = plan(&mut cluster, &change).expect("forecast succeeds");
     assert!(again.diff.is_empty(), "{}", again.diff);
-    let old = commit(&mut cluster, &change, &options).expect_err("it was for another one");
+    let old = commit(&mut cluster, &change, &options).expect_err("preview is outdated");
     assert_eq!(into_failure(old).exit, CrmExit::OLD);
 }
 
@@ -127,7 +127,7 @@ fn status_change_rejects_commit_only_if_plan_differs() {
         ("n1", "1")
     };
     let change = move_change("vip", target);
-    let preview = plan(&mut cluster, &change).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &change).expect("forecast succeeds");
     assert_eq!(
         preview.command,
         format!("crm resource move vip {target} for 30m")
@@ -148,14 +148,16 @@ fn status_change_rejects_commit_only_if_plan_differs() {
     assert_eq!(config_version(&other.0), preview.mark.version);
     assert!(
         commit(&mut other, &change, &options)
-            .expect("it moves")
+            .expect("commit succeeds")
             .changed
     );
 
     write(&mut cluster, |root| {
         let status = root.child_or_new("status");
         let mut states = status.children_mut();
-        let state = states.find(|state| state.id() == Some(id)).expect("there");
+        let state = states
+            .find(|state| state.id() == Some(id))
+            .expect("element exists");
         state.set("crmd", "offline");
         state.set("in_ccm", "false");
         state.set("join", "down");
@@ -182,7 +184,7 @@ fn plans_restart_fencing_and_manual_confirmation() {
         &mut cluster,
         &resource_change("vip", ResourceOperation::Restart),
     )
-    .expect("it can be foreseen");
+    .expect("forecast succeeds");
     assert!(preview.diff.is_empty() && preview.changed.is_empty());
     let downtime: Vec<_> = preview
         .interrupted
@@ -193,7 +195,7 @@ fn plans_restart_fencing_and_manual_confirmation() {
 
     let from = runs_on(&mut cluster, "vip").expect("it runs");
     let preview =
-        plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("it can be foreseen");
+        plan(&mut cluster, &node(&from, NodeOperation::Fence)).expect("forecast succeeds");
     assert!(
         preview
             .guard_rails
@@ -209,7 +211,7 @@ fn plans_restart_fencing_and_manual_confirmation() {
     );
 
     let preview =
-        plan(&mut cluster, &node(&from, NodeOperation::Confirm)).expect("it can be foreseen");
+        plan(&mut cluster, &node(&from, NodeOperation::Confirm)).expect("forecast succeeds");
     assert!(preview.is_noop(), "{preview:?}");
     assert!(preview.notes[0].contains("is up"), "{:?}", preview.notes);
 
@@ -227,14 +229,14 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
     };
     let mut cluster = cluster();
     let more = text("primitive web ocf:systole:Dummy", LoadMode::Update);
-    let preview = plan(&mut cluster, &more).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &more).expect("forecast succeeds");
     assert!(
         preview.summary.iter().any(|line| line.contains("web")),
         "{preview:?}"
     );
     assert_eq!(preview.guard_rails, []);
     let less = text("primitive web ocf:systole:Dummy", LoadMode::Replace);
-    let preview = plan(&mut cluster, &less).expect("it can be foreseen");
+    let preview = plan(&mut cluster, &less).expect("forecast succeeds");
     assert!(
         preview
             .guard_rails
@@ -246,7 +248,7 @@ fn text_updates_or_replaces_and_errors_have_a_location() {
         &mut cluster,
         &text("primitive web\nprimitve x y", LoadMode::Update),
     );
-    let error = error.expect_err("no such word");
+    let error = error.expect_err("unknown keyword is rejected");
     assert_eq!(error.exit, CrmExit::CONFIG);
     assert!(error.source.is_some());
 }
@@ -263,7 +265,7 @@ fn daemon_actions_reject_confirmation_timeout() {
         &resource_change("vip", ResourceOperation::Restart),
         &options,
     );
-    let rejected = into_failure(rejected.expect_err("a restart"));
+    let rejected = into_failure(rejected.expect_err("restart cannot be rolled back"));
     assert_eq!(rejected.exit, CrmExit::USAGE);
     assert!(rejected.message.contains("crm resource restart vip"));
 }
@@ -282,7 +284,11 @@ fn load(cluster: &mut InMemoryCib, source: &str, mode: LoadMode) -> CommitOutcom
 }
 
 fn configuration(cluster: &InMemoryCib) -> Element {
-    cluster.0.configuration().expect("it has one").clone()
+    cluster
+        .0
+        .configuration()
+        .expect("configuration exists")
+        .clone()
 }
 
 #[test]
@@ -367,7 +373,7 @@ impl Access for ConvergingCluster {
         let result = self.0.write(command)?;
         let run =
             forecast::simulate_until_stable(self.0.0.root(), &clock::input_at(clock::wall_s()));
-        self.0.0 = Cib::new(run.expect("it can be played").cib);
+        self.0.0 = Cib::new(run.expect("simulation succeeds").cib);
         let facts = facts_of(&self.0.0);
         let nodes = active_locations(&facts, "web").into_iter();
         let mut nodes: Vec<_> = nodes.map(|it| facts.nodes[it.0].name.to_string()).collect();

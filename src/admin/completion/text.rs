@@ -155,7 +155,7 @@ mod tests {
     fn complete(text: &str) -> (usize, Vec<String>) {
         let cib = "<cib><configuration><nodes><node id='1' uname='host1'/></nodes><resources><primitive id='vip'/></resources></configuration></cib>";
         let cib = Cib::new(parse(cib, &Limits::CIB).expect("well-formed"));
-        let at = text.find('|').expect("a place");
+        let at = text.find('|').expect("text has a cursor marker");
         let offer = in_text(&cib, &text.replace('|', ""), at);
         let words = offer.words.into_iter().map(|it| it.text).collect();
         (offer.from, words)
@@ -165,7 +165,7 @@ mod tests {
     fn completes_names_defined_in_the_text() {
         let words = |text: &str| complete(text).1;
         assert_eq!(words("prim|"), ["primitive"]);
-        assert_eq!(words("com|"), [""; 0], "no statement of a text");
+        assert_eq!(words("com|"), [""; 0], "shell commands are not offered");
         let text = "primitive web systemd:nginx\ngroup all vip w|\nprimitive wait a:b";
         assert_eq!(complete(text), (42, vec!["wait".into(), "web".into()]));
         assert_eq!(

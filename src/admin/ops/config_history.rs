@@ -171,7 +171,7 @@ mod tests {
             "<configuration><nodes><node id='1' uname='a'/><node id='3' uname='c'/></nodes></configuration>",
         );
         let restored = with_nodes_of(earlier, &current);
-        let nodes = restored.child("nodes").expect("there");
+        let nodes = restored.child("nodes").expect("element exists");
         let earlier_node: Vec<_> = nodes
             .children()
             .map(|node| (node.get("uname"), node.has_children()))

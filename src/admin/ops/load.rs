@@ -129,7 +129,7 @@ fn keep_agent_state(session: &mut ConfigSession, old: &Element) -> Option<String
     session.document = Document::new(new);
     let kept = kept.join(", ");
     Some(format!(
-        "kept as an agent or fence handler wrote it: {kept}"
+        "kept the current state written by agents or fence handlers: {kept}"
     ))
 }
 

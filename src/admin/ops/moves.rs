@@ -72,10 +72,11 @@ pub fn relocate(
         }
     };
     if prefer && !cloned && current.as_deref() == Some(node.as_str()) && !force {
-        return Err(
-            Failure::new(CrmExit::ERROR, format!("{id:?} is on {node} already"))
-                .cure("name another node, or use --force to keep it there"),
-        );
+        return Err(Failure::new(
+            CrmExit::ERROR,
+            format!("{id:?} is already running on {node}"),
+        )
+        .cure("name another node, or use --force to keep it there"));
     }
     let changed = add_move_constraint(access, id, &node, prefer, request.until.as_deref())?;
     let pending_note = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {

@@ -139,7 +139,7 @@ mod tests {
             ensure_converging(&mut TwoNodeCluster(actions))
         };
         assert!(of(&[]).is_ok());
-        let failure = of(&["vip_start_0 on n1"]).expect_err("an hour of waiting");
+        let failure = of(&["vip_start_0 on n1"]).expect_err("repeating actions fail the wait");
         let text = failure.to_string();
         assert!(text.contains("vip_start_0 on n1"), "{text}");
     }

@@ -68,7 +68,7 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
     }
     let Some(name) = scheduler_inputs::meant(data, which) else {
         return Err(Failure::usage(format!("{which:?} is not a transition"))
-            .cure("give a number, as crm history lists them, -1 for the one before the newest, NODE:NUMBER for one of another node, or a file"));
+            .cure("specify a number from crm history, -1 for the second newest, NODE:NUMBER for a transition on another node, or a file"));
     };
     let saved =
         scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
@@ -100,12 +100,12 @@ fn unreadable(
     if !absent {
         let file = scheduler_inputs::file(data, name);
         return Failure::new(CrmExit::NO_INPUT, format!("{}: {error}", file.display()))
-            .cure("crm history lists what was saved; it is readable for root");
+            .cure("only root can read saved transitions; crm history lists them");
     }
     let message = format!("there is no {name} in {}", dir.display());
     let hint = match scheduler_inputs::list(data).unwrap_or_default().last() {
-        Some(last) => format!("the newest is {last}; crm history lists all, those of other nodes as NODE:NUMBER"),
-        None => "a transition is saved on the node that was the coordinator then: crm history lists all; or name a file".to_owned(),
+        Some(last) => format!("the newest is {last}; crm history lists all transitions, with those of other nodes as NODE:NUMBER"),
+        None => "a transition is saved on the node that was the coordinator at the time; run crm history to list all transitions, or specify a file".to_owned(),
     };
     Failure::new(CrmExit::NO_SUCH, message).cure(hint)
 }
@@ -116,11 +116,11 @@ mod tests {
 
     #[test]
     fn finds_saved_transition_by_number_or_hints_at_others() {
-        let data = tempfile::tempdir().expect("a temporary folder");
+        let data = tempfile::tempdir().expect("temporary directory is created");
         let missing = |which| {
             load_transition(data.path(), which)
                 .err()
-                .expect("it is not there")
+                .expect("lookup fails")
         };
         let none = missing("7");
         assert!(
@@ -129,37 +129,38 @@ mod tests {
         );
         assert!(
             none.help
-                .expect("a cure")
+                .expect("error has a hint")
                 .contains("the node that was the coordinator")
         );
-        std::fs::create_dir(scheduler_inputs::folder(data.path())).expect("a folder");
+        std::fs::create_dir(scheduler_inputs::folder(data.path()))
+            .expect("directory is accessible");
         let name = scheduler_inputs::InputName::parse("pe-warn-3").expect("a name");
-        let packed =
-            scheduler_inputs::pack(Cib::empty().root(), 9, 1_000).expect("memory takes all");
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 9, 1_000)
+            .expect("in-memory compression succeeds");
         std::fs::write(scheduler_inputs::file(data.path(), name), packed)
             .expect("a file is written");
-        let (context, loaded_name) =
-            load_transition(data.path(), "pe-warn-3").expect("it is there");
+        let (context, loaded_name) = load_transition(data.path(), "pe-warn-3").expect("it exists");
         assert_eq!(
             (context.input.now_s, loaded_name.as_str()),
             (1_000, "pe-warn-3")
         );
-        assert!(!context.input.sanitized, "a coordinator leaves nothing out");
+        assert!(!context.input.sanitized, "saved inputs are not sanitized");
         let other = missing("3");
         assert!(
             other
                 .help
-                .expect("a cure")
+                .expect("error has a hint")
                 .contains("the newest is pe-warn-3")
         );
         assert!(missing("seven").message.contains("not a transition"));
         let older = scheduler_inputs::InputName::parse("2").expect("a name");
-        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900).expect("memory takes all");
+        let packed = scheduler_inputs::pack(Cib::empty().root(), 8, 900)
+            .expect("in-memory compression succeeds");
         std::fs::write(scheduler_inputs::file(data.path(), older), packed)
             .expect("a file is written");
-        let names = scheduler_inputs::list(data.path()).expect("a folder");
-        let (_, before) = load_transition(data.path(), "-1").expect("it is there");
-        assert_eq!(before, names[0].to_string(), "the one before the newest");
+        let names = scheduler_inputs::list(data.path()).expect("directory is accessible");
+        let (_, before) = load_transition(data.path(), "-1").expect("it exists");
+        assert_eq!(before, names[0].to_string(), "-1 is the second newest");
         assert!(missing("-2").message.contains("not a transition"));
     }
 }

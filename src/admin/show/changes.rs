@@ -85,7 +85,7 @@ pub fn lines_changed(old: &Element, new: &Element) -> String {
     let diff = TextDiff::from_lines(&old, &new);
     let text = diff.unified_diff().context_radius(1).to_string();
     if text.is_empty() {
-        "a difference that is not shown here: it is in a secret, or cannot be expressed in crm \
+        "the difference cannot be shown: it is in a secret, or cannot be expressed in crm \
          shell syntax (--xml)"
             .to_owned()
     } else {

@@ -354,7 +354,7 @@ mod tests {
     #[test]
     fn formats_events_as_xml() {
         let options = DisplayOptions::default();
-        let element = history().element(&options).expect("there are some");
+        let element = history().element(&options).expect("history has events");
         let text = crate::xml::write::compact(&element);
         let first = r#"<fence_history><fence_event action="reboot" target="b" client="tool" origin="n1" status="pending" extended-status="pending"/>"#;
         assert!(text.starts_with(first), "{text}");

@@ -28,7 +28,7 @@ fn format_move(constraint: &Wish, now_s: i64) -> String {
         out.push_str(&format!(" {} ago", format_seconds(now_s - since_s)));
     }
     out.push_str(&match it.until_s {
-        Some(end) if end <= now_s => ", over".to_owned(),
+        Some(end) if end <= now_s => ", expired".to_owned(),
         Some(end) => format!(", ends in {}", format_seconds(end - now_s)),
         None => format!(", until crm resource clear {}", it.rsc),
     });
@@ -66,12 +66,15 @@ mod tests {
         };
         let mut page = TextPage::new();
         let constraints = [it(Some(1_160)), it(Some(1_050)), it(None)];
-        page.entry(0, &move_list(&constraints, 1_060).expect("three"));
+        page.entry(
+            0,
+            &move_list(&constraints, 1_060).expect("list is not empty"),
+        );
         assert_eq!(
             page.text(),
             "Temporary Placement:\n\
              \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, ends in 1m40s\n\
-             \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, over\n\
+             \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, expired\n\
              \x20 * d: banned from n1 (cli-ban-d-on-n1), by root (0) 1m ago, until crm resource clear d\n"
         );
         assert_eq!(move_list(&[], 0), None);

@@ -80,7 +80,10 @@ mod tests {
             links: vec![link.clone()],
             ..ClusterStatus::default()
         };
-        assert!(lost_paths(&status).is_empty(), "the whole node is away");
+        assert!(
+            lost_paths(&status).is_empty(),
+            "unreachable nodes are not listed"
+        );
         status.links.push(PathStatus {
             state: PathState::Up,
             ..link

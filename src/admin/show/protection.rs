@@ -122,7 +122,7 @@ fn protection_with_fencing(
         return ("watchdog", describe_watchdog(watchdog_ms));
     }
     let reason = if !ineffective.is_empty() {
-        "it does not watch its SBD slot on a shared disk"
+        "it does not monitor its SBD slot on a shared disk"
     } else if !stops_without_quorum {
         "no-quorum-policy or maintenance-mode lets it keep running without quorum, so its \
          watchdog does not reset it"
@@ -212,7 +212,7 @@ mod tests {
             </cluster_property_set></crm_config><nodes><node id="1" uname="h1"/></nodes><resources>{resources}</resources>
             <constraints/></configuration><status><node_state id="1" uname="h1" {state}/></status></cib>"#
         );
-        let cib = Cib::parse(&text, &Limits::STORED).expect("the test's XML is right");
+        let cib = Cib::parse(&text, &Limits::STORED).expect("test XML is valid");
         let facts = facts::read(cib.root(), &Input::at(1_700_000_000));
         let one = protections(&cib, &facts).remove(0);
         format!("{} {}", one.by, one.proof.unwrap_or_default())

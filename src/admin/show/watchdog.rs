@@ -44,7 +44,9 @@ impl LocalWatchdog {
             None if self.is_test_file => "it is a test file, which resets nothing",
             None => return None,
         };
-        Some(format!("{node} is unprotected by watchdog {device}: {why}"))
+        Some(format!(
+            "{node} is not protected by watchdog {device}: {why}"
+        ))
     }
 
     /// The longest `msgwait` of the node's shared disks; 0 without any.

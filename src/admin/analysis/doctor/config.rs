@@ -362,11 +362,13 @@ fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
                 kind: "never-failed-over",
                 object: it.id.to_string(),
                 what: format!(
-                    "{} is not known to have run anywhere but on {current_node}",
+                    "{} has no recorded run on any node other than {current_node}",
                     it.id
                 ),
                 why: "Failover to another node is untested.",
-                command: format!("crm drill --node {current_node}      (and then: --really)"),
+                command: format!(
+                    "crm drill --node {current_node}      (simulates; add --really to test it)"
+                ),
             });
         }
     }

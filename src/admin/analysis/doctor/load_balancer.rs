@@ -62,7 +62,7 @@ fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
         kind: "slow-check",
         object: id.to_owned(),
         what: format!(
-            "{id}: {} waits up to {} for an answer, and its delay_loop is {}",
+            "{id}: the timeout of {} ({}) is longer than its delay_loop ({})",
             worst.probe,
             span::readable(timeout_ms),
             span::readable(interval_ms)

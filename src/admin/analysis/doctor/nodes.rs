@@ -190,7 +190,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
         return vec![finding(
             Severity::Danger,
             "silent",
-            format!("{name} does not answer: {why}"),
+            format!("{name} does not respond: {why}"),
             "The node could not be checked.",
             "crm cluster status".into(),
         )];
@@ -220,7 +220,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
         found.push(finding(
             Severity::Danger,
             "no-guard",
-            format!("no guard watches the daemon of {name}"),
+            format!("the guard process that monitors the daemon is not running on {name}"),
             "Its resources would not be stopped if the daemon hangs, so none are started there.",
             "systemctl restart systole      (on that node)".into(),
         ));
@@ -230,7 +230,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
         found.push(finding(
             Severity::Danger,
             "disk",
-            format!("the disk of {name} hangs: a write has been pending for {busy}"),
+            format!("the disk of {name} is stalled: a write has been pending for {busy}"),
             "The node cannot acknowledge writes; if it is the leader, it stops sending heartbeats \
              and another node takes over.",
             "dmesg | tail -50      (on that node)".into(),

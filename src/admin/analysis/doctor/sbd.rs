@@ -73,7 +73,7 @@ fn check_legacy_sbd_disks(report: &NodeHealthReport) -> Option<Finding> {
         kind: "sbd-defaults",
         object: node.clone(),
         what: format!(
-            "/etc/default/sbd or /etc/sysconfig/sbd on {node} names disks, and its systole.toml does not"
+            "/etc/default/sbd or /etc/sysconfig/sbd on {node} lists SBD disks, but its systole.toml does not"
         ),
         why: "Systole monitors the slot itself, and only on disks listed in systole.toml; the \
              watchdog can't be shared with the sbd daemon.",

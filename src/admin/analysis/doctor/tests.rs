@@ -84,7 +84,11 @@ fn reports_unsafe_options_and_leftover_constraints() {
     assert!(has(&found, "move-left-behind", "cli-ban-db-on-n2"));
     assert!(has(&found, "expired", "old"));
     assert!(has(&found, "no-monitor", "db"));
-    assert_eq!(found[0].severity, Severity::Danger, "the worst comes first");
+    assert_eq!(
+        found[0].severity,
+        Severity::Danger,
+        "most severe finding comes first"
+    );
 
     let monitored = "<primitive id='f' class='stonith' type='x'><operations>\
         <op id='m' name='monitor' interval='60s'/></operations></primitive>";
@@ -131,7 +135,7 @@ fn reports_single_points_of_failure_and_untested_failover() {
     states.children_mut().next().expect("n1").push(lrm);
     let found = run_doctor(&Cib::new(root), None, &[]);
     let lost = found.iter().find(|it| it.kind == "single-point");
-    let lost = lost.expect("n1 is one");
+    let lost = lost.expect("n1 is a single point of failure");
     assert_eq!(lost.what, "without n1, pinned would be lost");
     assert!(has(&found, "never-failed-over", "db"));
 }
@@ -189,7 +193,10 @@ fn reports_node_problems_and_differences_between_nodes() {
     ] {
         assert!(has(&found, kind, object), "{kind}: {:?}", kinds(&found));
     }
-    let clock = found.iter().find(|it| it.kind == "clock").expect("found");
+    let clock = found
+        .iter()
+        .find(|it| it.kind == "clock")
+        .expect("finding is reported");
     assert!(clock.what.contains("far behind: 1m"), "{}", clock.what);
 
     n2.agents.insert("ocf:heartbeat:pgsql".into(), None);
@@ -221,7 +228,7 @@ fn reports_nodes_that_do_not_monitor_their_sbd_slot() {
     let problem = found
         .iter()
         .find(|it| it.kind == "disk-not-read")
-        .expect("found");
+        .expect("finding is reported");
     assert!(problem.what.contains("msgwait of 5 s"), "{}", problem.what);
     assert!(has(&found, "sbd-defaults", "n1"));
 }
@@ -254,7 +261,7 @@ fn reports_virtual_server_and_vrrp_problems() {
         assert!(has(&found, kind, "gw"), "{kind}: {:?}", kinds(&found));
     }
     let hint = found.iter().find(|it| it.kind == "adverts-dropped");
-    let hint = &hint.expect("found").command;
+    let hint = &hint.expect("finding is reported").command;
     assert_eq!(hint, "crm resource param gw set advert_int 2");
 }
 

@@ -267,12 +267,8 @@ mod tests {
     }
 
     fn describe(context: &ExplainContext, id: &str) -> String {
-        describe_load_balancers(
-            context,
-            context.find_resource(id).expect("it is there"),
-            None,
-        )
-        .join("\n")
+        describe_load_balancers(context, context.find_resource(id).expect("it exists"), None)
+            .join("\n")
     }
 
     #[test]

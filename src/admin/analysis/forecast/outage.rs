@@ -264,7 +264,7 @@ mod tests {
     fn graph(steps: &[(&str, &str, &str, &[u32])]) -> Graph {
         let mut graph = Graph::default();
         for (number, (rsc, task, node, inputs)) in steps.iter().enumerate() {
-            let id = ActionId(u32::try_from(number).expect("few"));
+            let id = ActionId(u32::try_from(number).expect("index fits in u32"));
             let kind = ActionKind::Resource;
             let mut action =
                 Action::new(id, kind, Task::read(kind, task), &format!("{rsc}_{task}_0"));
@@ -375,7 +375,7 @@ mod tests {
         };
         assert!(
             downtime.promoted && !downtime.known,
-            "no such time is remembered"
+            "no duration is recorded"
         );
         assert_eq!((downtime.ms, downtime.worst_ms), (Some(0), 40_000));
         let forever: [(&str, &str, &str, &[u32]); 1] = [("db", "demote", "n1", &[])];

@@ -29,14 +29,14 @@ fn input() -> Input {
 
 /// Returns the CIB after the cluster has converged.
 fn converge(cib: &Element) -> Element {
-    let run = simulate_until_stable(cib, &input()).expect("it can be played");
+    let run = simulate_until_stable(cib, &input()).expect("simulation succeeds");
     let pending: Vec<String> = run
         .last
         .graph
         .actions()
         .map(|action| action.key.clone())
         .collect();
-    assert!(run.converged, "left to do: {pending:?}");
+    assert!(run.converged, "remaining actions: {pending:?}");
     run.cib
 }
 
@@ -44,9 +44,9 @@ fn converge(cib: &Element) -> Element {
 fn forecast_change(old: &Element, new: &Element) -> Forecast {
     let old = converge(old);
     let mut changed = old.clone();
-    let configuration = new.child("configuration").expect("there").clone();
+    let configuration = new.child("configuration").expect("element exists").clone();
     *changed.child_or_new("configuration") = configuration;
-    forecast(&old, &[changed], &input()).expect("it can be foreseen")
+    forecast(&old, &[changed], &input()).expect("forecast succeeds")
 }
 
 fn warning_texts(forecast: &Forecast) -> Vec<String> {
@@ -90,9 +90,9 @@ fn changed_non_reloadable_parameter_causes_one_restart() {
     let mut new = old.clone();
     *new.child_or_new("configuration") = at("10.0.0.2")
         .child("configuration")
-        .expect("there")
+        .expect("element exists")
         .clone();
-    let result = forecast(&old, std::slice::from_ref(&new), &input()).expect("it can be foreseen");
+    let result = forecast(&old, std::slice::from_ref(&new), &input()).expect("forecast succeeds");
     assert!(result.settles && result.rails.is_empty(), "{result:?}");
     assert_eq!(result.summary.len(), 1, "{result:?}");
     assert!(result.summary[0].starts_with("Restart vip"), "{result:?}");
@@ -172,7 +172,10 @@ fn warns_about_last_instance_and_deleting_running_resource() {
     let options = format!("{NO_FENCING}{keep}");
     let without = cib(&options, "", "");
     let mut left = converge(&cib(&options, &dummy("web", ""), ""));
-    *left.child_or_new("configuration") = without.child("configuration").expect("there").clone();
+    *left.child_or_new("configuration") = without
+        .child("configuration")
+        .expect("element exists")
+        .clone();
     let result = warning_texts(&forecast_change(
         &left,
         &cib(&options, &dummy("db", ""), ""),
@@ -199,7 +202,7 @@ fn warns_once_when_safety_is_disabled() {
     assert_eq!(
         warning_texts(&forecast_change(&split, &more)),
         [""; 0],
-        "it was so before"
+        "existing risks cause no warning"
     );
 }
 
@@ -246,7 +249,7 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         node.push(own.with_child(pair));
     }
     let now = converge(&start);
-    let result = simulate_failure(&now, &lost("n1", true), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost("n1", true), &input()).expect("drill succeeds");
     let outcome_of = |rsc: &str| {
         let found = result.fates.iter().find(|(id, _)| id == rsc);
         found.map(|(_, outcome_of)| outcome_of.clone()).expect(rsc)
@@ -277,10 +280,10 @@ fn drill_reports_moves_losses_and_remaining_capacity() {
         .collect();
     assert_eq!(downtime, ["db", "pinned"]);
 
-    let other = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
+    let other = simulate_failure(&now, &lost("n2", true), &input()).expect("drill succeeds");
     assert_eq!(other.lost_resources().count(), 0);
 
-    let cut_off = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
+    let cut_off = simulate_failure(&now, &lost("n1", false), &input()).expect("drill succeeds");
     assert!(
         cut_off.lost_resources().any(|rsc| rsc == "web"),
         "no quorum, nothing runs"
@@ -297,20 +300,20 @@ fn drill_fences_failed_node_when_fencing_is_enabled() {
         .next()
         .cloned()
         .expect("it runs");
-    let result = simulate_failure(&now, &lost(&db, true), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost(&db, true), &input()).expect("drill succeeds");
     assert_eq!(result.fenced, [db.as_str()]);
     assert_eq!(result.lost_resources().count(), 0);
-    let result = simulate_failure(&now, &lost(&db, false), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost(&db, false), &input()).expect("drill succeeds");
     assert!(
         result.lost_resources().any(|rsc| rsc == "db"),
-        "nobody may fence, so nobody takes over: {result:?}"
+        "without quorum there is no fencing and no recovery: {result:?}"
     );
     let all = FailureScenario {
         name: "all".into(),
         nodes: vec!["n1".into(), "n2".into()],
         quorate: Some(false),
     };
-    let result = simulate_failure(&now, &all, &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &all, &input()).expect("drill succeeds");
     assert_eq!(result.lost_resources().count(), 2);
 }
 
@@ -321,7 +324,7 @@ fn survivors_stop_without_quorum_and_fence_device() {
     let configuration = now.child_or_new("configuration");
     let options = configuration.child_or_new("crm_config");
     options.retain_children(|_| false);
-    let result = simulate_failure(&now, &lost("n1", false), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost("n1", false), &input()).expect("drill succeeds");
     assert_eq!(result.lost_resources().collect::<Vec<_>>(), ["web"]);
 }
 
@@ -331,7 +334,7 @@ fn drill_includes_clone_with_fewer_instances_than_nodes() {
         "<meta_attributes id='m'><nvpair id='x' name='clone-max' value='1'/></meta_attributes>";
     let clone = format!("<clone id='c'>{}{clone_max}</clone>", dummy("web", ""));
     let now = converge(&cib(NO_FENCING, &clone, ""));
-    let result = simulate_failure(&now, &lost("n2", true), &input()).expect("it can be tried");
+    let result = simulate_failure(&now, &lost("n2", true), &input()).expect("drill succeeds");
     let result: Vec<&str> = result.fates.iter().map(|(rsc, _)| rsc.as_str()).collect();
     assert_eq!(result, ["web"]);
 }

@@ -29,7 +29,7 @@ pub fn as_text(forecast: &Forecast) -> String {
     match (forecast.summary.as_slice(), forecast.actions) {
         ([], 0) => out.push_str("Nothing is started, stopped or moved.\n"),
         ([], n) => out.push_str(&format!(
-            "Nothing is started, stopped or moved ({}, such as monitors that change).\n",
+            "Nothing is started, stopped or moved ({}, such as monitor changes).\n",
             format_action_count(n)
         )),
         (lines, n) => {
