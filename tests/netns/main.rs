@@ -167,11 +167,11 @@ fn inside(name: &str) -> ExitCode {
             return ExitCode::from(77);
         }
     }
-    if let Some((_, scenario)) = scenarios().into_iter().find(|(known, _)| *known == name) {
-        if std::panic::catch_unwind(scenario).is_err() {
-            print_daemon_logs();
-            return ExitCode::FAILURE;
-        }
+    if let Some((_, scenario)) = scenarios().into_iter().find(|(known, _)| *known == name)
+        && std::panic::catch_unwind(scenario).is_err()
+    {
+        print_daemon_logs();
+        return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
 }
