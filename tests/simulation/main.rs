@@ -104,6 +104,7 @@ fn different_seeds_give_different_runs() {
 }
 
 #[test]
+#[ignore = "takes minutes: .ci/explore"]
 fn each_seeded_bug_is_found() {
     let most = number("SYSTOLE_SIM_BUG_SEEDS", 64);
     let (mut table, mut missed, mut count) = (String::new(), Vec::new(), 0);

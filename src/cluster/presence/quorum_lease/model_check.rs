@@ -591,6 +591,7 @@ fn scenario_for(bug: Bug) -> Bound {
 }
 
 #[test]
+#[ignore = "takes minutes: .ci/explore"]
 fn every_seeded_bug_is_found() {
     for bug in Bug::PROMISES {
         seed(Some(bug));

@@ -139,6 +139,7 @@ fn no_interleaving_violates_an_invariant() {
 }
 
 #[test]
+#[ignore = "takes minutes: .ci/explore"]
 fn each_seeded_bug_is_found() {
     let bounds = |bug| match bug {
         Bug::TwoNodeOldTerm | Bug::TwoNodeAnyLog | Bug::TwoNodeActsBeforeDisk => CRASH,
