@@ -75,8 +75,8 @@ impl Acl {
     /// Whether the user may read everything, including past and future content.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
-        let whole = marked.get::<[usize]>(&[]);
-        !self.has_deny_rule() && whole.is_some_and(|marks| marks.read || marks.write)
+        let root_marks = marked.get::<[usize]>(&[]);
+        !self.has_deny_rule() && root_marks.is_some_and(|marks| marks.read || marks.write)
     }
 
     /// Whether the user may write the entire status section.
@@ -102,20 +102,20 @@ impl Acl {
             }
         };
         let marked = self.marks(root);
-        let mut rights: BTreeMap<Vec<usize>, AccessLevel> = BTreeMap::new();
-        rights.insert(Vec::new(), AccessLevel::Denied);
+        let mut levels: BTreeMap<Vec<usize>, AccessLevel> = BTreeMap::new();
+        levels.insert(Vec::new(), AccessLevel::Denied);
         // Parents sort before their children, so the inherited access is already known.
         for (path, marks) in &marked {
-            let around = (0..path.len())
+            let inherited = (0..path.len())
                 .rev()
-                .find_map(|length| rights.get(&path[..length]))
+                .find_map(|length| levels.get(&path[..length]))
                 .copied();
-            let right = own(marks);
-            if around != Some(right) {
-                rights.insert(path.clone(), right);
+            let level = own(marks);
+            if inherited != Some(level) {
+                levels.insert(path.clone(), level);
             }
         }
-        rights
+        levels
     }
 
     /// Checks that all changes in the patch are permitted. // rules/cluster §6.5
@@ -180,15 +180,15 @@ fn collect_permissions(cib: &Cib, user: &str, groups: &[String]) -> Vec<(Permiss
     let Some(acls) = cib.section("acls") else {
         return Vec::new();
     };
-    let named = |e: &Element| e.get("name").or(e.id()).unwrap_or_default().to_string();
-    let holds = |e: &&Element| match e.tag() {
-        "acl_target" => named(e) == user,
-        "acl_group" => groups.contains(&named(e)),
+    let name_of = |e: &Element| e.get("name").or(e.id()).unwrap_or_default().to_string();
+    let applies_to_user = |e: &&Element| match e.tag() {
+        "acl_target" => name_of(e) == user,
+        "acl_group" => groups.contains(&name_of(e)),
         _ => false,
     };
     let references = acls
         .children()
-        .filter(holds)
+        .filter(applies_to_user)
         .flat_map(|e| e.children_named("role"));
     let roles = references.filter_map(|reference| acls.child_by_id("acl_role", reference.id()?));
     roles
@@ -243,7 +243,7 @@ fn is_path_writable(path: &[usize], marked: &MarksByPath) -> bool {
 }
 
 fn may_write(root: &Element, path: &str, marked: &MarksByPath) -> bool {
-    patch::locate(root, path).is_some_and(|place| is_path_writable(&place, marked))
+    patch::locate(root, path).is_some_and(|indexes| is_path_writable(&indexes, marked))
 }
 
 fn may_create(
@@ -257,19 +257,20 @@ fn may_create(
         return is_path_writable(parent, marked);
     };
     let siblings = root.at(parent).map(Element::nodes).unwrap_or_default();
-    let place = siblings
+    let position = siblings
         .iter()
         .position(|n| n.as_element().is_some_and(|e| e.ptr_eq(new) || e == new));
-    let own: Vec<usize> = parent.iter().copied().chain(place).collect();
+    let own: Vec<usize> = parent.iter().copied().chain(position).collect();
     if is_path_writable(&own, marked) {
         return true;
     }
     // Allow scaffolding: an element without content of its own that only wraps permitted elements.
     let in_acls = path.starts_with("/cib/configuration/acls") || new.is("acls");
-    let bare = new.attrs().all(|(name, _)| name == "id");
+    let has_only_id = new.attrs().all(|(name, _)| name == "id");
     let denied = marked.get(&own).is_some_and(|marks| marks.deny);
     let own_path = patch::path_below(path, new);
-    bare && !in_acls
+    has_only_id
+        && !in_acls
         && !denied
         && new
             .nodes()

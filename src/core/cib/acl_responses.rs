@@ -18,22 +18,22 @@ pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
     let Some(acl) = Acl::of(cib, &command.origin) else {
         return Ok(true);
     };
-    let mut dry = command.clone();
-    dry.flags.dry_run = true;
-    let would = apply(cib, &dry);
-    let changes = would.preview.map(|it| !it.patch.changes.is_empty());
-    match (&would.answer, changes) {
+    let mut dry_run = command.clone();
+    dry_run.flags.dry_run = true;
+    let applied = apply(cib, &dry_run);
+    let changes = applied.preview.map(|it| !it.patch.changes.is_empty());
+    match (&applied.answer, changes) {
         (Err(Error::Denied { .. }), _) | (Ok(_), Some(false)) => {}
         // The change is permitted, or fails for a reason unrelated to permissions.
         _ => return Ok(true),
     }
-    let seen = acl.redact(cib.root())?;
-    let after = ops::perform(&seen, command)?.root;
-    let patch = patch::diff(&seen, &after);
+    let redacted = acl.redact(cib.root())?;
+    let after = ops::perform(&redacted, command)?.root;
+    let patch = patch::diff(&redacted, &after);
     if patch.changes.is_empty() {
         return Ok(false);
     }
-    acl.check(&seen, &after, &patch)?;
+    acl.check(&redacted, &after, &patch)?;
     Err(acl.denied_error("change content that the user cannot read".into()))
 }
 
@@ -48,11 +48,11 @@ pub fn preview(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     let acl = Acl::of(cib, &command.origin);
     let mut next = cib.clone();
     if is_change(cib, command)? {
-        let mut dry = command.clone();
-        dry.flags.dry_run = true;
-        let would = apply(cib, &dry);
-        would.answer?;
-        next = would.preview.map_or(next, |preview| preview.cib);
+        let mut dry_run = command.clone();
+        dry_run.flags.dry_run = true;
+        let applied = apply(cib, &dry_run);
+        applied.answer?;
+        next = applied.preview.map_or(next, |preview| preview.cib);
     }
     match acl {
         Some(acl) => acl.redact(next.root()).map(Some),

@@ -49,8 +49,8 @@ pub fn apply(cib: &Cib, command: &Command) -> Applied {
 }
 
 /// Applies a command with the validation strictness that all cluster members enforce.
-pub fn apply_by(cib: &Cib, command: &Command, measure: SchemaStrictness) -> Applied {
-    apply_with_validation(cib, command, ValidationMode::Ours(measure))
+pub fn apply_by(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Applied {
+    apply_with_validation(cib, command, ValidationMode::Ours(strictness))
 }
 
 /// Applies a command to a CIB file, which may come from Pacemaker. Existing content that only our
@@ -68,7 +68,7 @@ enum ValidationMode {
     Inherited,
 }
 
-fn apply_with_validation(cib: &Cib, command: &Command, rules: ValidationMode) -> Applied {
+fn apply_with_validation(cib: &Cib, command: &Command, mode: ValidationMode) -> Applied {
     let unchanged = |answer| Applied {
         cib: cib.clone(),
         answer,
@@ -78,7 +78,7 @@ fn apply_with_validation(cib: &Cib, command: &Command, rules: ValidationMode) ->
     if !command.op.writes() {
         return unchanged(query(cib, command));
     }
-    let (next, answer, patch) = match compute_change(cib, command, rules) {
+    let (next, answer, patch) = match compute_change(cib, command, mode) {
         Ok(changed) => changed,
         Err(error) => return unchanged(Err(error)),
     };
@@ -114,7 +114,7 @@ type ChangeOutput = (Cib, Option<Element>, Patch);
 fn compute_change(
     cib: &Cib,
     command: &Command,
-    rules: ValidationMode,
+    mode: ValidationMode,
 ) -> Result<ChangeOutput, Error> {
     let old = cib.root();
     let outcome = ops::perform(old, command)?;
@@ -123,8 +123,8 @@ fn compute_change(
     let same = resources(old)
         .zip(resources(&new))
         .is_some_and(|(a, b)| a.ptr_eq(&b));
-    if !same && let Some(mended) = upgrade::todays_words(&new) {
-        new = mended;
+    if !same && let Some(converted) = upgrade::todays_words(&new) {
+        new = converted;
     }
     let mut patch = patch::diff(old, &new);
     if patch.changes.is_empty() {
@@ -143,22 +143,22 @@ fn compute_change(
     patch.set_root_change(old, &new);
     let next = Cib::new(new);
     if !command.is_status_only() {
-        check_schema(cib, &next, rules)?;
+        check_schema(cib, &next, mode)?;
     }
     Ok((next, outcome.answer, patch))
 }
 
 fn check_feature_set(new: &Element) -> Result<(), Error> {
     match new.get("crm_feature_set") {
-        Some(theirs) if text::compare_versions(theirs, FEATURE_SET).is_gt() => {
-            Err(Error::FeatureSet(theirs.into()))
+        Some(feature_set) if text::compare_versions(feature_set, FEATURE_SET).is_gt() => {
+            Err(Error::FeatureSet(feature_set.into()))
         }
         _ => Ok(()),
     }
 }
 
 /// Validates the schema only if the configuration or `validate-with` changed.
-fn check_schema(old: &Cib, new: &Cib, rules: ValidationMode) -> Result<(), Error> {
+fn check_schema(old: &Cib, new: &Cib, mode: ValidationMode) -> Result<(), Error> {
     let same = match (old.configuration(), new.configuration()) {
         (Some(old), Some(new)) => old.ptr_eq(new),
         _ => false,
@@ -167,28 +167,28 @@ fn check_schema(old: &Cib, new: &Cib, rules: ValidationMode) -> Result<(), Error
     if same && root_same {
         return Ok(());
     }
-    let measure = match rules {
-        ValidationMode::Ours(measure) => measure,
+    let strictness = match mode {
+        ValidationMode::Ours(strictness) => strictness,
         ValidationMode::Inherited => SchemaStrictness::Lenient,
     };
-    let mut found = schema::check_replicated(new, measure);
-    if !found.is_empty() && rules == ValidationMode::Inherited {
-        let before = schema::check_replicated(old, measure);
+    let mut violations = schema::check_replicated(new, strictness);
+    if !violations.is_empty() && mode == ValidationMode::Inherited {
+        let before = schema::check_replicated(old, strictness);
         let common = schema::check_replicated(new, SchemaStrictness::Common);
-        found.retain(|it| common.contains(it) || !before.contains(it));
+        violations.retain(|it| common.contains(it) || !before.contains(it));
     }
-    if found.is_empty() {
+    if violations.is_empty() {
         Ok(())
     } else {
-        Err(Error::Schema(found))
+        Err(Error::Schema(violations))
     }
 }
 
 /// Rejects a decrease of either epoch. `num_updates` may decrease.
 fn check_version(old: &Element, new: &Element, counters: &CounterUpdate) -> Result<(), Error> {
     let (current, found) = (Version::of(old), Version::of(new));
-    let falls = (found.admin_epoch, found.epoch) < (current.admin_epoch, current.epoch);
-    if falls && !matches!(counters, CounterUpdate::AsReceived) {
+    let decreases = (found.admin_epoch, found.epoch) < (current.admin_epoch, current.epoch);
+    if decreases && !matches!(counters, CounterUpdate::AsReceived) {
         return Err(Error::OldData { found, current });
     }
     Ok(())

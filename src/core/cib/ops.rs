@@ -93,7 +93,7 @@ pub(super) fn perform(root: &Element, command: &Command) -> Result<Outcome, Erro
 }
 
 pub(super) fn query(root: &Element, target: &Target, flags: &Flags) -> Result<Element, Error> {
-    let bare = |element: &Element| {
+    let copy = |element: &Element| {
         if flags.no_children {
             element.without_children()
         } else {
@@ -106,7 +106,7 @@ pub(super) fn query(root: &Element, target: &Target, flags: &Flags) -> Result<El
             None => Some(root),
         };
         return found
-            .map(bare)
+            .map(copy)
             .ok_or_else(|| Error::NoSuch(describe_target(target)));
     };
     let found = select(root, xpath)?;
@@ -118,13 +118,13 @@ pub(super) fn query(root: &Element, target: &Target, flags: &Flags) -> Result<El
                 attribute: None,
                 ..
             },
-        ] => Ok(bare(element)),
+        ] => Ok(copy(element)),
         many => {
             let mut answer = Element::new("xpath-query");
             for found in many {
                 match found.attribute {
                     Some((name, value)) => answer.set(name, value),
-                    None => answer.push(bare(found.element)),
+                    None => answer.push(copy(found.element)),
                 }
             }
             Ok(answer)
@@ -195,7 +195,7 @@ fn modify(
     if let Target::XPath(xpath) = target {
         let paths: Vec<_> = select(root, xpath)?
             .into_iter()
-            .map(|found| found.path)
+            .map(|candidate| candidate.path)
             .collect();
         let mut merged = false;
         for path in paths {
@@ -220,13 +220,13 @@ fn modify(
     // Fast path: the match is usually a direct child of the section. Look there first for tags that
     // cannot also occur deeper.
     let direct = |section: &Element| {
-        let found = matches!(input.tag(), "node_state" | "tickets" | "node");
-        let is_it = |n: &Node| {
+        let candidate = matches!(input.tag(), "node_state" | "tickets" | "node");
+        let is_match = |n: &Node| {
             n.as_element()
                 .is_some_and(|e| has_same_tag_and_id(e, input))
         };
-        found
-            .then(|| section.nodes().iter().position(is_it).map(|at| vec![at]))
+        candidate
+            .then(|| section.nodes().iter().position(is_match).map(|at| vec![at]))
             .flatten()
     };
     match direct(section).or_else(|| find_path(section, |e| has_same_tag_and_id(e, input))) {
@@ -257,16 +257,16 @@ pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
         };
         target.set(name, expanded.as_deref().unwrap_or(value));
     }
-    let mut places = ChildIndex::build(target, input);
+    let mut child_index = ChildIndex::build(target, input);
     for node in input.nodes() {
         match node {
-            Node::Element(child) => match places.find_counterpart(target, child) {
+            Node::Element(child) => match child_index.find_counterpart(target, child) {
                 Some(at) => merge_at(target, &[at], child, flags),
                 None => {
                     let mut new = Element::new(child.tag());
                     merge(&mut new, child, flags);
                     target.push(new);
-                    places.record_append(target, child);
+                    child_index.record_append(target, child);
                 }
             },
             Node::Comment(_) if !target.nodes().contains(node) => {
@@ -288,20 +288,22 @@ impl ChildIndex {
     fn build(target: &Element, input: &Element) -> Self {
         let many = input.nodes().len() >= Self::MIN_INDEXED_CHILDREN;
         Self(many.then(|| {
-            let mut places = BTreeMap::new();
+            let mut child_index = BTreeMap::new();
             for (at, node) in target.nodes().iter().enumerate() {
                 if let Some((child, id)) = node.as_element().and_then(|e| Some((e, e.id()?))) {
-                    places.entry((child.tag().into(), id.into())).or_insert(at);
+                    child_index
+                        .entry((child.tag().into(), id.into()))
+                        .or_insert(at);
                 }
             }
-            places
+            child_index
         }))
     }
 
     /// Returns the position of the target's child that `child` merges into.
     fn find_counterpart(&self, target: &Element, child: &Element) -> Option<usize> {
-        if let (Some(places), Some(id)) = (&self.0, child.id()) {
-            return places.get(&(child.tag().into(), id.into())).copied();
+        if let (Some(child_index), Some(id)) = (&self.0, child.id()) {
+            return child_index.get(&(child.tag().into(), id.into())).copied();
         }
         let is_counterpart = |e: &Element| {
             e.is(child.tag())
@@ -311,15 +313,15 @@ impl ChildIndex {
                     (None, None) => true,
                 }
         };
-        let is_it = |node: &Node| node.as_element().is_some_and(is_counterpart);
-        target.nodes().iter().position(is_it)
+        let is_match = |node: &Node| node.as_element().is_some_and(is_counterpart);
+        target.nodes().iter().position(is_match)
     }
 
     /// Records that `child` was appended to the target.
     fn record_append(&mut self, target: &Element, child: &Element) {
-        if let (Some(places), Some(id)) = (&mut self.0, child.id()) {
+        if let (Some(child_index), Some(id)) = (&mut self.0, child.id()) {
             let at = target.nodes().len() - 1;
-            places.insert((child.tag().into(), id.into()), at);
+            child_index.insert((child.tag().into(), id.into()), at);
         }
     }
 }
@@ -345,10 +347,10 @@ fn replace(
         if found.is_empty() {
             return Err(Error::NoSuch(describe_target(target)));
         }
-        let wanted = if flags.multiple { found.len() } else { 1 };
+        let limit = if flags.multiple { found.len() } else { 1 };
         let paths: Vec<_> = found
             .into_iter()
-            .take(wanted)
+            .take(limit)
             .map(|found| found.path)
             .collect();
         // Iterate in reverse so that the remaining paths stay valid.
@@ -368,18 +370,21 @@ fn replace(
     if input.is("cib") {
         return replace_whole(root, input, flags);
     }
-    let fits = |e: &Element| e.is(input.tag()) && (input.id().is_none() || e.id() == input.id());
+    let is_match =
+        |e: &Element| e.is(input.tag()) && (input.id().is_none() || e.id() == input.id());
     let missing = || Error::NoSuch(describe_element(input));
-    let place = match section {
+    let full_path = match section {
         Some(path) if path.last() != Some(&input.tag()) => {
             let top = section_index(root, path).ok_or_else(missing)?;
             let section = root.at(&top).expect("the section was found there");
-            let below = find_descendant_path(section, fits).ok_or_else(missing)?;
+            let below = find_descendant_path(section, is_match).ok_or_else(missing)?;
             top.into_iter().chain(below).collect::<Vec<_>>()
         }
-        _ => find_path(root, fits).ok_or_else(missing)?,
+        _ => find_path(root, is_match).ok_or_else(missing)?,
     };
-    *root.at_mut(&place).expect("the element was found there") = input.clone();
+    *root
+        .at_mut(&full_path)
+        .expect("the element was found there") = input.clone();
     Ok(CounterUpdate::Managed)
 }
 
@@ -433,16 +438,16 @@ fn delete(root: &mut Element, target: &Target, input: &Element) {
     }
 }
 
-/// Removes the first descendant that has all attributes of `like`.
-fn delete_first_matching(top: &mut Element, like: &Element) {
-    let fits = |e: &Element| {
+/// Removes the first descendant that has all attributes of `pattern`.
+fn delete_first_matching(top: &mut Element, pattern: &Element) {
+    let is_match = |e: &Element| {
         let has = |(name, value): (&str, &str)| {
             e.get(name)
                 .is_some_and(|found| found.eq_ignore_ascii_case(value))
         };
-        e.is(like.tag()) && like.attrs().all(has)
+        e.is(pattern.tag()) && pattern.attrs().all(has)
     };
-    if let Some(path) = find_descendant_path(top, fits) {
+    if let Some(path) = find_descendant_path(top, is_match) {
         remove_at(top, &path);
     }
 }
@@ -458,10 +463,10 @@ fn delete_matches(root: &mut Element, xpath: &str, multiple: bool) -> Result<(),
             "the CIB itself cannot be deleted; erase it".into(),
         ));
     }
-    let wanted = if multiple { found.len() } else { 1 };
+    let limit = if multiple { found.len() } else { 1 };
     let paths: Vec<_> = found
         .into_iter()
-        .take(wanted)
+        .take(limit)
         .map(|found| found.path)
         .collect();
     for path in paths.iter().rev() {
@@ -533,11 +538,11 @@ fn upgrade_all(root: &mut Element) -> Result<(), Error> {
 }
 
 fn select<'a>(root: &'a Element, xpath: &str) -> Result<Vec<Match<'a>>, Error> {
-    let refused = |error: crate::xml::XPathError| Error::Invalid(error.to_string());
+    let to_error = |error: crate::xml::XPathError| Error::Invalid(error.to_string());
     XPath::parse(xpath)
-        .map_err(refused)?
+        .map_err(to_error)?
         .select(root)
-        .map_err(refused)
+        .map_err(to_error)
 }
 
 /// Returns the tags from the root to the section, or `None` for the whole document.
@@ -580,20 +585,20 @@ fn has_same_tag_and_id(a: &Element, b: &Element) -> bool {
 }
 
 /// Returns the path of the first matching element in document order, including `top` itself.
-fn find_path(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
-    if passes(top) {
+fn find_path(top: &Element, predicate: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
+    if predicate(top) {
         Some(Vec::new())
     } else {
-        find_descendant_path(top, passes)
+        find_descendant_path(top, predicate)
     }
 }
 
-fn find_descendant_path(top: &Element, passes: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
-    fn walk(at: &Element, passes: &dyn Fn(&Element) -> bool, path: &mut Vec<usize>) -> bool {
+fn find_descendant_path(top: &Element, predicate: impl Fn(&Element) -> bool) -> Option<Vec<usize>> {
+    fn walk(at: &Element, predicate: &dyn Fn(&Element) -> bool, path: &mut Vec<usize>) -> bool {
         for (index, node) in at.nodes().iter().enumerate() {
             if let Some(child) = node.as_element() {
                 path.push(index);
-                if passes(child) || walk(child, passes, path) {
+                if predicate(child) || walk(child, predicate, path) {
                     return true;
                 }
                 path.pop();
@@ -602,7 +607,7 @@ fn find_descendant_path(top: &Element, passes: impl Fn(&Element) -> bool) -> Opt
         false
     }
     let mut path = Vec::new();
-    walk(top, &passes, &mut path).then_some(path)
+    walk(top, &predicate, &mut path).then_some(path)
 }
 
 fn describe_element(element: &Element) -> String {

@@ -86,21 +86,21 @@ pub fn check(cib: &Cib) -> Vec<Violation> {
 
 /// Returns values that are allowed but unparsable. They are treated as unset.
 pub fn unreadable(cib: &Cib) -> Vec<Violation> {
-    let wrong = check(cib);
+    let expected_type = check(cib);
     let mut found = check_all(cib, true, SchemaStrictness::Exact);
-    found.retain(|violation| !wrong.contains(violation));
+    found.retain(|violation| !expected_type.contains(violation));
     found
 }
 
 /// Returns all violations without line numbers, which differ between a node that read a file and
 /// one that read the log.
-pub fn check_replicated(cib: &Cib, measure: SchemaStrictness) -> Vec<Violation> {
-    let mut found = check_all(cib, false, measure);
+pub fn check_replicated(cib: &Cib, strictness: SchemaStrictness) -> Vec<Violation> {
+    let mut found = check_all(cib, false, strictness);
     found.iter_mut().for_each(|violation| violation.line = 0);
     found
 }
 
-fn check_all(cib: &Cib, lines: bool, measure: SchemaStrictness) -> Vec<Violation> {
+fn check_all(cib: &Cib, with_lines: bool, strictness: SchemaStrictness) -> Vec<Violation> {
     let root = cib.root();
     if !root.is("cib") {
         return vec![Violation::at(root, "the root element must be <cib>")];
@@ -122,24 +122,24 @@ fn check_all(cib: &Cib, lines: bool, measure: SchemaStrictness) -> Vec<Violation
     let mut checker = Checker {
         rules: table::rules(),
         version,
-        measure,
-        lines,
+        strictness,
+        with_lines,
         ids: IndexMap::default(),
         plain_ids: IndexSet::default(),
         references: Vec::new(),
-        found: Vec::new(),
+        violations: Vec::new(),
     };
     checker.check_element(root, None);
     checker.check_references();
-    checker.found
+    checker.violations
 }
 
 struct Checker<'a> {
     rules: &'static table::Table,
     version: (u32, u32),
-    measure: SchemaStrictness,
+    strictness: SchemaStrictness,
     /// Whether messages include line numbers.
-    lines: bool,
+    with_lines: bool,
     /// Elements by id. Never iterated, so the output does not depend on its order. Any user with
     /// write access chooses ids, so the hasher is randomized.
     ids: IndexMap<&'a str, &'a Element, RandomState>,
@@ -148,7 +148,7 @@ struct Checker<'a> {
     plain_ids: IndexSet<&'a str, RandomState>,
     /// References to check: element, attribute and the expected kind of target.
     references: Vec<(&'a Element, &'static str, ReferenceTarget)>,
-    found: Vec<Violation>,
+    violations: Vec<Violation>,
 }
 
 /// What a reference may point to.
@@ -164,16 +164,16 @@ enum ReferenceTarget {
 impl<'a> Checker<'a> {
     fn report(&mut self, element: &Element, problem: impl Into<String>) {
         // Enough to repair a document, while bounding the response for one that is all errors.
-        const MOST: usize = 200;
-        if self.found.len() < MOST {
-            self.found.push(Violation::at(element, problem));
+        const MAX_VIOLATIONS: usize = 200;
+        if self.violations.len() < MAX_VIOLATIONS {
+            self.violations.push(Violation::at(element, problem));
         }
     }
 
     fn check_element(&mut self, element: &'a Element, parent: Option<&str>) {
         let Some(rules) = self.rules.get(element.tag()) else {
-            let place = parent.map(|p| format!(" in <{p}>")).unwrap_or_default();
-            self.report(element, format!("unknown element{place}; remove it"));
+            let location = parent.map(|p| format!(" in <{p}>")).unwrap_or_default();
+            self.report(element, format!("unknown element{location}; remove it"));
             return;
         };
         self.check_attributes(element, rules);
@@ -260,10 +260,10 @@ impl<'a> Checker<'a> {
     }
 
     fn check_value(&mut self, element: &'a Element, rule: &'static AttributeRule, value: &'a str) {
-        if rule.any_text && self.measure != SchemaStrictness::Exact {
+        if rule.any_text && self.strictness != SchemaStrictness::Exact {
             return;
         }
-        let wrong = match &rule.kind {
+        let expected_type = match &rule.kind {
             AttributeType::Text => {
                 if rule.name == "id" {
                     self.plain_ids.insert(value);
@@ -291,8 +291,8 @@ impl<'a> Checker<'a> {
             AttributeType::Role if Role::parse(value).is_none_or(|role| role == Role::Unknown) => {
                 Some("one of Stopped, Started, Promoted, Unpromoted".to_string())
             }
-            AttributeType::Choice(words) if !words.contains(&value) => {
-                Some(format!("one of {}", words.join(", ")))
+            AttributeType::Choice(keywords) if !keywords.contains(&value) => {
+                Some(format!("one of {}", keywords.join(", ")))
             }
             AttributeType::Boolean
             | AttributeType::Number
@@ -301,7 +301,7 @@ impl<'a> Checker<'a> {
             | AttributeType::Role => None,
             AttributeType::Choice(_) => None,
         };
-        if let Some(wanted) = wrong {
+        if let Some(wanted) = expected_type {
             self.report(
                 element,
                 format!("{} is `{value}`, it must be {wanted}", rule.name),
@@ -311,7 +311,7 @@ impl<'a> Checker<'a> {
 
     /// Pacemaker's schema accepts whitespace around a number.
     fn trim_number<'b>(&self, value: &'b str) -> &'b str {
-        match self.measure {
+        match self.strictness {
             SchemaStrictness::Common => value.trim(),
             SchemaStrictness::Exact | SchemaStrictness::Lenient => value,
         }
@@ -326,15 +326,15 @@ impl<'a> Checker<'a> {
             self.report(element, problem);
         }
         let first = match self.ids.entry(id) {
-            Entry::Vacant(place) => {
-                place.insert(element);
+            Entry::Vacant(location) => {
+                location.insert(element);
                 None
             }
             Entry::Occupied(first) => Some(*first.get()),
         };
         if let Some(first) = first {
             let line = match first.line() {
-                line if line == 0 || !self.lines => String::new(),
+                line if line == 0 || !self.with_lines => String::new(),
                 line => format!(" in line {line}"),
             };
             let problem = format!(
@@ -349,13 +349,13 @@ impl<'a> Checker<'a> {
         for (element, name, referent) in std::mem::take(&mut self.references) {
             let id = element.get(name).unwrap_or_default();
             let target = self.ids.get(id).map(|found| found.tag());
-            let fits = |tags: &[&str]| target.is_some_and(|tag| tags.contains(&tag));
+            let is_one_of = |tags: &[&str]| target.is_some_and(|tag| tags.contains(&tag));
             let wanted = match referent {
-                ReferenceTarget::Resource if fits(&table::RESOURCE_TAGS) => continue,
+                ReferenceTarget::Resource if is_one_of(&table::RESOURCE_TAGS) => continue,
                 ReferenceTarget::Resource => "resource",
-                ReferenceTarget::Template if fits(&["template"]) => continue,
+                ReferenceTarget::Template if is_one_of(&["template"]) => continue,
                 ReferenceTarget::Template => "template",
-                ReferenceTarget::Role if fits(&["acl_role"]) => continue,
+                ReferenceTarget::Role if is_one_of(&["acl_role"]) => continue,
                 ReferenceTarget::Role => "acl_role",
                 ReferenceTarget::Anything if target.is_some() || self.plain_ids.contains(id) => {
                     continue;
@@ -375,7 +375,7 @@ impl<'a> Checker<'a> {
     fn check_combination(&mut self, element: &'a Element) {
         let has = |name: &str| element.has(name);
         let sets = element.child("resource_set").is_some();
-        let strictly = self.measure != SchemaStrictness::Common;
+        let strictly = self.strictness != SchemaStrictness::Common;
         let same = |a: &str, b: &str| strictly && has(a) && element.get(a) == element.get(b);
         let problem = match element.tag() {
             "nvpair" if !has("id-ref") && !(has("id") && has("name")) => {

@@ -55,24 +55,24 @@ pub fn schema_of(root: &Element) -> Option<&str> {
 /// an older schema is upgraded. An invalid one is not upgraded, so that errors point to the
 /// original lines.
 pub fn to_check(root: &Element) -> Element {
-    let mut whole = root.clone();
+    let mut complete = root.clone();
     for section in ["configuration", "status"] {
-        whole.child_or_new(section);
+        complete.child_or_new(section);
     }
     if let Some(name) = schema_of(root).filter(|name| root.get("validate-with") != Some(name)) {
-        whole.set("validate-with", name);
+        complete.set("validate-with", name);
     }
-    match schema::check(&Cib::new(whole.clone())).is_empty() {
-        true => understood(&whole),
-        false => todays_words(&whole).unwrap_or(whole),
+    match schema::check(&Cib::new(complete.clone())).is_empty() {
+        true => understood(&complete),
+        false => todays_words(&complete).unwrap_or(complete),
     }
 }
 
 /// Upgrades a document whose configuration predates its declared schema because the original schema
 /// was not recorded. Assumes the newest schema under which it is valid.
 pub fn recalled(root: &Element) -> Element {
-    let allowed = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
-    if allowed(root) {
+    let is_valid = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
+    if is_valid(root) {
         return root.clone();
     }
     let names: Vec<String> = schema::names().collect();
@@ -81,7 +81,7 @@ pub fn recalled(root: &Element) -> Element {
         older.set("validate-with", name);
         older
     });
-    let found = older.into_iter().find(allowed);
+    let found = older.into_iter().find(is_valid);
     let new = found.and_then(|older| latest(&older).ok());
     new.unwrap_or_else(|| root.clone())
 }
@@ -185,12 +185,12 @@ fn find_nvpair<'a>(set: &'a Element, name: &str) -> Option<&'a Element> {
 fn add_nvpair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
     let owner = parent.id().unwrap_or(parent.tag()).to_string();
     let plain = |e: &Element| e.is(set_tag) && e.child("rule").is_none() && !e.has("id-ref");
-    let there = parent
+    let existing = parent
         .nodes()
         .iter()
         .position(|n| n.as_element().is_some_and(plain));
     let set_id = format!("{owner}-{set_tag}");
-    let index = there.unwrap_or_else(|| {
+    let index = existing.unwrap_or_else(|| {
         parent.push(Element::new(set_tag).with("id", &set_id));
         parent.nodes().len() - 1
     });

@@ -117,35 +117,40 @@ fn check_all_rules(
     configuration: Option<&Element>,
     cib: Option<&Element>,
 ) -> Vec<Violation> {
-    let mut found = Vec::new();
-    let index = match ActionIndex::build(graph, &mut found) {
+    let mut violations = Vec::new();
+    let index = match ActionIndex::build(graph, &mut violations) {
         Some(index) => index,
-        None => return found,
+        None => return violations,
     };
-    let mut wanted = Vec::new();
-    require_fencing_order(&index, &mut wanted);
-    require_resource_order(&index, &mut wanted);
-    promoted::check_promotions(&index, &mut wanted, &mut found);
+    let mut required = Vec::new();
+    require_fencing_order(&index, &mut required);
+    require_resource_order(&index, &mut required);
+    promoted::check_promotions(&index, &mut required, &mut violations);
     let active = cib.map(|cib| active::find_active_resources(cib, &index));
-    active::require_stop_before_start(&index, &active.unwrap_or_default(), &mut wanted, &mut found);
+    active::require_stop_before_start(
+        &index,
+        &active.unwrap_or_default(),
+        &mut required,
+        &mut violations,
+    );
     for members in configuration.map(ordered_groups).unwrap_or_default() {
-        require_group_order(&index, &members, &mut wanted);
+        require_group_order(&index, &members, &mut required);
     }
-    for step in index
-        .steps
+    for action in index
+        .actions
         .iter()
-        .filter(|step| step.kind == ActionKind::Resource)
+        .filter(|action| action.kind == ActionKind::Resource)
     {
-        if step.node.is_none() {
-            found.push(Violation {
+        if action.node.is_none() {
+            violations.push(Violation {
                 rule: Rule::NoNode,
                 first: String::new(),
-                then: describe_action(step),
+                then: describe_action(action),
             });
         }
     }
-    index.report_missing_orderings(wanted, &mut found);
-    found
+    index.report_missing_orderings(required, &mut violations);
+    violations
 }
 
 /// A required ordering, `first` before `then`, as indexes into `ActionIndex::steps`.
@@ -158,24 +163,24 @@ struct RequiredOrdering {
 
 /// The graph's actions in topological order.
 struct ActionIndex<'g> {
-    steps: Vec<&'g Action>,
+    actions: Vec<&'g Action>,
     inputs: Vec<Vec<usize>>,
     /// Marks actions that can never begin because they depend on an input that this graph does not
     /// execute.
-    never: Vec<bool>,
+    unreachable: Vec<bool>,
     /// The actions of each resource, keyed by its internal id.
     by_rsc: BTreeMap<&'g str, Vec<usize>>,
 }
 
 impl<'g> ActionIndex<'g> {
     /// Builds the index. Returns `None` if the graph is too malformed to be sorted.
-    fn build(graph: &'g Graph, found: &mut Vec<Violation>) -> Option<Self> {
-        let mut place: BTreeMap<ActionId, usize> = BTreeMap::new();
+    fn build(graph: &'g Graph, violations: &mut Vec<Violation>) -> Option<Self> {
+        let mut index_by_id: BTreeMap<ActionId, usize> = BTreeMap::new();
         let actions: Vec<&Action> = graph.actions().collect();
         for (at, action) in actions.iter().enumerate() {
-            if let Some(other) = place.insert(action.id, at) {
+            if let Some(other) = index_by_id.insert(action.id, at) {
                 let (first, then) = (describe_action(actions[other]), describe_action(action));
-                found.push(Violation {
+                violations.push(Violation {
                     rule: Rule::NumberTwice,
                     first,
                     then,
@@ -185,15 +190,15 @@ impl<'g> ActionIndex<'g> {
         }
         let mut dangling = vec![false; actions.len()];
         let mut waits_for = vec![Vec::new(); actions.len()];
-        let mut followers = vec![Vec::new(); actions.len()];
+        let mut dependents = vec![Vec::new(); actions.len()];
         for (at, synapse) in graph.synapses.iter().enumerate() {
             for input in &synapse.inputs {
-                let Some(&from) = place.get(input) else {
+                let Some(&from) = index_by_id.get(input) else {
                     let first = graph
                         .action(*input)
                         .map_or_else(|| input.to_string(), describe_action);
                     let then = describe_action(&synapse.action);
-                    found.push(Violation {
+                    violations.push(Violation {
                         rule: Rule::WaitsForNothing,
                         first,
                         then,
@@ -202,7 +207,7 @@ impl<'g> ActionIndex<'g> {
                     continue;
                 };
                 waits_for[at].push(from);
-                followers[from].push(at);
+                dependents[from].push(at);
             }
         }
         let mut missing: Vec<usize> = waits_for.iter().map(Vec::len).collect();
@@ -210,7 +215,7 @@ impl<'g> ActionIndex<'g> {
         let mut next = 0;
         while let Some(&at) = order.get(next) {
             next += 1;
-            for &follower in &followers[at] {
+            for &follower in &dependents[at] {
                 missing[follower] -= 1;
                 if missing[follower] == 0 {
                     order.push(follower);
@@ -224,7 +229,7 @@ impl<'g> ActionIndex<'g> {
                 .filter(|(_, missing)| **missing > 0)
             {
                 let then = describe_action(actions[at]);
-                found.push(Violation {
+                violations.push(Violation {
                     rule: Rule::Cycle,
                     first: String::new(),
                     then,
@@ -252,9 +257,9 @@ impl<'g> ActionIndex<'g> {
             }
         }
         Some(ActionIndex {
-            steps,
+            actions: steps,
             inputs,
-            never,
+            unreachable: never,
             by_rsc,
         })
     }
@@ -262,40 +267,41 @@ impl<'g> ActionIndex<'g> {
     /// Returns the actions that perform `verb` on the resource.
     fn find(&self, rsc: &str, verb: Verb) -> Vec<usize> {
         let all = self.by_rsc.get(rsc).into_iter().flatten().copied();
-        all.filter(|at| self.steps[*at].task == verb).collect()
+        all.filter(|at| self.actions[*at].task == verb).collect()
     }
 
     /// Reports the required orderings that the graph lacks.
     fn report_missing_orderings(
         &self,
-        mut wanted: Vec<RequiredOrdering>,
-        found: &mut Vec<Violation>,
+        mut required: Vec<RequiredOrdering>,
+        violations: &mut Vec<Violation>,
     ) {
-        wanted.sort();
-        wanted.dedup();
-        let mut firsts: Vec<usize> = wanted.iter().map(|one| one.first).collect();
+        required.sort();
+        required.dedup();
+        let mut firsts: Vec<usize> = required.iter().map(|ordering| ordering.first).collect();
         firsts.dedup();
-        let mut rest = &wanted[..];
+        let mut rest = &required[..];
         for batch in firsts.chunks(64) {
-            let mut after = vec![0u64; self.steps.len()];
-            for at in 0..self.steps.len() {
+            let mut after = vec![0u64; self.actions.len()];
+            for at in 0..self.actions.len() {
                 after[at] = self.inputs[at].iter().fold(0, |bits, from| {
                     let own = batch.binary_search(from).map_or(0, |bit| 1 << bit);
                     bits | after[*from] | own
                 });
             }
-            let end = rest.partition_point(|one| batch.last().is_some_and(|b| one.first <= *b));
+            let end =
+                rest.partition_point(|ordering| batch.last().is_some_and(|b| ordering.first <= *b));
             let (now, later) = rest.split_at(end);
             rest = later;
-            for one in now {
+            for ordering in now {
                 let bit = batch
-                    .binary_search(&one.first)
+                    .binary_search(&ordering.first)
                     .expect("the batch contains the first action of each ordering");
-                if after[one.then] & (1 << bit) == 0 {
-                    found.push(Violation {
-                        rule: one.rule,
-                        first: describe_action(self.steps[one.first]),
-                        then: describe_action(self.steps[one.then]),
+                if after[ordering.then] & (1 << bit) == 0 {
+                    violations.push(Violation {
+                        rule: ordering.rule,
+                        first: describe_action(self.actions[ordering.first]),
+                        then: describe_action(self.actions[ordering.then]),
                     });
                 }
             }
@@ -336,9 +342,9 @@ fn is_real(action: &Action) -> bool {
 
 /// Requires that nothing happens on a node between the decision to fence it and the completion of
 /// fencing.
-fn require_fencing_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrdering>) {
-    let kills: Vec<(usize, &str)> = index
-        .steps
+fn require_fencing_order(index: &ActionIndex<'_>, required: &mut Vec<RequiredOrdering>) {
+    let fencings: Vec<(usize, &str)> = index
+        .actions
         .iter()
         .enumerate()
         .filter(|(_, action)| action.kills_node())
@@ -346,16 +352,16 @@ fn require_fencing_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrder
         .collect();
     // A guest node is fenced once its container has stopped. Its fencing pseudo-action only
     // represents that stop, and not every action waits for it.
-    let ends = |kill: usize| match index.steps[kill].kind {
-        ActionKind::Pseudo => index.inputs[kill].clone(),
-        _ => vec![kill],
+    let completions = |fencing: usize| match index.actions[fencing].kind {
+        ActionKind::Pseudo => index.inputs[fencing].clone(),
+        _ => vec![fencing],
     };
-    let kills = kills.into_iter().flat_map(|(kill, node)| {
-        let firsts = ends(kill).into_iter();
+    let fencings = fencings.into_iter().flat_map(|(fencing, node)| {
+        let firsts = completions(fencing).into_iter();
         firsts.map(move |first| (first, node))
     });
-    for (first, node) in kills {
-        for (then, action) in index.steps.iter().enumerate() {
+    for (first, node) in fencings {
+        for (then, action) in index.actions.iter().enumerate() {
             if action_node(action) != Some(node) || action.is_fencing() {
                 continue;
             }
@@ -367,13 +373,13 @@ fn require_fencing_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrder
             let starts = is_real(action) && brings_up;
             let stopped = action.kind == ActionKind::Pseudo && takes_down;
             if starts {
-                wanted.push(RequiredOrdering {
+                required.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::StartBeforeFencing,
                 });
             } else if stopped {
-                wanted.push(RequiredOrdering {
+                required.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::StoppedBeforeFencing,
@@ -384,17 +390,17 @@ fn require_fencing_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrder
 }
 
 /// Collects the orderings required between the actions of a single resource.
-fn require_resource_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrdering>) {
-    let same_place =
-        |a: usize, b: usize| action_node(index.steps[a]) == action_node(index.steps[b]);
-    for (then, action) in index.steps.iter().enumerate() {
+fn require_resource_order(index: &ActionIndex<'_>, required: &mut Vec<RequiredOrdering>) {
+    let same_node =
+        |a: usize, b: usize| action_node(index.actions[a]) == action_node(index.actions[b]);
+    for (then, action) in index.actions.iter().enumerate() {
         let Some(rsc) = action_resource_id(action) else {
             continue;
         };
         match action.task {
             Task::Resource(Verb::Start) if is_real(action) => {
                 for first in index.find(rsc, Verb::Stop) {
-                    wanted.push(RequiredOrdering {
+                    required.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::StartBeforeStop,
@@ -405,9 +411,9 @@ fn require_resource_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrde
                 for first in index
                     .find(rsc, Verb::Start)
                     .into_iter()
-                    .filter(|first| same_place(*first, then))
+                    .filter(|first| same_node(*first, then))
                 {
-                    wanted.push(RequiredOrdering {
+                    required.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::PromoteBeforeStart,
@@ -418,9 +424,9 @@ fn require_resource_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrde
                 for first in index
                     .find(rsc, Verb::Demote)
                     .into_iter()
-                    .filter(|first| same_place(*first, then))
+                    .filter(|first| same_node(*first, then))
                 {
-                    wanted.push(RequiredOrdering {
+                    required.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::StopBeforeDemote,
@@ -431,9 +437,9 @@ fn require_resource_order(index: &ActionIndex<'_>, wanted: &mut Vec<RequiredOrde
                 let starts = index
                     .find(rsc, Verb::Start)
                     .into_iter()
-                    .filter(|first| same_place(*first, then));
+                    .filter(|first| same_node(*first, then));
                 for first in starts {
-                    wanted.push(RequiredOrdering {
+                    required.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::MonitorBeforeStart,
@@ -461,8 +467,8 @@ fn ordered_groups(configuration: &Element) -> Vec<OrderedGroup<'_>> {
         return Vec::new();
     }
     let mut groups = Vec::new();
-    let mut open: Vec<&Element> = configuration.children_named("resources").collect();
-    while let Some(element) = open.pop() {
+    let mut stack: Vec<&Element> = configuration.children_named("resources").collect();
+    while let Some(element) = stack.pop() {
         for child in element
             .children()
             .filter(|child| !sets_ordered_attribute(child))
@@ -475,7 +481,7 @@ fn ordered_groups(configuration: &Element) -> Vec<OrderedGroup<'_>> {
                         .filter_map(Element::id)
                         .collect(),
                 }),
-                "clone" | "master" => open.push(child),
+                "clone" | "master" => stack.push(child),
                 _ => {}
             }
         }
@@ -500,7 +506,7 @@ fn mentions_ordered_attribute(block: &Element) -> bool {
 fn require_group_order(
     index: &ActionIndex<'_>,
     members: &OrderedGroup<'_>,
-    wanted: &mut Vec<RequiredOrdering>,
+    required: &mut Vec<RequiredOrdering>,
 ) {
     // An instance whose number is no longer needed belongs to no group instance, so no group stop
     // accompanies it.
@@ -511,25 +517,25 @@ fn require_group_order(
                 .is_empty()
     };
     for pair in members.ids.windows(2) {
-        let (front, behind) = (pair[0], pair[1]);
-        for then in instance_actions(index, behind, Verb::Start) {
-            let number = instance_suffix(index.steps[then], behind);
-            for first in index.find(&format!("{front}{number}"), Verb::Start) {
-                wanted.push(RequiredOrdering {
+        let (earlier, later) = (pair[0], pair[1]);
+        for then in instance_actions(index, later, Verb::Start) {
+            let number = instance_suffix(index.actions[then], later);
+            for first in index.find(&format!("{earlier}{number}"), Verb::Start) {
+                required.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::GroupStart,
                 });
             }
         }
-        for first in instance_actions(index, behind, Verb::Stop) {
-            let number = instance_suffix(index.steps[first], behind);
+        for first in instance_actions(index, later, Verb::Stop) {
+            let number = instance_suffix(index.actions[first], later);
             if !belongs(number) {
                 continue;
             }
-            for then in index.find(&format!("{front}{number}"), Verb::Stop) {
-                if is_real(index.steps[then]) {
-                    wanted.push(RequiredOrdering {
+            for then in index.find(&format!("{earlier}{number}"), Verb::Stop) {
+                if is_real(index.actions[then]) {
+                    required.push(RequiredOrdering {
                         first,
                         then,
                         rule: Rule::GroupStop,
@@ -547,8 +553,8 @@ fn instance_actions(index: &ActionIndex<'_>, id: &str, verb: Verb) -> Vec<usize>
         .range(id..)
         .take_while(|(rsc, _)| rsc.starts_with(id))
         .filter(|(rsc, _)| rsc.len() == id.len() || rsc[id.len()..].starts_with(':'))
-        .flat_map(|(_, found)| found.iter().copied())
-        .filter(|at| is_real(index.steps[*at]) && index.steps[*at].task == verb)
+        .flat_map(|(_, violations)| violations.iter().copied())
+        .filter(|at| is_real(index.actions[*at]) && index.actions[*at].task == verb)
         .collect()
 }
 
@@ -570,8 +576,8 @@ mod tests {
         let mut graph = Graph::default();
         for line in lines.trim().lines() {
             let (what, inputs) = line.split_once("<-").unwrap_or((line, ""));
-            let words: Vec<&str> = what.split_whitespace().collect();
-            let [id, kind, task, rsc, node] = words[..] else {
+            let fields: Vec<&str> = what.split_whitespace().collect();
+            let [id, kind, task, rsc, node] = fields[..] else {
                 panic!("five words in {line}")
             };
             let kind = match kind {
@@ -588,7 +594,7 @@ mod tests {
             });
             let inputs = inputs
                 .split_whitespace()
-                .map(|word| ActionId(word.parse().expect("a number")))
+                .map(|field| ActionId(field.parse().expect("a number")))
                 .collect();
             graph.synapses.push(super::super::model::Synapse {
                 priority: 0,
@@ -599,7 +605,7 @@ mod tests {
         graph
     }
 
-    fn broken(lines: &str) -> Vec<String> {
+    fn violations_of(lines: &str) -> Vec<String> {
         check(&graph(lines), None)
             .iter()
             .map(ToString::to_string)
@@ -608,17 +614,17 @@ mod tests {
 
     #[test]
     fn promotions_do_not_exceed_promoted_max() {
-        assert!(broken("1 real demote db:0 n1 \n 2 real promote db:1 n2 <- 1").is_empty());
+        assert!(violations_of("1 real demote db:0 n1 \n 2 real promote db:1 n2 <- 1").is_empty());
         assert_eq!(
-            broken("1 real demote db:0 n1 \n 2 real promote db:1 n2"),
+            violations_of("1 real demote db:0 n1 \n 2 real promote db:1 n2"),
             ["db:1_promote_0 on n2 may begin before db:0_demote_0 on n1 is done"]
         );
         let two = |inputs: &str| {
             let lines = format!("1 real promote db:0 n1 \n 2 real promote db:1 n2 <- {inputs}");
             let mut graph = graph(&lines);
             for synapse in &mut graph.synapses {
-                let most = ("CRM_meta_promoted_max".into(), "1".into());
-                synapse.action.attributes.push(most);
+                let limit = ("CRM_meta_promoted_max".into(), "1".into());
+                synapse.action.attributes.push(limit);
             }
             check(&graph, None)
         };
@@ -630,13 +636,13 @@ mod tests {
 
     #[test]
     fn a_move_waits_for_the_stop() {
-        assert!(broken("1 real stop db n1 \n 2 real start db n2 <- 1").is_empty());
+        assert!(violations_of("1 real stop db n1 \n 2 real start db n2 <- 1").is_empty());
         assert!(
-            broken("1 real stop db n1 \n 3 pseudo x y n1 <- 1 \n 2 real start db n2 <- 3")
+            violations_of("1 real stop db n1 \n 3 pseudo x y n1 <- 1 \n 2 real start db n2 <- 3")
                 .is_empty()
         );
         assert_eq!(
-            broken("1 real stop db n1 \n 2 real start db n2"),
+            violations_of("1 real stop db n1 \n 2 real start db n2"),
             ["db_start_0 on n2 may begin before db_stop_0 on n1 is done"]
         );
     }
@@ -644,7 +650,9 @@ mod tests {
     #[test]
     fn a_lost_node_is_fenced_first() {
         assert_eq!(
-            broken("1 cluster stonith n1 n1 \n 2 pseudo stop db n1 \n 3 real start db n2 <- 2"),
+            violations_of(
+                "1 cluster stonith n1 n1 \n 2 pseudo stop db n1 \n 3 real start db n2 <- 2"
+            ),
             ["db_stop_0 on n1 is considered complete before n1_stonith_0 on n1 is confirmed"]
         );
     }
@@ -653,20 +661,20 @@ mod tests {
     fn guest_node_is_fenced_when_its_container_stops() {
         let fenced = "1 real stop container n1 \n 2 pseudo stonith g g <- 1 \n 3 real start db g";
         let unordered = ["db_start_0 on g may begin before container_stop_0 on n1 is confirmed"];
-        assert_eq!(broken(fenced), unordered);
-        assert_eq!(broken(&format!("{fenced} <- 1")), [""; 0]);
-        assert_eq!(broken(&format!("{fenced} <- 2")), [""; 0]);
+        assert_eq!(violations_of(fenced), unordered);
+        assert_eq!(violations_of(&format!("{fenced} <- 1")), [""; 0]);
+        assert_eq!(violations_of(&format!("{fenced} <- 2")), [""; 0]);
     }
 
     #[test]
     fn cycles_and_dangling_inputs_are_found() {
         assert_eq!(
-            broken("1 real stop a n1 <- 2 \n 2 real stop b n1 <- 1").len(),
+            violations_of("1 real stop a n1 <- 2 \n 2 real stop b n1 <- 1").len(),
             2,
             "both wait for themselves"
         );
         assert_eq!(
-            broken("1 real stop a n1 <- 7"),
+            violations_of("1 real stop a n1 <- 7"),
             ["a_stop_0 on n1 waits for 7, which is never executed"]
         );
     }
@@ -679,16 +687,16 @@ mod tests {
         let removed =
             "1 real start a:1 n1\n2 real start b:1 n1\n3 real stop a:0 n2\n4 real stop b:0 n2";
         let rules = |lines: &str| -> Vec<Rule> {
-            let found = check(&graph(lines), Some(&configuration));
-            found.iter().map(|violation| violation.rule).collect()
+            let violations = check(&graph(lines), Some(&configuration));
+            violations.iter().map(|violation| violation.rule).collect()
         };
         assert_eq!(
             rules(removed),
             [Rule::GroupStart],
             "a:0 and b:0 are in no group any more"
         );
-        let wanted = format!("{removed}\n5 pseudo stop g:0 n2");
-        assert_eq!(rules(&wanted), [Rule::GroupStart, Rule::GroupStop]);
+        let required = format!("{removed}\n5 pseudo stop g:0 n2");
+        assert_eq!(rules(&required), [Rule::GroupStart, Rule::GroupStop]);
     }
 
     /// The recorded graphs are correct, so a rule that any of them violates is itself wrong.
@@ -697,7 +705,7 @@ mod tests {
         let Some(cases) = crate::graph::tests_support::recorded_cases() else {
             return;
         };
-        let mut wrong = Vec::new();
+        let mut failures = Vec::new();
         let folder = std::fs::read_dir(cases.join("exp")).expect("the folder of graphs");
         for entry in folder {
             let path = entry.expect("a folder entry").path();
@@ -713,14 +721,14 @@ mod tests {
                 .into_owned();
             let cib = parsed(&cases.join("xml").join(format!("{name}.xml")));
             for violation in check_against(&graph, &cib) {
-                wrong.push(format!("{name}: {:?}: {violation}", violation.rule));
+                failures.push(format!("{name}: {:?}: {violation}", violation.rule));
             }
         }
         assert!(
-            wrong.is_empty(),
+            failures.is_empty(),
             "{}\n{} in all",
-            wrong.join("\n"),
-            wrong.len()
+            failures.join("\n"),
+            failures.len()
         );
     }
 }

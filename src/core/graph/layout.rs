@@ -41,7 +41,7 @@ pub(super) struct Layout {
     pub(super) lanes: Vec<Lane>,
     pub(super) columns: usize,
     /// Positions, in synapse order.
-    pub(super) places: Vec<GridPosition>,
+    pub(super) positions: Vec<GridPosition>,
     /// Pairs of synapse indexes: an input and its dependent.
     pub(super) arrows: Vec<(usize, usize)>,
 }
@@ -52,7 +52,7 @@ pub(super) fn layout(graph: &Graph) -> Layout {
     let columns = assign_columns(graph.synapses.len(), &arrows);
     let arrows = transitive_reduction(&arrows, &columns);
     let (lanes, rows) = assign_rows(graph, &columns);
-    let places = columns
+    let positions = columns
         .iter()
         .zip(rows)
         .enumerate()
@@ -62,7 +62,7 @@ pub(super) fn layout(graph: &Graph) -> Layout {
             row,
         });
     Layout {
-        places: places.collect(),
+        positions: positions.collect(),
         columns: columns.iter().max().map_or(0, |last| last + 1),
         lanes,
         arrows,
@@ -90,22 +90,22 @@ fn collect_edges(graph: &Graph) -> Vec<(usize, usize)> {
 /// Returns each action's column: the length of the longest path to it. Actions blocked by a cycle,
 /// which a valid graph does not have, are placed last.
 fn assign_columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
-    let mut waits = vec![0_usize; count];
-    let mut followers = vec![Vec::new(); count];
+    let mut pending_inputs = vec![0_usize; count];
+    let mut dependents = vec![Vec::new(); count];
     for (first, then) in arrows {
-        waits[*then] += 1;
-        followers[*first].push(*then);
+        pending_inputs[*then] += 1;
+        dependents[*first].push(*then);
     }
     let mut columns = vec![0; count];
-    let mut open: Vec<usize> = (0..count).filter(|at| waits[*at] == 0).collect();
+    let mut stack: Vec<usize> = (0..count).filter(|at| pending_inputs[*at] == 0).collect();
     let mut done = vec![false; count];
-    while let Some(first) = open.pop() {
+    while let Some(first) = stack.pop() {
         done[first] = true;
-        for then in &followers[first] {
+        for then in &dependents[first] {
             columns[*then] = columns[*then].max(columns[first] + 1);
-            waits[*then] -= 1;
-            if waits[*then] == 0 {
-                open.push(*then);
+            pending_inputs[*then] -= 1;
+            if pending_inputs[*then] == 0 {
+                stack.push(*then);
             }
         }
     }
@@ -124,26 +124,26 @@ fn assign_columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
 /// Returns the transitive reduction of the arrows. An arrow to the adjacent column is never implied
 /// by a longer path.
 fn transitive_reduction(arrows: &[(usize, usize)], columns: &[usize]) -> Vec<(usize, usize)> {
-    let mut followers = vec![Vec::new(); columns.len()];
+    let mut dependents = vec![Vec::new(); columns.len()];
     for (first, then) in arrows {
-        followers[*first].push(*then);
+        dependents[*first].push(*then);
     }
-    let longer_way = |first: usize, then: usize| {
-        let mut seen = vec![false; columns.len()];
-        let mut open: Vec<usize> = followers[first].clone();
-        open.retain(|at| *at != then);
-        while let Some(at) = open.pop() {
+    let has_longer_path = |first: usize, then: usize| {
+        let mut visited = vec![false; columns.len()];
+        let mut stack: Vec<usize> = dependents[first].clone();
+        stack.retain(|at| *at != then);
+        while let Some(at) = stack.pop() {
             if at == then {
                 return true;
             }
-            if columns[at] < columns[then] && !std::mem::replace(&mut seen[at], true) {
-                open.extend(&followers[at]);
+            if columns[at] < columns[then] && !std::mem::replace(&mut visited[at], true) {
+                stack.extend(&dependents[at]);
             }
         }
         false
     };
     let needed = |(first, then): &(usize, usize)| {
-        columns[*then] <= columns[*first] + 1 || !longer_way(*first, *then)
+        columns[*then] <= columns[*first] + 1 || !has_longer_path(*first, *then)
     };
     arrows.iter().copied().filter(needed).collect()
 }
@@ -251,7 +251,11 @@ mod tests {
     fn action_is_placed_after_its_latest_input() {
         // 1 ─► 2 ─► 3, and the implied 1 ─► 3.
         let layout = layout(&graph(&[(3, &[1, 2]), (1, &[]), (2, &[1])]));
-        let columns: Vec<usize> = layout.places.iter().map(|place| place.column).collect();
+        let columns: Vec<usize> = layout
+            .positions
+            .iter()
+            .map(|position| position.column)
+            .collect();
         assert_eq!(columns, [2, 0, 1]);
         assert_eq!(layout.arrows, [(1, 2), (2, 0)]);
     }
@@ -261,9 +265,9 @@ mod tests {
         let graph = graph(&[(1, &[]), (2, &[]), (3, &[1]), (4, &[1, 2]), (5, &[4])]);
         let layout = layout(&graph);
         let mut taken: Vec<(usize, usize)> = layout
-            .places
+            .positions
             .iter()
-            .map(|place| (place.column, place.row))
+            .map(|position| (position.column, position.row))
             .collect();
         taken.sort_unstable();
         let all = taken.len();

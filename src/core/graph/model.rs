@@ -257,7 +257,7 @@ impl Action {
     pub fn attribute(&self, name: &str) -> Option<&str> {
         let at = self
             .attributes
-            .binary_search_by(|(have, _)| (**have).cmp(name))
+            .binary_search_by(|(existing, _)| (**existing).cmp(name))
             .ok()?;
         Some(&self.attributes[at].1)
     }
@@ -265,9 +265,9 @@ impl Action {
     /// Returns a meta attribute's value: `meta("timeout")` reads `CRM_meta_timeout`.
     pub fn meta(&self, name: &str) -> Option<&str> {
         const PREFIX: &str = "CRM_meta_";
-        let at = self.attributes.binary_search_by(|(have, _)| {
-            match have.as_bytes().cmp_prefix(PREFIX.as_bytes()) {
-                std::cmp::Ordering::Equal => have[PREFIX.len()..].cmp(name),
+        let at = self.attributes.binary_search_by(|(existing, _)| {
+            match existing.as_bytes().cmp_prefix(PREFIX.as_bytes()) {
+                std::cmp::Ordering::Equal => existing[PREFIX.len()..].cmp(name),
                 other => other,
             }
         });

@@ -64,9 +64,9 @@ impl Dimensions {
         let row_names = layout.lanes.iter().flat_map(|lane| &lane.rows);
         let boxes = names + row_names.map(|name| text(name)).max().unwrap_or(0) + 18;
         let mut columns = vec![(0, 0); layout.columns];
-        for place in &layout.places {
-            let label = label(&graph.synapses[place.at].action);
-            let width = &mut columns[place.column].1;
+        for position in &layout.positions {
+            let label = label(&graph.synapses[position.at].action);
+            let width = &mut columns[position.column].1;
             *width = (text(&label) + 16).max(*width);
         }
         let mut x = boxes;
@@ -88,7 +88,7 @@ impl Dimensions {
         }
         let legend = BOX_STYLES
             .iter()
-            .map(|paint| text(paint.2) + 34)
+            .map(|style| text(style.2) + 34)
             .sum::<usize>();
         Dimensions {
             names,
@@ -108,7 +108,7 @@ pub fn svg(graph: &Graph) -> String {
     let layout = layout(graph);
     let sizes = Dimensions::compute(graph, &layout);
     let height = sizes.bottom + 40;
-    let mut picture = Element::new("svg")
+    let mut image = Element::new("svg")
         .with("xmlns", "http://www.w3.org/2000/svg")
         .with("width", sizes.width.to_string())
         .with("height", height.to_string())
@@ -123,7 +123,7 @@ pub fn svg(graph: &Graph) -> String {
         .with_child(arrow_head())
         .with_child(title(graph));
     for (lane, (top, height)) in layout.lanes.iter().zip(&sizes.lanes) {
-        picture.push(lane_band(
+        image.push(lane_band(
             &sizes,
             lane_name(lane.node.as_deref()),
             *top,
@@ -132,25 +132,25 @@ pub fn svg(graph: &Graph) -> String {
     }
     let names = layout.lanes.iter().flat_map(|lane| &lane.rows);
     for (name, top) in names.zip(&sizes.rows).filter(|(name, _)| !name.is_empty()) {
-        picture.push(text_element(sizes.names, top + 15, name).with("fill", "#333333"));
+        image.push(text_element(sizes.names, top + 15, name).with("fill", "#333333"));
     }
     // Draw arrows first so that boxes cover them.
     for (first, then) in &layout.arrows {
-        picture.push(arrow(&layout, &sizes, *first, *then));
+        image.push(arrow(&layout, &sizes, *first, *then));
     }
-    for place in &layout.places {
-        let (left, width) = sizes.columns[place.column];
-        picture.push(action_box(
-            &graph.synapses[place.at].action,
+    for position in &layout.positions {
+        let (left, width) = sizes.columns[position.column];
+        image.push(action_box(
+            &graph.synapses[position.at].action,
             left,
-            sizes.rows[place.row],
+            sizes.rows[position.row],
             width,
         ));
     }
-    picture.push(legend(sizes.bottom + 8));
+    image.push(legend(sizes.bottom + 8));
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{}",
-        write::pretty(&picture)
+        write::pretty(&image)
     )
 }
 
@@ -215,16 +215,16 @@ fn lane_band(sizes: &Dimensions, name: &str, top: usize, height: usize) -> Eleme
 }
 
 fn arrow(layout: &Layout, sizes: &Dimensions, first: usize, then: usize) -> Element {
-    let (from, to) = (&layout.places[first], &layout.places[then]);
+    let (from, to) = (&layout.positions[first], &layout.positions[then]);
     let (left, width) = sizes.columns[from.column];
     let (x1, y1) = (left + width, sizes.rows[from.row] + BOX_HEIGHT / 2);
     let (x2, y2) = (
         sizes.columns[to.column].0,
         sizes.rows[to.row] + BOX_HEIGHT / 2,
     );
-    let passes = to.column > from.column + 1;
+    let spans_columns = to.column > from.column + 1;
     let mut path = format!("M{x1},{y1} ");
-    if passes {
+    if spans_columns {
         // Route vertically in the gap after the box, then between the rows, so that no box is
         // crossed.
         let between = if y2 >= y1 {
@@ -266,11 +266,13 @@ fn action_box(action: &Action, left: usize, top: usize, width: usize) -> Element
             "stroke-dasharray",
             (action.kind == ActionKind::Pseudo).then_some("4 3"),
         );
-    let mut told = Element::new("title");
-    told.nodes_mut().push(Node::text(&action_tooltip(action)));
+    let mut tooltip = Element::new("title");
+    tooltip
+        .nodes_mut()
+        .push(Node::text(&action_tooltip(action)));
     let label =
         text_element(left + width / 2, top + 15, &label(action)).with("text-anchor", "middle");
-    Element::new("g").with_children([told, frame, label])
+    Element::new("g").with_children([tooltip, frame, label])
 }
 
 /// Returns the label of an action's box. The row identifies the resource.
@@ -335,7 +337,7 @@ fn box_style(action: &Action) -> BoxStyle {
 fn legend(top: usize) -> Element {
     let mut legend = Element::new("g").with("fill", "#333333");
     let mut x = MARGIN;
-    for (fill, edge, means) in BOX_STYLES {
+    for (fill, edge, caption) in BOX_STYLES {
         let sample = Element::new("rect")
             .with("x", x.to_string())
             .with("y", top.to_string())
@@ -345,8 +347,8 @@ fn legend(top: usize) -> Element {
             .with("fill", fill)
             .with("stroke", edge);
         legend.push(sample);
-        legend.push(text_element(x + 20, top + 12, means));
-        x += means.chars().count() * CHAR_WIDTH + 34;
+        legend.push(text_element(x + 20, top + 12, caption));
+        x += caption.chars().count() * CHAR_WIDTH + 34;
     }
     legend
 }
@@ -383,19 +385,19 @@ mod tests {
     }
 
     #[test]
-    fn it_is_well_formed_whatever_things_are_called_and_always_the_same() {
+    fn svg_escapes_names_and_is_deterministic() {
         let text = svg(&graph());
         assert_eq!(text, svg(&graph()));
-        let picture = crate::xml::parse(&text, &Limits::CIB).expect("well-formed");
-        for said in [
+        let image = crate::xml::parse(&text, &Limits::CIB).expect("well-formed");
+        for expected in [
             ">a&lt;b&gt;</text>",
             ">h&amp;2</text>",
             ">stop</text>",
             ">action 2: a&lt;b&gt;_start_0 on h&amp;2</title>",
         ] {
-            assert!(text.contains(said), "{said}: {text}");
+            assert!(text.contains(expected), "{expected}: {text}");
         }
-        let arrows = picture
+        let arrows = image
             .descendants()
             .filter(|it| it.get("marker-end").is_some());
         assert_eq!(arrows.count(), 1);

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::model::ActionKind;
-use crate::terms::{Verb, words};
+use crate::terms::{Verb, keywords};
 
 /// The task of an action. The same task can have different [`ActionKind`]s: a stop is a real action
 /// on a node, but a pseudo-action for a group or on a fenced node.
@@ -24,7 +24,7 @@ pub enum Task {
     Point(Point),
 }
 
-words! {
+keywords! {
     /// An ordering point in a graph.
     Point,
     /// A point identified only by its name.

@@ -63,7 +63,10 @@ impl<'g> TriggerIndex<'g> {
     }
 
     fn get(&self, id: ActionId) -> Option<&'g Action> {
-        let at = self.0.binary_search_by_key(&id, |(have, _)| *have).ok()?;
+        let at = self
+            .0
+            .binary_search_by_key(&id, |(existing, _)| *existing)
+            .ok()?;
         Some(self.0[at].1)
     }
 }
@@ -214,10 +217,10 @@ pub fn read(root: &Element) -> Result<Graph, ReadError> {
         let synapse = read_synapse(element, &mut named)?;
         graph.synapses.push(synapse);
     }
-    let mut have: Vec<ActionId> = graph.actions().map(|action| action.id).collect();
-    have.sort();
+    let mut existing: Vec<ActionId> = graph.actions().map(|action| action.id).collect();
+    existing.sort();
     for action in named {
-        if have.binary_search(&action.id).is_err()
+        if existing.binary_search(&action.id).is_err()
             && !graph.absent.iter().any(|absent| absent.id == action.id)
         {
             graph.absent.push(action);
@@ -266,7 +269,7 @@ fn read_action(synapse: &str, element: &Element) -> Result<Action, ReadError> {
         "pseudo_event" => ActionKind::Pseudo,
         other => return Err(ReadError::Kind(synapse.to_owned(), other.to_owned())),
     };
-    let lacks = |attribute| ReadError::Attribute {
+    let missing_attribute = |attribute| ReadError::Attribute {
         synapse: synapse.to_owned(),
         element: element.tag().to_owned(),
         attribute,
@@ -274,8 +277,10 @@ fn read_action(synapse: &str, element: &Element) -> Result<Action, ReadError> {
     let id = element
         .get("id")
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| lacks("id"))?;
-    let task = element.get("operation").ok_or_else(|| lacks("operation"))?;
+        .ok_or_else(|| missing_attribute("id"))?;
+    let task = element
+        .get("operation")
+        .ok_or_else(|| missing_attribute("operation"))?;
     let key = element.get("operation_key").unwrap_or(task);
     let mut action = Action::new(ActionId(id), kind, Task::read(kind, task), key);
     action.internal_key = element.get("internal_operation_key").map(str::to_owned);

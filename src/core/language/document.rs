@@ -44,10 +44,10 @@ pub enum Mode {
 #[derive(Clone, Debug)]
 pub struct Document {
     configuration: Element,
-    used: BTreeSet<String>,
-    places: PositionIndex,
-    together: BatchContext,
-    followed: Vec<RedirectedConstraint>,
+    used_ids: BTreeSet<String>,
+    positions: PositionIndex,
+    batch: BatchContext,
+    redirected_constraints: Vec<RedirectedConstraint>,
 }
 
 /// Context shared by the statements of one input, so that their order does not matter.
@@ -59,13 +59,15 @@ struct BatchContext {
     constraints: BTreeSet<String>,
     /// Resources referenced by all other constraints. Scanning these for each group of a large
     /// input would take minutes.
-    bound: BTreeSet<String>,
+    constrained: BTreeSet<String>,
 }
 
 impl BatchContext {
     fn from_objects(objects: &[Object]) -> Self {
-        let ids = |place| {
-            let of = objects.iter().filter(move |object| object.place == place);
+        let ids = |section_kind| {
+            let of = objects
+                .iter()
+                .filter(move |object| object.place == section_kind);
             of.map(|object| (object.id().to_owned(), &object.element))
         };
         let members = |element: &Element| {
@@ -78,7 +80,7 @@ impl BatchContext {
                 .filter(|(_, members): &(_, Vec<_>)| !members.is_empty())
                 .collect(),
             constraints: ids(ObjectSection::Constraint).map(|(id, _)| id).collect(),
-            bound: BTreeSet::new(),
+            constrained: BTreeSet::new(),
         }
     }
 
@@ -97,36 +99,41 @@ pub(crate) fn is_resource(tag: &str) -> bool {
 /// Expands fencing levels without a target to one level per node.
 pub(crate) fn expand_untargeted_levels(topology: &Element, nodes: &[String]) -> Element {
     let mut out = Element::new("fencing-topology");
-    let general = |level: &&Element| {
+    let is_untargeted = |level: &&Element| {
         !["target", "target-pattern", "target-attribute"]
             .iter()
             .any(|name| level.has(name))
     };
     for node in nodes {
-        for level in topology.children().filter(general) {
+        for level in topology.children().filter(is_untargeted) {
             out.push(level.clone().with("target", node));
         }
     }
-    out.with_children(topology.children().filter(|level| !general(level)).cloned())
+    out.with_children(
+        topology
+            .children()
+            .filter(|level| !is_untargeted(level))
+            .cloned(),
+    )
 }
 
 impl Document {
     /// Creates a document from a CIB's `configuration` element.
     pub fn new(configuration: Element) -> Self {
         let used = ids::defined_ids(&configuration);
-        let places = PositionIndex::build(&configuration);
+        let positions = PositionIndex::build(&configuration);
         Document {
             configuration,
-            used,
-            places,
-            together: BatchContext::default(),
-            followed: Vec::new(),
+            used_ids: used,
+            positions,
+            batch: BatchContext::default(),
+            redirected_constraints: Vec::new(),
         }
     }
 
     /// Takes the constraints that were redirected to another resource since the last call.
     pub fn followed(&mut self) -> Vec<RedirectedConstraint> {
-        std::mem::take(&mut self.followed)
+        std::mem::take(&mut self.redirected_constraints)
     }
 
     /// Returns the `configuration` element, including all edits.
@@ -146,10 +153,10 @@ impl Document {
     /// Returns all objects in display order: by kind, then by name.
     pub fn objects(&self) -> Vec<(ObjectSection, &Element)> {
         let mut found = self.unsorted_objects();
-        found.sort_by_key(|(place, element)| {
+        found.sort_by_key(|(section_kind, element)| {
             (
-                sort_rank(*place, element.tag()),
-                object_name(*place, element).to_owned(),
+                sort_rank(*section_kind, element.tag()),
+                object_name(*section_kind, element).to_owned(),
             )
         });
         found
@@ -167,12 +174,12 @@ impl Document {
     pub fn find(&self, id: &str) -> Option<(ObjectSection, &Element)> {
         self.configuration.children().find_map(|section| {
             if section.is("resources") {
-                let path = self.places.path_to(section, id)?;
+                let path = self.positions.path_to(section, id)?;
                 return Some((ObjectSection::Resource, section.at(&path)?));
             }
             if section.is("constraints") {
                 let at = self
-                    .places
+                    .positions
                     .find(section, id, |child| child.id() == Some(id))?;
                 let found = section.nodes()[at].as_element()?;
                 return Some((ObjectSection::of_tag(found.tag())?, found));
@@ -180,15 +187,15 @@ impl Document {
             let mut objects = Vec::new();
             collect_objects(section, &mut objects);
             let mut objects = objects.into_iter();
-            objects.find(|(place, element)| object_name(*place, element) == id)
+            objects.find(|(section_kind, element)| object_name(*section_kind, element) == id)
         })
     }
 
     /// Prints the named object as a statement.
     pub fn text(&self, id: &str) -> Option<String> {
-        let (place, element) = self.find(id)?;
+        let (section_kind, element) = self.find(id)?;
         Some(print_object(
-            place,
+            section_kind,
             element,
             &equivalence::referenced_ids(&self.configuration),
             &self.nodes(),
@@ -202,18 +209,20 @@ impl Document {
         let objects = self
             .objects()
             .into_iter()
-            .filter(|(place, element)| wanted(*place, element));
+            .filter(|(section_kind, element)| wanted(*section_kind, element));
         objects
-            .map(|(place, element)| print_object(place, element, &referenced, &nodes) + "\n")
+            .map(|(section_kind, element)| {
+                print_object(section_kind, element, &referenced, &nodes) + "\n"
+            })
             .collect()
     }
 
     /// Adds or updates objects, then checks that all their references resolve.
     pub fn put_all(&mut self, objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
         let old = self.configuration.clone();
-        let written = explicit_ids(&objects);
+        let explicit = explicit_ids(&objects);
         self.put_each(objects, mode)?;
-        if preserve::restore_unchanged(&mut self.configuration, &old, &written) {
+        if preserve::restore_unchanged(&mut self.configuration, &old, &explicit) {
             self.rebuild_index();
         }
         Ok(())
@@ -221,8 +230,8 @@ impl Document {
 
     /// Rebuilds the id set and the position index after a bulk change.
     fn rebuild_index(&mut self) {
-        self.used = ids::defined_ids(&self.configuration);
-        self.places = PositionIndex::build(&self.configuration);
+        self.used_ids = ids::defined_ids(&self.configuration);
+        self.positions = PositionIndex::build(&self.configuration);
     }
 
     fn put_each(&mut self, mut objects: Vec<Object>, mode: Mode) -> Result<(), SyntaxError> {
@@ -238,10 +247,10 @@ impl Document {
             })
             .collect();
         let id_references = owner_references::id_references(&objects);
-        self.together = BatchContext::from_objects(&objects);
+        self.batch = BatchContext::from_objects(&objects);
         if let Some(constraints) = self.configuration.child("constraints") {
-            self.together.bound =
-                redirect_constraints::referenced_resources(constraints, &self.together.constraints);
+            self.batch.constrained =
+                redirect_constraints::referenced_resources(constraints, &self.batch.constraints);
         }
         // Add contained and referenced objects first, regardless of statement order.
         let (collective, plain): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
@@ -265,17 +274,17 @@ impl Document {
         {
             self.put(object, mode)?;
         }
-        self.together = BatchContext::default();
+        self.batch = BatchContext::default();
         self.resolve_owner_references(&id_references);
         let known: BTreeSet<&str> = self
             .objects()
             .iter()
-            .map(|(place, element)| object_name(*place, element))
+            .map(|(section_kind, element)| object_name(*section_kind, element))
             .collect();
-        for (id, place, names) in &references {
+        for (id, section_kind, names) in &references {
             for (name, span) in names {
                 if !known.contains(name.as_str()) {
-                    let what = if *place == ObjectSection::Acl {
+                    let what = if *section_kind == ObjectSection::Acl {
                         "role"
                     } else {
                         "resource"
@@ -296,20 +305,20 @@ impl Document {
     pub fn replace_all(&mut self, mut objects: Vec<Object>) -> Result<(), SyntaxError> {
         self.unmask(&mut objects)?;
         let old = self.clone();
-        let written = explicit_ids(&objects);
+        let explicit = explicit_ids(&objects);
         for section in self.configuration.children_mut() {
             section.clear();
         }
         // Reuse ids from the previous versions. Members come from the new objects only.
-        let lent = objects.into_iter().map(|mut object| {
-            if let Some((place, former)) = old.find(object.id())
-                && place == object.place
+        let with_inherited_ids = objects.into_iter().map(|mut object| {
+            if let Some((section_kind, former)) = old.find(object.id())
+                && section_kind == object.place
                 && former.is(object.element.tag())
             {
                 ids::inherit_ids(&mut object.element, former);
                 // A node keeps the id assigned by this cluster, even if the input comes from
                 // another.
-                if place == ObjectSection::Node {
+                if section_kind == ObjectSection::Node {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             } else if object.place == ObjectSection::Node {
@@ -318,10 +327,10 @@ impl Document {
             }
             object
         });
-        let lent: Vec<Object> = lent.collect();
+        let with_inherited_ids: Vec<Object> = with_inherited_ids.collect();
         self.rebuild_index();
-        self.put_each(lent, Mode::Define)?;
-        preserve::restore_unchanged(&mut self.configuration, &old.configuration, &written);
+        self.put_each(with_inherited_ids, Mode::Define)?;
+        preserve::restore_unchanged(&mut self.configuration, &old.configuration, &explicit);
         preserve::restore_order(&mut self.configuration, &old.configuration);
         self.rebuild_index();
         Ok(())
@@ -347,8 +356,8 @@ impl Document {
         if let Some(id) = ids::find_duplicate_id(&object.element) {
             let what = format!("{}: the id {id:?} is used twice", object.id());
             let mut named = object.references.iter().filter(|(name, _)| name == id);
-            let again = named.nth(1).map_or(&object.name_span, |(_, span)| span);
-            return Err(SyntaxError::at(again.clone(), what)
+            let duplicate_span = named.nth(1).map_or(&object.name_span, |(_, span)| span);
+            return Err(SyntaxError::at(duplicate_span.clone(), what)
                 .cure("list each member once, and give each element a unique id"));
         }
         match object.place {
@@ -389,14 +398,14 @@ impl Document {
         store: impl FnOnce(&mut Element, &mut PositionIndex, Element),
     ) {
         // Reserve the explicit ids first, so that generated ids do not collide with them.
-        self.used.extend(ids::defined_ids(&element));
-        ids::generate_ids(&mut element, &mut self.used);
-        store(&mut self.configuration, &mut self.places, element);
+        self.used_ids.extend(ids::defined_ids(&element));
+        ids::generate_ids(&mut element, &mut self.used_ids);
+        store(&mut self.configuration, &mut self.positions, element);
     }
 
     fn release_ids(&mut self, element: &Element) {
         for id in ids::defined_ids(element) {
-            self.used.remove(&id);
+            self.used_ids.remove(&id);
         }
     }
 
@@ -418,7 +427,7 @@ impl Document {
                 format!("{id:?} is a {}, not a {}", former.tag(), object.element.tag()),
             )
             .cure(format!("delete it first: crm configure delete {id}"))),
-            None if self.used.contains(id) => {
+            None if self.used_ids.contains(id) => {
                 let holder = self.configuration.find_id(id).map_or("element", Element::tag);
                 Err(SyntaxError::at(object.name_span.clone(), format!("the id {id:?} is taken by a <{holder}>"))
                     .cure("choose another id"))
@@ -436,7 +445,7 @@ impl Document {
             child.id() == Some(&id)
                 && (object.place != ObjectSection::Acl || child.is(object.element.tag()))
         };
-        let at = section.and_then(|section| self.places.find(section, &id, same_kind));
+        let at = section.and_then(|section| self.positions.find(section, &id, same_kind));
         let former = at.and_then(|at| section?.nodes()[at].as_element().cloned());
         if object.place != ObjectSection::Acl || former.is_some() {
             self.check_id_unused(&object, former.as_ref(), mode)?;
@@ -446,10 +455,10 @@ impl Document {
             self.release_ids(former);
             ids::inherit_ids(&mut element, former);
         }
-        self.with_generated_ids(element, |configuration, places, element| {
+        self.with_generated_ids(element, |configuration, positions, element| {
             let section = configuration.child_or_new(tag);
             let at = at.unwrap_or(section.nodes().len());
-            places.record_position(tag, &element, at);
+            positions.record_position(tag, &element, at);
             put_at(section, at, element);
         });
         Ok(())
@@ -522,13 +531,13 @@ impl Document {
         let id = object.id().to_owned();
         self.configuration.child_or_new("resources");
         let resources = self.resources();
-        let path = self.places.path_to(resources, &id);
+        let path = self.positions.path_to(resources, &id);
         let former = path.and_then(|path| resources.at(&path)).cloned();
         self.check_id_unused(&object, former.as_ref(), mode)?;
         let is_template =
             |child: &Element, id: &str| child.is("template") && child.id() == Some(id);
         if let Some(template) = object.element.get("template")
-            && (self.places)
+            && (self.positions)
                 .find(resources, template, |child| is_template(child, template))
                 .is_none()
         {
@@ -545,7 +554,7 @@ impl Document {
             ));
         }
         let mut element = object.element.clone();
-        let mut taken = Vec::new();
+        let mut member_ids = Vec::new();
         for child in element.children_mut() {
             let inner = child.id().unwrap_or_default().to_owned();
             if child.is(MEMBER_REF_TAG) {
@@ -555,40 +564,41 @@ impl Document {
                     .find(|(name, _)| *name == inner)
                     .map_or(object.name_span.clone(), |(_, span)| span.clone());
                 *child = self.resolve_member(resources, &id, &inner, span)?;
-                taken.push(inner);
+                member_ids.push(inner);
             } else if is_resource(child.tag()) {
-                taken.push(inner);
+                member_ids.push(inner);
             }
         }
         if let Some(former) = &former {
             self.release_ids(former);
             ids::inherit_ids(&mut element, former);
         }
-        let left: Vec<Element> = former
+        let removed_members: Vec<Element> = former
             .iter()
             .flat_map(Element::children)
             .filter(|child| {
-                is_resource(child.tag()) && !taken.iter().any(|id| child.id() == Some(id))
+                is_resource(child.tag()) && !member_ids.iter().any(|id| child.id() == Some(id))
             })
             .cloned()
             .collect();
-        self.used.extend(left.iter().flat_map(ids::defined_ids));
+        self.used_ids
+            .extend(removed_members.iter().flat_map(ids::defined_ids));
         if former.is_none() {
-            self.redirect_member_constraints(&taken, &id);
+            self.redirect_member_constraints(&member_ids, &id);
         }
         // Move the members into the object. Removed members become top-level resources.
-        self.remove_resources(&taken, &id);
-        let path = self.places.path_to(self.resources(), &id);
-        self.with_generated_ids(element, |configuration, places, element| {
+        self.remove_resources(&member_ids, &id);
+        let path = self.positions.path_to(self.resources(), &id);
+        self.with_generated_ids(element, |configuration, positions, element| {
             let resources = configuration.child_or_new("resources");
             let path = path.unwrap_or_else(|| vec![resources.nodes().len()]);
-            places.record_position("resources", &element, path[0]);
+            positions.record_position("resources", &element, path[0]);
             match path[..] {
                 [at] => put_at(resources, at, element),
                 _ => *resources.at_mut(&path).expect("the path was just found") = element,
             }
-            for child in left {
-                places.record_position("resources", &child, resources.nodes().len());
+            for child in removed_members {
+                positions.record_position("resources", &child, resources.nodes().len());
                 resources.push(child);
             }
         });
@@ -601,35 +611,35 @@ impl Document {
     }
 
     /// Redirects the constraints on a new collective's members to the collective.
-    fn redirect_member_constraints(&mut self, taken: &[String], collective: &str) {
+    fn redirect_member_constraints(&mut self, member_ids: &[String], collective: &str) {
         let Some(constraints) = self.configuration.child_mut("constraints") else {
             return;
         };
         let before = constraints.nodes().len();
-        for member in taken {
-            if !self.together.bound.contains(member) {
+        for member in member_ids {
+            if !self.batch.constrained.contains(member) {
                 continue;
             }
-            self.together.bound.insert(collective.to_owned());
-            let except = &self.together.constraints;
-            let followed =
+            self.batch.constrained.insert(collective.to_owned());
+            let except = &self.batch.constraints;
+            let redirected_constraints =
                 redirect_constraints::redirect_references(constraints, member, collective, except);
-            self.followed.extend(followed);
+            self.redirected_constraints.extend(redirected_constraints);
         }
         if constraints.nodes().len() != before {
-            self.places = PositionIndex::build(&self.configuration);
+            self.positions = PositionIndex::build(&self.configuration);
         }
     }
 
     /// Removes the resources with these ids everywhere except in the object `keep`.
     fn remove_resources(&mut self, ids: &[String], keep: &str) {
         for id in ids {
-            let path = self.places.path_to(self.resources(), id);
+            let path = self.positions.path_to(self.resources(), id);
             let resources = self.configuration.child_or_new("resources");
             match path.as_deref() {
                 Some([at]) => {
                     resources.nodes_mut().remove(*at);
-                    self.places.record_removal(*at);
+                    self.positions.record_removal(*at);
                 }
                 Some([at, ..]) => {
                     let top = resources.nodes_mut()[*at].as_element_mut();
@@ -647,19 +657,19 @@ impl Document {
     fn resolve_member(
         &self,
         resources: &Element,
-        of: &str,
+        collective: &str,
         id: &str,
         span: Range<usize>,
     ) -> Result<Element, SyntaxError> {
-        let Some(path) = self.places.path_to(resources, id) else {
+        let Some(path) = self.positions.path_to(resources, id) else {
             let objects = self.objects();
             let known: BTreeSet<&str> = objects
                 .iter()
-                .filter(|(place, _)| *place == ObjectSection::Resource)
+                .filter(|(section_kind, _)| *section_kind == ObjectSection::Resource)
                 .filter_map(|(_, element)| element.id())
                 .collect();
             return Err(dangling_reference_error(
-                &format!("{of}: there is no resource {id:?}"),
+                &format!("{collective}: there is no resource {id:?}"),
                 id,
                 &span,
                 &known,
@@ -669,7 +679,7 @@ impl Document {
             .at(&path[..path.len() - 1])
             .expect("a prefix of a path");
         let holder = parent.id().unwrap_or_default();
-        if path.len() > 1 && holder != of && !self.together.removes_member(holder, id) {
+        if path.len() > 1 && holder != collective && !self.batch.removes_member(holder, id) {
             let parent = holder;
             return Err(
                 SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}")).cure(
@@ -706,12 +716,12 @@ fn collect_objects<'a>(section: &'a Element, found: &mut Vec<(ObjectSection, &'a
             }
         }
         "rsc_defaults" | "op_defaults" => {
-            let place = if section.is("op_defaults") {
+            let section_kind = if section.is("op_defaults") {
                 ObjectSection::OpDefaults
             } else {
                 ObjectSection::RscDefaults
             };
-            found.extend(section.children().map(|set| (place, set)));
+            found.extend(section.children().map(|set| (section_kind, set)));
         }
         _ => found.extend(
             section
@@ -738,21 +748,21 @@ fn dangling_reference_error(
 ) -> SyntaxError {
     let error = SyntaxError::at(span.clone(), message);
     match super::error::meant(name, known.iter().copied()) {
-        Some(meant) => error.cure(format!("did you mean {meant:?}?")),
+        Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
         None => error.cure(format!("create {name:?} first, or in the same file")),
     }
 }
 
-pub(super) fn object_name(place: ObjectSection, element: &Element) -> &str {
-    match place {
+pub(super) fn object_name(section_kind: ObjectSection, element: &Element) -> &str {
+    match section_kind {
         ObjectSection::Node => element.get("uname").unwrap_or_default(),
         ObjectSection::Topology => "fencing_topology",
         _ => element.id().unwrap_or_default(),
     }
 }
 
-fn sort_rank(place: ObjectSection, tag: &str) -> usize {
-    match (place, tag) {
+fn sort_rank(section_kind: ObjectSection, tag: &str) -> usize {
+    match (section_kind, tag) {
         (ObjectSection::Node, _) => 0,
         (_, "template") => 1,
         (_, "primitive") => 2,

@@ -24,11 +24,11 @@ pub(super) fn canonical_child(element: &Element, referenced: &BTreeSet<String>) 
 /// Lists the objects that differ between two configurations, one entry each. Object order is
 /// ignored.
 pub fn differences(old: &Element, new: &Element) -> Vec<String> {
-    let mut named = referenced_ids(old);
-    named.extend(referenced_ids(new));
+    let mut referenced = referenced_ids(old);
+    referenced.extend(referenced_ids(new));
     let (old, new) = (
-        canonical_objects(old, &named),
-        canonical_objects(new, &named),
+        canonical_objects(old, &referenced),
+        canonical_objects(new, &referenced),
     );
     let names: BTreeSet<&(ObjectSection, String)> = old.keys().chain(new.keys()).collect();
     let mut found = Vec::new();
@@ -48,30 +48,30 @@ pub fn differences(old: &Element, new: &Element) -> Vec<String> {
 /// Returns the canonical form of every object. Empty option sets are omitted.
 fn canonical_objects(
     configuration: &Element,
-    named: &BTreeSet<String>,
+    referenced: &BTreeSet<String>,
 ) -> BTreeMap<(ObjectSection, String), String> {
     let document = Document::new(configuration.clone());
     let mut found = BTreeMap::new();
-    for (place, element) in document.objects() {
+    for (section, element) in document.objects() {
         let options = matches!(
-            place,
+            section,
             ObjectSection::Property | ObjectSection::RscDefaults | ObjectSection::OpDefaults
         );
         if options && !element.has_children() {
             continue;
         }
         let mut element = element.clone();
-        if place == ObjectSection::Node
+        if section == ObjectSection::Node
             && element
                 .get("type")
                 .is_some_and(|kind| matches!(kind, "normal" | "member"))
         {
             element.unset("type");
         }
-        let name = super::document::object_name(place, &element).to_owned();
+        let name = super::document::object_name(section, &element).to_owned();
         found.insert(
-            (place, format!("{} {name}", element.tag())),
-            canonical_form(&element, named, true),
+            (section, format!("{} {name}", element.tag())),
+            canonical_form(&element, referenced, true),
         );
     }
     found
@@ -142,10 +142,10 @@ fn is_id_significant(tag: &str) -> bool {
 /// Returns the ids referenced by an `id-ref`.
 pub(crate) fn referenced_ids(root: &Element) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    let mut open = vec![root];
-    while let Some(element) = open.pop() {
+    let mut stack = vec![root];
+    while let Some(element) = stack.pop() {
         found.extend(element.get("id-ref").map(str::to_owned));
-        open.extend(element.children());
+        stack.extend(element.children());
     }
     found
 }

@@ -44,8 +44,10 @@ pub fn meant<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option
     known
         .into_iter()
         .map(|candidate| (edit_distance(word, candidate), candidate))
-        .filter(|(far, candidate)| *far <= limit || (word.len() > 2 && candidate.starts_with(word)))
-        .min_by_key(|(far, _)| *far)
+        .filter(|(distance, candidate)| {
+            *distance <= limit || (word.len() > 2 && candidate.starts_with(word))
+        })
+        .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }
 

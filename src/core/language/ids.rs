@@ -51,8 +51,13 @@ pub(crate) fn generate_ids(object: &mut Element, used: &mut BTreeSet<String>) {
 }
 
 /// Generates ids for the children of `parent`, which has the id `id` and belongs to the object
-/// `of`.
-fn generate_child_ids(parent: &mut Element, id: &str, of: &str, used: &mut BTreeSet<String>) {
+/// `object_id`.
+fn generate_child_ids(
+    parent: &mut Element,
+    id: &str,
+    object_id: &str,
+    used: &mut BTreeSet<String>,
+) {
     let mut recipients = 0;
     for (index, child) in parent.children_mut().enumerate() {
         let tag = child.tag().to_owned();
@@ -74,11 +79,11 @@ fn generate_child_ids(parent: &mut Element, id: &str, of: &str, used: &mut BTree
             || matches!(tag.as_str(), "network" | "storage")
         {
             let inner = child.id().map_or_else(|| id.to_owned(), str::to_owned);
-            generate_child_ids(child, &inner, of, used);
+            generate_child_ids(child, &inner, object_id, used);
             continue;
         }
         if let Some(own) = child.id().map(str::to_owned) {
-            generate_child_ids(child, &own, of, used);
+            generate_child_ids(child, &own, object_id, used);
             continue;
         }
         let wanted = match tag.as_str() {
@@ -92,7 +97,7 @@ fn generate_child_ids(parent: &mut Element, id: &str, of: &str, used: &mut BTree
                 format!("{id}-expression")
             }
             "resource_set" | "acl_permission" => format!("{id}-{index}"),
-            "attribute" => format!("{of}-{index}"),
+            "attribute" => format!("{object_id}-{index}"),
             "recipient" => format!("{id}-recipient-{recipients}"),
             "instance_attributes"
             | "meta_attributes"
@@ -103,13 +108,13 @@ fn generate_child_ids(parent: &mut Element, id: &str, of: &str, used: &mut BTree
             | "port-mapping"
             | "storage-mapping" => format!("{id}-{tag}"),
             _ => {
-                generate_child_ids(child, id, of, used);
+                generate_child_ids(child, id, object_id, used);
                 continue;
             }
         };
         let own = reserve_id(wanted, used);
         child.set("id", &own);
-        generate_child_ids(child, &own, of, used);
+        generate_child_ids(child, &own, object_id, used);
     }
 }
 

@@ -110,7 +110,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
             let words = tokenize(source, at..end)?;
             if let Some(first) = words.first() {
                 let rest = join_continuation_lines(&source[first.span.end..end]);
-                let last = words.last().map_or(end, |word| word.span.end);
+                let last = words.last().map_or(end, |token| token.span.end);
                 found.push(Statement {
                     rest,
                     span: first.span.start..last,
@@ -155,7 +155,7 @@ fn join_continuation_lines(text: &str) -> String {
 fn tokenize(source: &str, range: Range<usize>) -> Result<Vec<StatementToken>, SyntaxError> {
     let raw = source[range.clone()].trim_start().starts_with("xml");
     let mut found: Vec<StatementToken> = Vec::new();
-    let mut open: Option<StatementToken> = None;
+    let mut current: Option<StatementToken> = None;
     let mut quote: Option<(char, usize)> = None;
     let mut chars = source[range.clone()]
         .char_indices()
@@ -166,60 +166,62 @@ fn tokenize(source: &str, range: Range<usize>) -> Result<Vec<StatementToken>, Sy
             while chars.next_if(|(_, c)| *c != '\n').is_some() {}
             chars.next();
             if quote.is_none() {
-                found.extend(open.take());
+                found.extend(current.take());
             }
             continue;
         }
-        if let Some((mark, _)) = quote {
-            let word = open.as_mut().expect("a quote opens a word");
-            word.span.end = at + c.len_utf8();
-            if c == mark {
+        if let Some((quote_char, _)) = quote {
+            let token = current.as_mut().expect("a quote opens a word");
+            token.span.end = at + c.len_utf8();
+            if c == quote_char {
                 quote = None;
-            } else if c == '\\' && mark == '"' {
+            } else if c == '\\' && quote_char == '"' {
                 let escaped = chars.next_if(|(_, next)| matches!(next, '"' | '\\'));
-                word.text.push(escaped.map_or('\\', |(_, next)| next));
+                token.text.push(escaped.map_or('\\', |(_, next)| next));
             } else {
-                word.text.push(c);
+                token.text.push(c);
             }
             continue;
         }
         if c.is_whitespace() {
-            if let Some(word) = open.take() {
-                let first_of_xml = raw && found.is_empty() && word.text == "xml";
-                found.push(word);
+            if let Some(token) = current.take() {
+                let first_of_xml = raw && found.is_empty() && token.text == "xml";
+                found.push(token);
                 if first_of_xml {
                     break;
                 }
             }
             continue;
         }
-        let word = open.get_or_insert_with(|| StatementToken {
+        let token = current.get_or_insert_with(|| StatementToken {
             text: String::new(),
             span: at..at,
             quoted: false,
             equals: None,
         });
-        word.span.end = at + c.len_utf8();
+        token.span.end = at + c.len_utf8();
         match c {
             '"' | '\'' => {
                 quote = Some((c, at));
-                word.quoted = true;
+                token.quoted = true;
             }
-            '=' if word.equals.is_none() => {
-                word.equals = Some(word.text.len());
-                word.text.push(c);
+            '=' if token.equals.is_none() => {
+                token.equals = Some(token.text.len());
+                token.text.push(c);
             }
-            _ => word.text.push(c),
+            _ => token.text.push(c),
         }
     }
-    if let Some((mark, at)) = quote {
-        return Err(
-            SyntaxError::at(at..at + 1, format!("the quote {mark} is never closed")).cure(format!(
-                "close it with {mark}, or escape a literal quote with a backslash"
-            )),
-        );
+    if let Some((quote_char, at)) = quote {
+        return Err(SyntaxError::at(
+            at..at + 1,
+            format!("the quote {quote_char} is never closed"),
+        )
+        .cure(format!(
+            "close it with {quote_char}, or escape a literal quote with a backslash"
+        )));
     }
-    found.extend(open);
+    found.extend(current);
     Ok(found)
 }
 

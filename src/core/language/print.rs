@@ -21,25 +21,25 @@ const LINE_CONTINUATION: &str = " \\\n\t";
 
 /// Prints one object. Ids of child elements appear only if they are referenced.
 pub fn print_object(
-    place: ObjectSection,
+    section: ObjectSection,
     element: &Element,
     referenced: &BTreeSet<String>,
     nodes: &[String],
 ) -> String {
     let printer = Printer { referenced, nodes };
-    let text = match place {
+    let text = match section {
         ObjectSection::OpDefaults => printer.options("op_defaults", element),
         _ => printer.object(element),
     };
     let comments = format_comments(element);
-    let faithful = text
+    let is_lossless = text
         .as_ref()
         .is_some_and(|text| round_trips(&format!("{comments}{text}"), element, referenced, nodes));
     match text {
-        Some(text) if faithful => format!("{comments}{text}"),
-        _ => match place {
+        Some(text) if is_lossless => format!("{comments}{text}"),
+        _ => match section {
             ObjectSection::RscDefaults | ObjectSection::OpDefaults => {
-                format_raw_xml(&Element::new(place.section()).with_child(element.clone()))
+                format_raw_xml(&Element::new(section.section()).with_child(element.clone()))
             }
             _ => format_raw_xml(element),
         },
@@ -230,11 +230,15 @@ impl Printer<'_> {
                 value_text(text)
             ));
         }
-        let odd = !super::parse::is_id(name);
+        let needs_explicit_id = !super::parse::is_id(name);
         for child in element.children() {
             match child.tag() {
-                "instance_attributes" => self.set_with(child, "attributes", odd, &mut out)?,
-                "utilization" => self.set_with(child, "utilization", odd, &mut out)?,
+                "instance_attributes" => {
+                    self.set_with(child, "attributes", needs_explicit_id, &mut out)?
+                }
+                "utilization" => {
+                    self.set_with(child, "utilization", needs_explicit_id, &mut out)?
+                }
                 _ => return None,
             }
         }
@@ -322,15 +326,21 @@ impl Printer<'_> {
         self.set_with(set, keyword, false, out)
     }
 
-    /// Prints a set, always with its id if `shown` is true. crmsh derives ids from names, even from
+    /// Prints a set, always with its id if `always_show_id` is true. crmsh derives ids from names, even from
     /// a node name that is not a valid id.
-    fn set_with(&self, set: &Element, keyword: &str, shown: bool, out: &mut String) -> Option<()> {
+    fn set_with(
+        &self,
+        set: &Element,
+        keyword: &str,
+        always_show_id: bool,
+        out: &mut String,
+    ) -> Option<()> {
         out.push_str(&format!("{LINE_CONTINUATION}{keyword}"));
         if let Some(reference) = set.get("id-ref") {
             out.push_str(&format!(" $id-ref={reference}"));
             return Some(());
         }
-        let wanted = |id: &&str| shown || self.referenced.contains(*id);
+        let wanted = |id: &&str| always_show_id || self.referenced.contains(*id);
         if let Some(id) = set.id().filter(wanted) {
             out.push_str(&format!(" $id={}", value_text(id)));
         }
@@ -435,8 +445,8 @@ impl Printer<'_> {
             element.id()?,
             format_score(element.get("score")?)
         );
-        let two = [("rsc", "rsc-role"), ("with-rsc", "with-rsc-role")];
-        append_resources(element, &two, "role", &mut out)?;
+        let sides = [("rsc", "rsc-role"), ("with-rsc", "with-rsc-role")];
+        append_resources(element, &sides, "role", &mut out)?;
         if let Some(attribute) = element.get("node-attribute") {
             out.push_str(&format!(" node-attribute={}", value_text(attribute)));
         }
@@ -448,8 +458,8 @@ impl Printer<'_> {
         if let Some(kind) = element.get("kind") {
             out.push_str(&format!(" {kind}:"));
         }
-        let two = [("first", "first-action"), ("then", "then-action")];
-        append_resources(element, &two, "action", &mut out)?;
+        let sides = [("first", "first-action"), ("then", "then-action")];
+        append_resources(element, &sides, "action", &mut out)?;
         if let Some(symmetrical) = element.get("symmetrical") {
             out.push_str(&format!(" symmetrical={symmetrical}"));
         }
@@ -529,14 +539,14 @@ impl Printer<'_> {
             }
         }
         let first = &targets.first()?.1;
-        let everyone = targets.len() == self.nodes.len()
+        let same_for_all_nodes = targets.len() == self.nodes.len()
             && targets
                 .iter()
                 .zip(self.nodes)
                 .all(|((target, devices), node)| {
                     target.strip_suffix(':') == Some(node) && devices == first
                 });
-        if everyone {
+        if same_for_all_nodes {
             return Some(format!("fencing_topology {}", first.join(" ")));
         }
         let lines: Vec<String> = targets
@@ -592,13 +602,13 @@ impl Printer<'_> {
                         self.set(set, keyword, &mut parts)?;
                     }
                     // Without braces, the alert's later sets would be parsed as the recipient's.
-                    let followed = recipients.is_some()
+                    let needs_braces = recipients.is_some()
                         && element
                             .children()
                             .skip(at + 1)
                             .any(|next| !next.is("recipient"));
                     let parts = parts.replace(LINE_CONTINUATION, " ");
-                    out.push_str(&if followed {
+                    out.push_str(&if needs_braces {
                         format!("{LINE_CONTINUATION}to {{ {value}{parts} }}")
                     } else {
                         format!("{LINE_CONTINUATION}to {value}{parts}")

@@ -20,14 +20,14 @@ static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
 /// Selects the values to mask: those with a secret name, and those matching additional patterns.
 #[derive(Debug, Default)]
 pub struct SecretMasker {
-    more: Vec<Pattern>,
+    patterns: Vec<Pattern>,
 }
 
 impl SecretMasker {
     /// Also masks names that match this glob pattern.
     pub fn and(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
-        self.more.push(pattern);
+        self.patterns.push(pattern);
         Ok(())
     }
 
@@ -41,7 +41,7 @@ impl SecretMasker {
             .as_ref()
             .is_none_or(|secret| secret.is_match(name))
             || self
-                .more
+                .patterns
                 .iter()
                 .any(|pattern| pattern.matches_with(name, case))
     }
@@ -170,9 +170,9 @@ mod tests {
         let text = write::compact(&secrets.masked(&fence));
         assert!(!text.contains("192.0.2.1"), "{text}");
         assert!(secrets.and("[").is_err());
-        let mut back = masked;
-        unmask(&mut back, Some(&fence)).expect("known");
-        assert_eq!(back, fence);
+        let mut restored = masked;
+        unmask(&mut restored, Some(&fence)).expect("known");
+        assert_eq!(restored, fence);
     }
 
     #[test]
@@ -189,12 +189,12 @@ mod tests {
         ));
         let whole = |primitive: Element| Element::new("cib").with_child(primitive);
         let patch = crate::cib::patch::diff(&whole(old), &whole(new)).to_element();
-        let (open, masked) = (
+        let (unmasked, masked) = (
             write::compact(&patch),
             write::compact(&SecretMasker::default().masked(&patch)),
         );
         for secret in ["correct-horse", "battery"] {
-            assert!(open.contains(secret), "{open}");
+            assert!(unmasked.contains(secret), "{unmasked}");
             assert!(!masked.contains(secret), "{masked}");
         }
     }

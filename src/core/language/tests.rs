@@ -28,7 +28,7 @@ fn show(document: &Document) -> String {
     document.show(|_, _| true)
 }
 
-fn refused(text: &str) -> String {
+fn rejection(text: &str) -> String {
     let mut document = load("primitive p1 Dummy\nprimitive p2 Dummy\ngroup g1 p2\n");
     let error = match parse_all(text) {
         Err(error) => error,
@@ -36,16 +36,16 @@ fn refused(text: &str) -> String {
             .put_all(objects, Mode::Create)
             .expect_err("must be refused"),
     };
-    let word = text.get(error.span.clone()).unwrap_or("");
+    let token = text.get(error.span.clone()).unwrap_or("");
     format!(
-        "{} [{word}] {}",
+        "{} [{token}] {}",
         error.message,
         error.help.unwrap_or_default()
     )
 }
 
 #[test]
-fn words() {
+fn lexer_handles_continuations_quotes_and_comments() {
     let statements = statements("a \\\n b=\"c d\"\n# x\nq 'w e'").expect("well-formed");
     assert_eq!(statements.len(), 2);
     assert_eq!(statements[0].words[1].pair(), Some(("b", "c d")));
@@ -103,7 +103,7 @@ fn invalid_xml_characters_are_rejected_with_their_span() {
 }
 
 #[test]
-fn wrong_words_are_named() {
+fn syntax_errors_name_the_offending_token() {
     let mut out = String::new();
     for line in [
         "primitve p3 Dummy",
@@ -142,7 +142,7 @@ fn wrong_words_are_named() {
         "role r1 deny xpath://nvpair[@name=ip]",
         "rsc_ticket t1 T p1",
     ] {
-        writeln!(out, "{line}\n    {}", refused(line)).expect("a string takes all");
+        writeln!(out, "{line}\n    {}", rejection(line)).expect("a string takes all");
     }
     insta::assert_snapshot!(out);
 }
@@ -171,7 +171,7 @@ fn ids_stay_when_an_object_is_replaced() {
 }
 
 #[test]
-fn deleting_takes_what_hangs_on_it() {
+fn delete_removes_dependent_objects() {
     let mut document = load(
         "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\ngroup g a\nclone k g\nlocation l g 1: n1\n\
          order o a b c\norder p b c\ntag t a b\n",
@@ -240,8 +240,8 @@ fn unchanged_objects_keep_their_original_xml() {
     let cib = xml::parse(cib, &Limits::CIB).expect("well-formed");
     let mut document = Document::new(cib.clone());
     let shown = show(&document);
-    let given_back = parse_all(&shown).expect("statements");
-    document.replace_all(given_back).expect("known objects");
+    let reloaded = parse_all(&shown).expect("statements");
+    document.replace_all(reloaded).expect("known objects");
     assert_eq!(document.configuration(), &cib);
 
     let changed = parse_all(&shown.replace("priority=1", "priority=2")).expect("statements");
@@ -391,9 +391,9 @@ fn constraints_are_redirected_to_a_new_collective() {
         document
             .put_all(objects, Mode::Create)
             .expect("all names exist");
-        let shown = document.show(|place, _| place == ObjectSection::Constraint);
+        let shown = document.show(|section, _| section == ObjectSection::Constraint);
         let followed = document.followed().into_iter();
-        let told: Vec<String> = followed
+        let redirections: Vec<String> = followed
             .map(|it| {
                 format!(
                     "{} {}>{}",
@@ -403,30 +403,31 @@ fn constraints_are_redirected_to_a_new_collective() {
                 )
             })
             .collect();
-        (shown.trim().to_owned(), told.join(", "))
+        (shown.trim().to_owned(), redirections.join(", "))
     };
-    let told = |shown: &str, told: &str| (shown.to_owned(), told.to_owned());
+    let redirections =
+        |shown: &str, redirections: &str| (shown.to_owned(), redirections.to_owned());
     assert_eq!(
         after("location l fs -inf: n2", "clone c fs"),
-        told("location l c -inf: n2", "l fs>c")
+        redirections("location l c -inf: n2", "l fs>c")
     );
     assert_eq!(
         after("order o Mandatory: fs db app", "group g fs db"),
-        told("order o Mandatory: g app", "o fs>g, o db>g")
+        redirections("order o Mandatory: g app", "o fs>g, o db>g")
     );
     assert_eq!(
         after("colocation c1 inf: fs db", "group g fs db"),
-        told("", "c1 fs>g, c1 db>")
+        redirections("", "c1 fs>g, c1 db>")
     );
     // A constraint on a member is kept if it is in the same input, or was added after the member
     // joined.
     assert_eq!(
         after("", "group g fs db\nlocation l fs -inf: n2"),
-        told("location l fs -inf: n2", "")
+        redirections("location l fs -inf: n2", "")
     );
     assert_eq!(
         after("group g fs\norder o Mandatory: db app", "group g2 app"),
-        told("order o Mandatory: db g2", "o app>g2")
+        redirections("order o Mandatory: db g2", "o app>g2")
     );
 }
 
@@ -454,11 +455,11 @@ fn permissions_are_split_per_object_and_roles_are_normalized() {
                 role r deny ref:db tag:nvpair attr:value write meta:db:target-role ref:a";
     let document = load(text);
     let found = document.configuration().descendants();
-    let rights: Vec<usize> = found
+    let attribute_counts: Vec<usize> = found
         .filter(|part| part.is("acl_permission"))
         .map(Element::attr_count)
         .collect();
     // Each has an id and a kind in addition to its target.
-    assert_eq!(rights, [3, 4, 3, 3]);
+    assert_eq!(attribute_counts, [3, 4, 3, 3]);
     assert!(show(&document).contains("c:Master"), "{}", show(&document));
 }

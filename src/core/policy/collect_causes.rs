@@ -14,7 +14,7 @@ pub(super) fn collect_all(causes: &mut Causes, facts: &Facts, plan: &Plan) {
     causes.nodes = node_causes(facts);
     causes.actions = action_causes(facts, plan);
     causes.consequences = collect_consequences(plan);
-    let partless = plan.partless.iter().map(|(rsc, with, origin)| {
+    let without_partner = plan.partless.iter().map(|(rsc, with, origin)| {
         let id = plan.origins.get(origin.0 as usize);
         Contribution {
             rsc: *rsc,
@@ -26,7 +26,7 @@ pub(super) fn collect_all(causes: &mut Causes, facts: &Facts, plan: &Plan) {
             },
         }
     });
-    causes.scores.extend(partless);
+    causes.scores.extend(without_partner);
 }
 
 /// Converts an arena index to a graph action id, which starts at 1.
@@ -40,12 +40,14 @@ pub(super) fn describe_action(plan: &Plan, action: ActionId) -> Option<ActionDes
     if at as usize >= plan.len() {
         return None;
     }
-    let it = plan.get(ActIdx(at));
+    let planned = plan.get(ActIdx(at));
     Some(ActionDescriptor {
-        rsc: it.rsc,
-        node: it.node,
-        task: plan.graph_task(it.cancels.unwrap_or(it.task)).clone(),
-        interval_ms: it.interval_ms(),
+        rsc: planned.rsc,
+        node: planned.node,
+        task: plan
+            .graph_task(planned.cancels.unwrap_or(planned.task))
+            .clone(),
+        interval_ms: planned.interval_ms(),
     })
 }
 
@@ -70,38 +72,38 @@ fn node_causes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
 /// Returns the causes of all actions that are required or have a reason or cause.
 fn action_causes(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
     // Notes are in creation order; sort them by action so that one pass suffices.
-    let mut notes: Vec<usize> = (0..plan.notes.len()).collect();
-    notes.sort_by_key(|at| plan.notes[*at].action);
-    let mut notes = notes.into_iter().map(|at| &plan.notes[at]).peekable();
-    let mut led = vec![false; plan.len()];
-    for because in &plan.because {
-        led[because.action.0 as usize] |= because.lost == ActionFlags::OPTIONAL;
+    let mut records: Vec<usize> = (0..plan.notes.len()).collect();
+    records.sort_by_key(|at| plan.notes[*at].action);
+    let mut records = records.into_iter().map(|at| &plan.notes[at]).peekable();
+    let mut required_by_ordering = vec![false; plan.len()];
+    for change in &plan.because {
+        required_by_ordering[change.action.0 as usize] |= change.lost == ActionFlags::OPTIONAL;
     }
     let mut found = Vec::new();
     for idx in plan.oldest_first() {
         let it = plan.get(idx);
         let (required, runnable) = (it.required(), it.runnable());
         let mut causes: Vec<(CauseEffect, Cause)> = Vec::new();
-        while let Some(note) = notes.next_if(|note| note.action == idx) {
-            let holds = match note.effect {
+        while let Some(record) = records.next_if(|record| record.action == idx) {
+            let applies = match record.effect {
                 CauseEffect::Required => required,
                 CauseEffect::Blocked => !runnable,
             };
             let known = |(effect, cause): &(CauseEffect, Cause)| {
-                *effect == note.effect && *cause == note.cause
+                *effect == record.effect && *cause == record.cause
             };
-            if holds && !causes.iter().any(known) {
-                causes.push((note.effect, note.cause.clone()));
+            if applies && !causes.iter().any(known) {
+                causes.push((record.effect, record.cause.clone()));
             }
         }
         // Drop the generic "unclean" cause if a more specific one is known.
-        let vague =
+        let is_generic =
             |(_, cause): &(CauseEffect, Cause)| *cause == Cause::NodeState("node is unclean");
         if causes.len() > 1 {
-            causes.retain(|it| !vague(it));
+            causes.retain(|it| !is_generic(it));
         }
-        let explained =
-            led[idx.0 as usize] || causes.iter().any(|it| it.0 == CauseEffect::Required);
+        let explained = required_by_ordering[idx.0 as usize]
+            || causes.iter().any(|it| it.0 == CauseEffect::Required);
         if required && !explained {
             causes.push((CauseEffect::Required, implied_cause(facts, plan, idx)));
         }
@@ -120,28 +122,30 @@ fn action_causes(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
 
 /// Derives a cause for a required action that has none recorded, usually from its resource.
 fn implied_cause(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
-    let it = plan.get(idx);
-    match (it.rsc, it.key) {
+    let action = plan.get(idx);
+    match (action.rsc, action.key) {
         (Some(rsc), ActionKey::Notify(..)) => Cause::Meta {
             rsc: facts.top_of(rsc),
             name: "notify",
         },
-        (Some(rsc), _) if matches!(it.task, Task::MIGRATE_TO | Task::MIGRATE_FROM) => Cause::Meta {
-            rsc,
-            name: "allow-migrate",
-        },
+        (Some(rsc), _) if matches!(action.task, Task::MIGRATE_TO | Task::MIGRATE_FROM) => {
+            Cause::Meta {
+                rsc,
+                name: "allow-migrate",
+            }
+        }
         (Some(rsc), _) if facts.rscs[rsc].is_primitive() => Cause::Placed {
             rsc,
             from: plan.now.current(facts, rsc),
             to: plan.now.rscs[rsc].assigned,
         },
         (Some(_), _) => Cause::Implied("the actions of its members"),
-        (None, _) if it.task == Task::MAINTENANCE => {
+        (None, _) if action.task == Task::MAINTENANCE => {
             Cause::NodeState("the recorded maintenance state is out of date")
         }
         // These pseudo-actions exist only if the placement strategy uses capacity.
         // rules/actions §8.1 rule 5
-        (None, _) if plan.name(it.task).starts_with("load_stopped_") => {
+        (None, _) if plan.name(action.task).starts_with("load_stopped_") => {
             Cause::Option("placement-strategy")
         }
         (None, _) => Cause::Implied("an ordering point for other actions"),
@@ -151,18 +155,18 @@ fn implied_cause(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
 /// Returns the effects of actions on one another, each once.
 fn collect_consequences(plan: &Plan) -> Vec<Consequence> {
     let mut found: Vec<Consequence> = Vec::new();
-    for because in &plan.because {
-        let it = plan.get(because.action);
-        let effect = match because.lost {
-            ActionFlags::OPTIONAL if it.required() => CauseEffect::Required,
-            ActionFlags::RUNNABLE if !it.runnable() => CauseEffect::Blocked,
+    for change in &plan.because {
+        let action = plan.get(change.action);
+        let effect = match change.lost {
+            ActionFlags::OPTIONAL if action.required() => CauseEffect::Required,
+            ActionFlags::RUNNABLE if !action.runnable() => CauseEffect::Blocked,
             _ => continue,
         };
-        let id = plan.origins.get(because.origin.0 as usize);
+        let id = plan.origins.get(change.origin.0 as usize);
         found.push(Consequence {
-            action: to_action_id(because.action),
+            action: to_action_id(change.action),
             effect,
-            by: to_action_id(because.by),
+            by: to_action_id(change.by),
             constraint: id.filter(|id| !id.is_empty()).cloned(),
         });
     }

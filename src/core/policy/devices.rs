@@ -37,7 +37,7 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
     else {
         return Vec::new();
     };
-    let wanted = constraints::read(&facts, &cib);
+    let all_constraints = constraints::read(&facts, &cib);
     let usable = facts
         .rscs
         .indexes()
@@ -45,10 +45,12 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
         .filter(|rsc| is_first_instance(&facts, *rsc))
         .filter(|rsc| self_and_ancestors(&facts, *rsc).all(|at| !is_disabled(&facts, at)))
         .filter(|rsc| {
-            let not_banned =
-                |at| location_score(&facts, &wanted, at, node).is_none_or(|s| s >= Score::ZERO);
+            let not_banned = |at| {
+                location_score(&facts, &all_constraints, at, node).is_none_or(|s| s >= Score::ZERO)
+            };
             self_and_ancestors(&facts, *rsc).all(not_banned)
-                && location_score(&facts, &wanted, *rsc, node).is_some_and(|s| s >= Score::ZERO)
+                && location_score(&facts, &all_constraints, *rsc, node)
+                    .is_some_and(|s| s >= Score::ZERO)
         });
     usable.map(|rsc| build_device(&facts, rsc, node)).collect()
 }
@@ -64,34 +66,34 @@ fn reduce_to_devices(cib: &Element) -> Option<Element> {
     if !resources.children().any(wanted) {
         return None;
     }
-    let mut few = cib.clone();
-    let configuration = few.child_mut("configuration")?;
+    let mut reduced = cib.clone();
+    let configuration = reduced.child_mut("configuration")?;
     let resources = configuration.child_mut("resources")?;
     resources.retain_children(|e| e.is("template") || wanted(e));
     // An `id-ref` may point into any of the other resources.
     if configuration.descendants().any(|e| e.has("id-ref")) {
         return Some(cib.clone());
     }
-    if let Some(status) = few.child_mut("status") {
+    if let Some(status) = reduced.child_mut("status") {
         for state in status.children_mut() {
             state.retain_children(|part| !part.is("lrm"));
         }
     }
-    Some(few)
+    Some(reduced)
 }
 
 fn build_device(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> FenceDevice {
-    let it = &facts.rscs[rsc];
+    let resource = &facts.rscs[rsc];
     let params = facts.params(rsc, Some(node));
-    let id = it.id.as_str();
+    let id = resource.id.as_str();
     FenceDevice {
         id: id.split_once(':').map_or(id, |(base, _)| base).to_owned(),
-        agent: it.agent.kind.to_string(),
+        agent: resource.agent.kind.to_string(),
         params: params
             .iter()
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
-        provides_unfencing: it.meta.get("provides") == Some("unfencing"),
+        provides_unfencing: resource.meta.get("provides") == Some("unfencing"),
     }
 }
 
@@ -113,11 +115,11 @@ fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
 /// constraint allows the node.
 fn location_score(
     facts: &Facts,
-    wanted: &constraints::Constraints,
+    all_constraints: &constraints::Constraints,
     rsc: RscIdx,
     node: NodeIdx,
 ) -> Option<Score> {
-    let given = wanted
+    let given = all_constraints
         .locations
         .iter()
         .filter(|it| it.rsc == rsc && it.role.is_none())

@@ -62,18 +62,18 @@ impl<I: Idx, T> IdxVec<I, T> {
         }
     }
 
-    /// Creates an empty arena with capacity for `room` items.
+    /// Creates an empty arena with capacity for `capacity` items.
     #[must_use]
-    pub fn with_capacity(room: usize) -> Self {
+    pub fn with_capacity(capacity: usize) -> Self {
         Self {
-            items: Vec::with_capacity(room),
+            items: Vec::with_capacity(capacity),
             marker: PhantomData,
         }
     }
 
-    /// Reserves capacity for `more` items, to avoid repeated reallocation.
-    pub fn reserve(&mut self, more: usize) {
-        self.items.reserve(more);
+    /// Reserves capacity for `additional` items, to avoid repeated reallocation.
+    pub fn reserve(&mut self, additional: usize) {
+        self.items.reserve(additional);
     }
 
     /// Creates an arena of `len` items produced by `make`.

@@ -143,7 +143,7 @@ impl NvTable {
 
     fn find(&self, name: &str) -> Result<usize, usize> {
         self.pairs()
-            .binary_search_by(|(have, _)| (**have).cmp(name))
+            .binary_search_by(|(existing, _)| (**existing).cmp(name))
     }
 }
 

@@ -54,8 +54,8 @@ pub fn schedule(cib: &Element, input: &Input) -> Outcome {
 
 /// Like `schedule`, but faster: reuses the previous run's cache for the unchanged parts of the CIB.
 #[must_use]
-pub fn schedule_again(cib: &Element, input: &Input, kept: &mut SchedulerCache) -> Outcome {
-    decide(facts::read_again(cib, input, kept), cib, input)
+pub fn schedule_again(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Outcome {
+    decide(facts::read_again(cib, input, cache), cib, input)
 }
 
 /// Computes the transition from facts that were read from this CIB with this input.

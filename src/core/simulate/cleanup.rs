@@ -39,14 +39,14 @@ impl WorkingCib {
         cancel: &Action,
     ) -> Result<(), Error> {
         let (task, interval_ms) = (cancel.meta("operation"), cancel.interval_ms());
-        let is_cancelled = |row: &Element| {
-            let interval = row.get("interval").and_then(|text| text.parse().ok());
-            interval == Some(interval_ms) && (task.is_none() || row.get("operation") == task)
+        let is_cancelled = |operation: &Element| {
+            let interval = operation.get("interval").and_then(|text| text.parse().ok());
+            interval == Some(interval_ms) && (task.is_none() || operation.get("operation") == task)
         };
         let lists = entry_lists(self.node_state(at.0, at.1)?);
         let entries = lists.flat_map(Element::children_mut);
         for entry in entries.filter(|entry| is_entry_of(entry, rsc)) {
-            entry.retain_children(|row| !is_cancelled(row));
+            entry.retain_children(|operation| !is_cancelled(operation));
         }
         Ok(())
     }
@@ -62,7 +62,7 @@ impl WorkingCib {
             let mut known = names.iter().flatten().map(|id| id.as_str());
             known.any(|id| id == name || RscId::from(name).base() == id)
         };
-        let counts = |pair: &Element| {
+        let is_selected = |pair: &Element| {
             let name = pair.get("name").unwrap_or_default();
             let kinds = ["fail-count-", "last-failure-"];
             let of = kinds.iter().find_map(|kind| name.strip_prefix(kind));
@@ -74,11 +74,11 @@ impl WorkingCib {
             .filter(|part| part.is("transient_attributes"))
             .flat_map(Element::children_mut)
         {
-            block.retain_children(|pair| !counts(pair));
+            block.retain_children(|pair| !is_selected(pair));
         }
         let entries = entry_lists(state).flat_map(Element::children_mut);
         for entry in entries.filter(|entry| is_entry_of(entry, rsc)) {
-            entry.retain_children(|row| !row.id().is_some_and(is_failure));
+            entry.retain_children(|operation| !operation.id().is_some_and(is_failure));
         }
         Ok(())
     }
@@ -91,36 +91,36 @@ pub(super) fn remove_older_results(
     result: &HistoryRecord<'_>,
     ids: &[String],
 ) {
-    entry.retain_children(|row| {
-        let id = row.id().unwrap_or_default();
-        let interval = row.get("interval").and_then(|text| text.parse().ok());
-        let same = row.get("operation") == Some(result.recorded_task().as_str())
+    entry.retain_children(|operation| {
+        let id = operation.id().unwrap_or_default();
+        let interval = operation.get("interval").and_then(|text| text.parse().ok());
+        let same = operation.get("operation") == Some(result.recorded_task().as_str())
             && interval == Some(result.interval_ms);
-        !same || is_failure(id) || ids.iter().any(|kept| kept == id)
+        !same || is_failure(id) || ids.iter().any(|retained| retained == id)
     });
 }
 
 /// Recomputes the restart and secure digests from the operation's parameters, as a node does.
 /// crm_simulate updates only the main digest, so a resource restarted for a parameter change would
 /// be restarted again.
-pub(super) fn recompute_digests(row: &mut Element, result: &HistoryRecord<'_>) {
+pub(super) fn recompute_digests(operation: &mut Element, result: &HistoryRecord<'_>) {
     let given = result.parameters.as_deref().unwrap_or_default();
     let parts = [
         ("op-restart-digest", "op-force-restart", true),
         ("op-secure-digest", "op-secure-params", false),
     ];
     for (digest, names, listed) in parts {
-        if !row.has(digest) {
+        if !operation.has(digest) {
             continue;
         }
-        let names = row.get(names);
-        let counts = |name: &str| {
+        let names = operation.get(names);
+        let is_selected = |name: &str| {
             let named = |names: &str| names.split_ascii_whitespace().any(|it| it == name);
             names.is_none_or(|names| named(names) == listed)
         };
-        let part = given.iter().copied().filter(|(name, _)| counts(name));
+        let part = given.iter().copied().filter(|(name, _)| is_selected(name));
         let part = digest::operation(part);
-        row.set(digest, &part);
+        operation.set(digest, &part);
     }
 }
 
@@ -134,9 +134,9 @@ pub(super) fn merge_duplicate_entries(resources: &mut Element, id: &str) {
     merge_duplicates(resources, id);
     let mut found = false;
     resources.retain_children(|entry| {
-        let further = found && entry.id() == Some(id);
+        let is_duplicate = found && entry.id() == Some(id);
         found |= entry.id() == Some(id);
-        !further
+        !is_duplicate
     });
 }
 
@@ -178,7 +178,7 @@ mod tests {
         </lrm_resources></lrm></node_state></status></cib>"#;
 
     /// Executes one action and returns the ids remaining in the node's state.
-    fn left(kind: ActionKind, task: &str, interval_ms: u64, forgets: bool) -> String {
+    fn remaining_ids(kind: ActionKind, task: &str, interval_ms: u64, forgets: bool) -> String {
         let key = format!("db_{task}_{interval_ms}");
         let mut action = Action::new(ActionId(1), kind, Task::read(kind, task), &key);
         action.node = Some(NodeRef {
@@ -198,20 +198,20 @@ mod tests {
             action,
             inputs: Vec::new(),
         });
-        let mut draft =
+        let mut working_cib =
             WorkingCib::new(&parse(STATUS, &Limits::default()).expect("well-formed"), 0);
-        draft.forgets = forgets;
+        working_cib.forgets = forgets;
         execute(
             &graph,
-            &mut draft,
+            &mut working_cib,
             &KnownResources::of(&Facts::default()),
             &[],
         )
         .expect("one state");
-        let state = draft.cib().descendants().find(|e| e.is("node_state"));
+        let state = working_cib.cib().descendants().find(|e| e.is("node_state"));
         let inner = state.into_iter().flat_map(Element::descendants).skip(1);
-        let told = ["nvpair", "lrm_resource", "lrm_rsc_op"];
-        let ids = inner.filter(|e| told.iter().any(|tag| e.is(tag)));
+        let tags = ["nvpair", "lrm_resource", "lrm_rsc_op"];
+        let ids = inner.filter(|e| tags.iter().any(|tag| e.is(tag)));
         ids.filter_map(Element::id).collect::<Vec<_>>().join(" ")
     }
 
@@ -226,20 +226,20 @@ mod tests {
             (Cluster, "clear_failcount"),
             (Cluster, "do_shutdown"),
         ] {
-            assert_eq!(left(kind, task, 0, false), ALL, "{task}");
+            assert_eq!(remaining_ids(kind, task, 0, false), ALL, "{task}");
         }
-        assert_eq!(left(Pseudo, "stonith", 0, true), "");
-        assert_eq!(left(Cluster, "do_shutdown", 0, true), "");
+        assert_eq!(remaining_ids(Pseudo, "stonith", 0, true), "");
+        assert_eq!(remaining_ids(Cluster, "do_shutdown", 0, true), "");
         assert_eq!(
-            left(Resource, "delete", 0, true),
+            remaining_ids(Resource, "delete", 0, true),
             "f1 f2 f3 other other_last_0"
         );
         assert_eq!(
-            left(Cluster, "clear_failcount", 0, true),
+            remaining_ids(Cluster, "clear_failcount", 0, true),
             ALL.replace("f1 f2 ", "").replace("db_last_failure_0 ", "")
         );
         assert_eq!(
-            left(Resource, "cancel", 10_000, true),
+            remaining_ids(Resource, "cancel", 10_000, true),
             ALL.replace(" db_monitor_10000", "")
         );
     }
@@ -259,9 +259,12 @@ mod tests {
     fn only_the_latest_result_of_an_operation_is_kept() {
         let new = " other other_last_0";
         let with_last = ALL.replace(new, " db_last_0 other other_last_0");
-        assert_eq!(left(ActionKind::Resource, "start", 0, false), with_last);
         assert_eq!(
-            left(ActionKind::Resource, "start", 0, true),
+            remaining_ids(ActionKind::Resource, "start", 0, false),
+            with_last
+        );
+        assert_eq!(
+            remaining_ids(ActionKind::Resource, "start", 0, true),
             with_last.replace(" db_old", "")
         );
     }

@@ -114,31 +114,31 @@ impl<'f> KnownResources<'f> {
 /// Executes the graph on the draft.
 pub fn execute(
     graph: &Graph,
-    draft: &mut WorkingCib,
+    working_cib: &mut WorkingCib,
     known: &KnownResources<'_>,
     failures: &[(String, OpSpec)],
 ) -> Result<ExecutionResult, Error> {
     let mut run = GraphRunner {
         graph,
-        draft,
+        working_cib,
         known,
         failures,
         steps: Vec::new(),
-        abort: 0,
+        abort_priority: 0,
     };
     let count = graph.synapses.len();
-    let places: std::collections::BTreeMap<ActionId, usize> = graph
+    let index_by_id: std::collections::BTreeMap<ActionId, usize> = graph
         .actions()
         .enumerate()
         .map(|(at, action)| (action.id, at))
         .collect();
     let mut missing: Vec<usize> = Vec::with_capacity(count);
-    let mut followers = vec![Vec::new(); count];
+    let mut dependents = vec![Vec::new(); count];
     for (at, synapse) in graph.synapses.iter().enumerate() {
         missing.push(synapse.inputs.len());
         for input in &synapse.inputs {
-            if let Some(&first) = places.get(input) {
-                followers[first].push(at);
+            if let Some(&first) = index_by_id.get(input) {
+                dependents[first].push(at);
             }
         }
     }
@@ -151,14 +151,14 @@ pub fn execute(
                 continue;
             }
             let synapse = &graph.synapses[at];
-            if synapse.action.kind != ActionKind::Pseudo && synapse.priority < run.abort {
+            if synapse.action.kind != ActionKind::Pseudo && synapse.priority < run.abort_priority {
                 skipped = true;
                 continue;
             }
             done[at] = true;
             fired = true;
             let succeeded = run.execute_action(&synapse.action)?;
-            for &follower in &followers[at] {
+            for &follower in &dependents[at] {
                 if succeeded || graph.synapses[follower].priority >= MIN_PRIORITY_AFTER_FAILURE {
                     missing[follower] -= 1;
                 }
@@ -168,7 +168,7 @@ pub fn execute(
             break;
         }
     }
-    let stuck = !skipped && run.abort == 0 && done.iter().any(|done| !done);
+    let stuck = !skipped && run.abort_priority == 0 && done.iter().any(|done| !done);
     let ending = if stuck {
         TransitionEnd::Terminated
     } else {
@@ -182,12 +182,12 @@ pub fn execute(
 
 struct GraphRunner<'r> {
     graph: &'r Graph,
-    draft: &'r mut WorkingCib,
+    working_cib: &'r mut WorkingCib,
     known: &'r KnownResources<'r>,
     failures: &'r [(String, OpSpec)],
     steps: Vec<Step>,
     /// Actions below this priority are no longer started.
-    abort: i32,
+    abort_priority: i32,
 }
 
 impl GraphRunner<'_> {
@@ -197,9 +197,9 @@ impl GraphRunner<'_> {
         match action.kind {
             ActionKind::Pseudo => {
                 let guest = action.node.as_ref().filter(|_| action.task == Task::Fence);
-                if let Some(guest) = guest.filter(|_| self.draft.forgets) {
+                if let Some(guest) = guest.filter(|_| self.working_cib.forgets) {
                     let at = (guest.name.as_str(), Some(&*guest.uuid));
-                    self.draft.clear_guest_status(at)?;
+                    self.working_cib.clear_guest_status(at)?;
                 }
                 self.steps.push(Step::Pseudo {
                     key: action.key.clone(),
@@ -218,11 +218,11 @@ impl GraphRunner<'_> {
                         });
                         if action.kills_node() {
                             let uuid = action.node.as_ref().map(|node| &*node.uuid);
-                            self.draft.take_down(&node, uuid)?;
+                            self.working_cib.take_down(&node, uuid)?;
                         }
                     }
                     None => {
-                        if self.draft.forgets {
+                        if self.working_cib.forgets {
                             self.remove_status_entries(action)?;
                         }
                         let rsc = action.rsc.as_ref().map(|rsc| rsc.id.to_string());
@@ -261,7 +261,7 @@ impl GraphRunner<'_> {
             interval_ms,
             node: node.name.to_string(),
         });
-        if self.draft.forgets && matches!(verb, Verb::Delete | Verb::Cancel) {
+        if self.working_cib.forgets && matches!(verb, Verb::Delete | Verb::Cancel) {
             self.remove_status_entries(action)?;
             return Ok(true);
         }
@@ -277,17 +277,17 @@ impl GraphRunner<'_> {
         let at = (node.name.as_str(), Some(uuid));
         let target_rc = action.target_rc();
         let failure = self.injected_failure(action, name, rsc);
-        if let Some((called, rc)) = failure {
+        if let Some((failed_id, rc)) = failure {
             self.steps.push(Step::Failed { id: action.id, rc });
-            self.abort = MIN_PRIORITY_AFTER_FAILURE;
+            self.abort_priority = MIN_PRIORITY_AFTER_FAILURE;
             let fatal = match verb {
                 Verb::Start => self.graph.failed_start_offset >= Score::INFINITY,
                 Verb::Stop => self.graph.failed_stop_offset >= Score::INFINITY,
                 _ => false,
             };
-            let key = OpKey::new(called.clone(), verb.clone(), action.interval_ms());
-            let counted = increment_failcount(self.draft, at, &key, fatal)?;
-            self.steps.extend(counted.map(Step::Counted));
+            let key = OpKey::new(failed_id.clone(), verb.clone(), action.interval_ms());
+            let modifications = increment_failcount(self.working_cib, at, &key, fatal)?;
+            self.steps.extend(modifications.map(Step::Counted));
         }
         let notify = action
             .meta("notify_type")
@@ -296,7 +296,7 @@ impl GraphRunner<'_> {
             .meta("migrate_source")
             .zip(action.meta("migrate_target"));
         let is_migration = matches!(verb, Verb::MigrateTo | Verb::MigrateFrom);
-        self.draft.record(
+        self.working_cib.record(
             at,
             &HistoryRecord {
                 entry: name.as_str(),
@@ -327,14 +327,14 @@ impl GraphRunner<'_> {
         };
         let at = (node.name.as_str(), Some(&*node.uuid));
         match (&action.task, &action.rsc) {
-            (Task::Shutdown, _) => self.draft.take_down(at.0, at.1),
+            (Task::Shutdown, _) => self.working_cib.take_down(at.0, at.1),
             (Task::Forget | Task::Resource(Verb::Delete), Some(rsc)) => {
-                self.draft.delete_history(at, rsc)
+                self.working_cib.delete_history(at, rsc)
             }
             (Task::Resource(Verb::Cancel), Some(rsc)) => {
-                self.draft.delete_operation(at, rsc, action)
+                self.working_cib.delete_operation(at, rsc, action)
             }
-            (Task::ClearFailures, Some(rsc)) => self.draft.clear_failures(at, rsc),
+            (Task::ClearFailures, Some(rsc)) => self.working_cib.clear_failures(at, rsc),
             (Task::Resource(_) | Task::Fence | Task::Point(_), Some(_)) | (_, None) => Ok(()),
         }
     }
@@ -355,15 +355,15 @@ impl GraphRunner<'_> {
                 .is_some_and(|head| head.eq_ignore_ascii_case(&start))
         };
         self.failures.iter().find_map(|(text, spec)| {
-            let said = [name, &rsc.id].into_iter().find(|id| matches(id, text));
-            said.map(|id| (id, spec.rc))
+            let matched = [name, &rsc.id].into_iter().find(|id| matches(id, text));
+            matched.map(|id| (id, spec.rc))
         })
     }
 }
 
 /// The parameters whose digest is recorded with a result. (rules/cluster §4)
 fn digest_parameters(action: &Action) -> Vec<(&str, &str)> {
-    const NOT_COUNTED: [&str; 6] = [
+    const EXCLUDED: [&str; 6] = [
         "id",
         "crm_feature_set",
         "op-digest",
@@ -372,11 +372,11 @@ fn digest_parameters(action: &Action) -> Vec<(&str, &str)> {
         "pcmk_external_ip",
     ];
     let keeps_timeout = action.interval_ms() > 0;
-    let counts = |name: &str| {
+    let is_included = |name: &str| {
         if name.starts_with("CRM_meta_") {
             keeps_timeout && name == "CRM_meta_timeout"
         } else {
-            !NOT_COUNTED.contains(&name)
+            !EXCLUDED.contains(&name)
         }
     };
     action
@@ -384,7 +384,7 @@ fn digest_parameters(action: &Action) -> Vec<(&str, &str)> {
         .iter()
         .chain(&action.params)
         .map(|(name, value)| (&**name, &**value))
-        .filter(|(name, _)| counts(name))
+        .filter(|(name, _)| is_included(name))
         .collect()
 }
 
@@ -418,14 +418,19 @@ mod tests {
     fn run(graph: &Graph, failures: &[&str]) -> (Vec<String>, TransitionEnd) {
         let text = r#"<cib><configuration/><status><node_state id="1" uname="n1"/></status></cib>"#;
         let cib = parse(text, &Limits::default()).expect("well-formed");
-        let mut draft = WorkingCib::new(&cib, 0);
+        let mut working_cib = WorkingCib::new(&cib, 0);
         let facts = Facts::default();
         let failures: Vec<(String, OpSpec)> = failures
             .iter()
             .map(|text| ((*text).to_owned(), text.parse().expect("a spec")))
             .collect();
-        let executed = execute(graph, &mut draft, &KnownResources::of(&facts), &failures)
-            .expect("one state per node");
+        let executed = execute(
+            graph,
+            &mut working_cib,
+            &KnownResources::of(&facts),
+            &failures,
+        )
+        .expect("one state per node");
         let text = executed
             .steps
             .iter()
@@ -438,11 +443,11 @@ mod tests {
     fn steps_follow_their_inputs() {
         let graph = graph(&[(1, "start", &[2]), (3, "monitor", &[1]), (2, "stop", &[])]);
         let (steps, ending) = run(&graph, &[]);
-        let words: Vec<&str> = steps
+        let fields: Vec<&str> = steps
             .iter()
             .filter_map(|step| step.split_whitespace().nth(3))
             .collect();
-        assert_eq!(words, ["stop", "start", "monitor"]);
+        assert_eq!(fields, ["stop", "start", "monitor"]);
         assert_eq!(ending, TransitionEnd::Complete);
     }
 
@@ -475,41 +480,46 @@ mod tests {
             let path = cases.join(kind).join(format!("{name}.{kind}"));
             String::from_utf8_lossy(&std::fs::read(path).expect("a readable case")).into_owned()
         };
-        let mut wrong = Vec::new();
+        let mut mismatches = Vec::new();
         let facts = Facts::default();
         for name in crate::graph::tests_support::case_names(&cases) {
             let parsed = |kind| parse(read(kind, &name), &Limits::default()).expect("well-formed");
             let graph = crate::graph::read(&parsed("exp")).expect("a graph");
-            let mut draft = WorkingCib::new(&parsed("xml"), 0);
-            let run =
-                execute(&graph, &mut draft, &KnownResources::of(&facts), &[]).expect("one state");
+            let mut working_cib = WorkingCib::new(&parsed("xml"), 0);
+            let run = execute(&graph, &mut working_cib, &KnownResources::of(&facts), &[])
+                .expect("one state");
             // Resource names require the facts and are not compared here.
             let without_name = |line: &str| -> Vec<String> {
-                let words = line.trim().trim_start_matches("* ").split_whitespace();
+                let fields = line.trim().trim_start_matches("* ").split_whitespace();
                 let resource = line.contains("Resource action:");
-                words
+                fields
                     .enumerate()
                     .filter(|(at, _)| !resource || *at != 2)
                     .map(|(_, w)| w.to_owned())
                     .collect()
             };
-            let ours: Vec<_> = run
+            let actual: Vec<_> = run
                 .steps
                 .iter()
                 .map(|step| without_name(&super::super::render::step_text(step)))
                 .collect();
             let summary = read("summary", &name);
-            let theirs: Vec<_> = summary
+            let expected: Vec<_> = summary
                 .lines()
                 .skip_while(|line| !line.starts_with("Executing Cluster Transition"))
                 .skip(1)
                 .take_while(|line| line.starts_with(' '))
                 .map(without_name)
                 .collect();
-            if ours != theirs || run.ending != TransitionEnd::Complete {
-                wrong.push(name);
+            if actual != expected || run.ending != TransitionEnd::Complete {
+                mismatches.push(name);
             }
         }
-        assert!(wrong.is_empty(), "{}: {}", wrong.len(), wrong.join(" "));
+        assert!(
+            mismatches.is_empty(),
+            "{}: {}",
+            mismatches.len(),
+            mismatches.join(" ")
+        );
     }
 }

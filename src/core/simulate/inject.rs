@@ -74,19 +74,19 @@ impl std::str::FromStr for OpSpec {
     type Err = InvalidOpSpec;
 
     fn from_str(text: &str) -> Result<Self, InvalidOpSpec> {
-        let bad = |fields| InvalidOpSpec {
+        let invalid = |fields| InvalidOpSpec {
             text: text.to_owned(),
             fields,
         };
-        let (key, rest) = text.split_once('@').ok_or_else(|| bad(1))?;
-        let (node, rc) = rest.split_once('=').ok_or_else(|| bad(2))?;
+        let (key, rest) = text.split_once('@').ok_or_else(|| invalid(1))?;
+        let (node, rc) = rest.split_once('=').ok_or_else(|| invalid(2))?;
         // The interval may be written with its unit.
         let key = key
             .strip_suffix("ms")
             .unwrap_or(key)
             .parse()
-            .map_err(|_| bad(0))?;
-        let rc = rc.parse().map_err(|_| bad(2))?;
+            .map_err(|_| invalid(0))?;
+        let rc = rc.parse().map_err(|_| invalid(2))?;
         Ok(OpSpec {
             key,
             node: node.to_owned(),
@@ -157,66 +157,73 @@ impl fmt::Display for Modification {
 /// Applies the injections. Returns the modifications made, and messages for standard error about
 /// invalid input.
 pub fn inject(
-    draft: &mut WorkingCib,
-    wanted: &Injections,
+    working_cib: &mut WorkingCib,
+    injections: &Injections,
     facts: &Facts,
 ) -> Result<(Vec<Modification>, Vec<String>), Error> {
-    let mut made = Vec::new();
+    let mut modifications = Vec::new();
     let mut errors = Vec::new();
-    if let Some(value) = &wanted.quorum {
-        draft.set("have-quorum", value);
-        made.push(Modification::Quorum(value.clone()));
+    if let Some(value) = &injections.quorum {
+        working_cib.set("have-quorum", value);
+        modifications.push(Modification::Quorum(value.clone()));
     }
-    if let Some(value) = &wanted.watchdog {
-        draft.set_property("have-watchdog", value);
-        made.push(Modification::Watchdog(value.clone()));
+    if let Some(value) = &injections.watchdog {
+        working_cib.set_property("have-watchdog", value);
+        modifications.push(Modification::Watchdog(value.clone()));
     }
-    draft.adds_nodes |= !wanted.up.is_empty();
-    for node in &wanted.up {
-        draft.set_membership(node, true, true)?;
-        made.push(Modification::Online(node.clone()));
+    working_cib.adds_nodes |= !injections.up.is_empty();
+    for node in &injections.up {
+        working_cib.set_membership(node, true, true)?;
+        modifications.push(Modification::Online(node.clone()));
     }
-    for node in &wanted.down {
-        draft.take_down(node, None)?;
-        made.push(Modification::Offline(node.clone()));
+    for node in &injections.down {
+        working_cib.take_down(node, None)?;
+        modifications.push(Modification::Offline(node.clone()));
     }
-    for node in &wanted.fail {
-        draft.set_membership(node, false, true)?;
-        made.push(Modification::Failing(node.clone()));
+    for node in &injections.fail {
+        working_cib.set_membership(node, false, true)?;
+        modifications.push(Modification::Failing(node.clone()));
     }
     let tickets = [
-        ("Granting", "granted", "true", &wanted.grant),
-        ("Revoking", "granted", "false", &wanted.revoke),
-        ("Standby", "standby", "true", &wanted.standby),
-        ("Activating", "standby", "false", &wanted.activate),
+        ("Granting", "granted", "true", &injections.grant),
+        ("Revoking", "granted", "false", &injections.revoke),
+        ("Standby", "standby", "true", &injections.standby),
+        ("Activating", "standby", "false", &injections.activate),
     ];
     for (action, name, value, list) in tickets {
         for ticket in list {
-            draft.set_ticket(ticket, name, value);
-            made.push(Modification::Ticket {
+            working_cib.set_ticket(ticket, name, value);
+            modifications.push(Modification::Ticket {
                 action,
                 ticket: ticket.clone(),
             });
         }
     }
-    for text in &wanted.ops {
+    for text in &injections.ops {
         match text.parse::<OpSpec>() {
-            Ok(spec) => inject_result(draft, text, &spec, facts, &mut made, &mut errors)?,
-            Err(bad) => errors.push(bad.to_string()),
+            Ok(spec) => inject_result(
+                working_cib,
+                text,
+                &spec,
+                facts,
+                &mut modifications,
+                &mut errors,
+            )?,
+            Err(invalid) => errors.push(invalid.to_string()),
         }
     }
-    Ok((made, errors))
+    Ok((modifications, errors))
 }
 
 fn inject_result(
-    draft: &mut WorkingCib,
+    working_cib: &mut WorkingCib,
     text: &str,
     spec: &OpSpec,
     facts: &Facts,
-    made: &mut Vec<Modification>,
+    modifications: &mut Vec<Modification>,
     errors: &mut Vec<String>,
 ) -> Result<(), Error> {
-    made.push(Modification::Spec(text.to_owned()));
+    modifications.push(Modification::Spec(text.to_owned()));
     let OpKey {
         rsc,
         task,
@@ -244,14 +251,14 @@ fn inject_result(
             Verb::Start => facts.options.start_failure_is_fatal,
             _ => false,
         };
-        made.extend(increment_failcount(draft, node, &spec.key, fatal)?);
+        modifications.extend(increment_failcount(working_cib, node, &spec.key, fatal)?);
     }
     let agent = (
         &*found.agent.class,
         found.agent.provider.as_deref(),
         &*found.agent.kind,
     );
-    draft.record(
+    working_cib.record(
         node,
         &HistoryRecord {
             entry: rsc.as_str(),
@@ -281,7 +288,7 @@ pub(super) fn has_name(rsc: &Rsc, name: &RscId) -> bool {
 
 /// Increases an operation's fail count: to INFINITY if the failure is fatal, otherwise by one.
 pub(super) fn increment_failcount(
-    draft: &mut WorkingCib,
+    working_cib: &mut WorkingCib,
     node: (&str, Option<&str>),
     key: &OpKey,
     fatal: bool,
@@ -291,14 +298,14 @@ pub(super) fn increment_failcount(
     let value = if fatal {
         "INFINITY".to_owned()
     } else {
-        let count = draft
+        let count = working_cib
             .attribute(node.0, &name)
             .and_then(|text| text.parse::<i64>().ok());
         (count.unwrap_or(0) + 1).to_string()
     };
-    let now = draft.now_s().to_string();
+    let now = working_cib.now_s().to_string();
     let mut set = |name: String, value: String| {
-        let node = draft.set_attribute(node, &name, &value)?;
+        let node = working_cib.set_attribute(node, &name, &value)?;
         Ok(Modification::Attribute { name, value, node })
     };
     Ok([

@@ -247,11 +247,11 @@ impl WorkingCib {
     /// Sets a node's membership state.
     pub fn set_membership(&mut self, name: &str, member: bool, peer: bool) -> Result<(), Error> {
         let state = self.node_state(name, None)?;
-        let word = |yes: bool, on: &'static str, off: &'static str| if yes { on } else { off };
-        state.set("in_ccm", word(member, "true", "false"));
-        state.set("crmd", word(peer, "online", "offline"));
-        state.set("join", word(peer, "member", "down"));
-        state.set("expected", word(peer, "member", "down"));
+        let choose = |yes: bool, on: &'static str, off: &'static str| if yes { on } else { off };
+        state.set("in_ccm", choose(member, "true", "false"));
+        state.set("crmd", choose(peer, "online", "offline"));
+        state.set("join", choose(peer, "member", "down"));
+        state.set("expected", choose(peer, "member", "down"));
         state.set("crm-debug-origin", "crm_simulate");
         Ok(())
     }
@@ -313,7 +313,7 @@ impl WorkingCib {
     ) -> Result<(), Error> {
         let (now_s, forgets) = (self.now_s, self.forgets);
         let at = self.node_state_index(node.0, node.1)?;
-        let known = self.entries.remove(&at);
+        let cached_index = self.entries.remove(&at);
         let state = self.node_state_at(at);
         let id = state.id().unwrap_or(node.0).to_owned();
         let lrm = match state.child("lrm") {
@@ -321,7 +321,7 @@ impl WorkingCib {
             None => child_with_id(state, "lrm", &id),
         };
         let resources = lrm.child_or_new("lrm_resources");
-        let mut entries = known.unwrap_or_else(|| HistoryIndex::new(resources));
+        let mut entries = cached_index.unwrap_or_else(|| HistoryIndex::new(resources));
         if forgets {
             let names = [Some(history.entry), Some(history.rsc), history.known_as];
             for id in names.into_iter().flatten() {
@@ -411,8 +411,8 @@ impl HistoryRecord<'_> {
 
     fn write_attributes(&self, op: &mut Element, call: i64, node: &str, now_s: i64) {
         let rc = if self.notify.is_some() { 0 } else { self.rc };
-        let nobody = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
-        let transition = format!("{call}:-1:{}:{nobody}", self.target_rc);
+        let placeholder_uuid = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+        let transition = format!("{call}:-1:{}:{placeholder_uuid}", self.target_rc);
         op.set("operation_key", &self.key());
         op.set("operation", self.recorded_task().as_str());
         op.set("crm-debug-origin", "crm_simulate");
@@ -443,9 +443,9 @@ pub(super) fn merge_duplicates(resources: &mut Element, id: &str) {
     let same = resources
         .children_named("lrm_resource")
         .filter(|rsc| rsc.id() == Some(id));
-    let further: Vec<Element> = same.skip(1).cloned().collect();
+    let duplicates: Vec<Element> = same.skip(1).cloned().collect();
     let first = child_with_id(resources, "lrm_resource", id);
-    for op in further.iter().flat_map(Element::children) {
+    for op in duplicates.iter().flat_map(Element::children) {
         let merged = child_with_id(first, op.tag(), op.id().unwrap_or_default());
         for (name, value) in op.attrs() {
             merged.set(name, value);
@@ -473,7 +473,7 @@ mod tests {
     use super::*;
     use crate::xml::{Limits, parse};
 
-    fn draft(text: &str) -> WorkingCib {
+    fn working_cib(text: &str) -> WorkingCib {
         WorkingCib::new(&parse(text, &Limits::default()).expect("well-formed"), 1000)
     }
 
@@ -502,13 +502,18 @@ mod tests {
     fn result_is_recorded_under_the_existing_history_name() {
         let text = ONE_NODE.replace("\"db\"", "\"db:3\"");
         let entries = |known_as| {
-            let mut draft = draft(&text);
+            let mut working_cib = working_cib(&text);
             let result = HistoryRecord {
                 known_as,
                 ..result(&Verb::Stop, 0)
             };
-            draft.record(("n1", Some("1")), &result).expect("one state");
-            let entries = draft.cib().descendants().filter(|e| e.is("lrm_resource"));
+            working_cib
+                .record(("n1", Some("1")), &result)
+                .expect("one state");
+            let entries = working_cib
+                .cib()
+                .descendants()
+                .filter(|e| e.is("lrm_resource"));
             let ids = entries.map(|entry| {
                 (
                     entry.id().unwrap_or_default().to_owned(),
@@ -518,33 +523,38 @@ mod tests {
             ids.collect::<Vec<_>>()
         };
         assert_eq!(entries(Some("db:3")), [("db:3".to_owned(), 2)]);
-        let apart = [("db:3".to_owned(), 1), ("db".to_owned(), 1)];
-        assert_eq!(entries(Some("db:4")), apart);
-        assert_eq!(entries(None), apart);
+        let separate = [("db:3".to_owned(), 1), ("db".to_owned(), 1)];
+        assert_eq!(entries(Some("db:4")), separate);
+        assert_eq!(entries(None), separate);
     }
 
     #[test]
     fn result_replaces_the_last_operation_entry() {
-        let mut draft = draft(ONE_NODE);
-        draft
+        let mut working_cib = working_cib(ONE_NODE);
+        working_cib
             .record(("n1", Some("1")), &result(&Verb::Start, 0))
             .expect("one state");
-        let op = draft.cib().find_id("db_last_0").expect("still there");
+        let op = working_cib.cib().find_id("db_last_0").expect("still there");
         assert_eq!(
             (op.get("operation"), op.get("call-id")),
             (Some("start"), Some("8"))
         );
         assert_eq!(op.get("extra"), Some("kept"));
-        assert_eq!(draft.cib().get("num_updates"), Some("5"));
+        assert_eq!(working_cib.cib().get("num_updates"), Some("5"));
     }
 
     #[test]
     fn a_failure_is_kept_beside_the_last_result() {
-        let mut draft = draft(ONE_NODE);
-        draft
+        let mut working_cib = working_cib(ONE_NODE);
+        working_cib
             .record(("n1", None), &result(&Verb::Start, 1))
             .expect("one state");
-        let rc = |id: &str| draft.cib().find_id(id).and_then(|op| op.get("rc-code"));
+        let rc = |id: &str| {
+            working_cib
+                .cib()
+                .find_id(id)
+                .and_then(|op| op.get("rc-code"))
+        };
         assert_eq!(
             (rc("db_last_0"), rc("db_last_failure_0")),
             (Some("1"), Some("1"))
@@ -553,11 +563,11 @@ mod tests {
 
     #[test]
     fn an_unknown_node_gets_a_state() {
-        let mut draft = draft(ONE_NODE);
-        draft
+        let mut working_cib = working_cib(ONE_NODE);
+        working_cib
             .record(("guest", Some("guest")), &result(&Verb::Start, 0))
             .expect("no state yet");
-        let state = draft
+        let state = working_cib
             .cib()
             .child("status")
             .and_then(|s| s.children().last());
@@ -566,14 +576,14 @@ mod tests {
 
     #[test]
     fn take_down_clears_the_node_status() {
-        let mut draft = draft(ONE_NODE);
-        draft.take_down("n1", Some("1")).expect("one state");
-        let state = draft
+        let mut working_cib = working_cib(ONE_NODE);
+        working_cib.take_down("n1", Some("1")).expect("one state");
+        let state = working_cib
             .cib()
             .find_id("1")
             .expect("the configured node comes first");
         assert_eq!(state.get("uname"), Some("n1"));
-        let state = draft
+        let state = working_cib
             .cib()
             .child("status")
             .and_then(|s| s.child("node_state"));

@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::words;
+use super::keywords;
 
-words! {
+keywords! {
     /// The operator of an attribute expression.
     Comparison,
     /// An unknown operator. The expression never passes.

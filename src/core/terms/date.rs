@@ -94,15 +94,15 @@ impl DateTime {
         let (year, month, day) = civil_from_days(days);
         let weekday = weekday_of(days);
         let (weekyear, week) = iso_week(days);
-        let small = |v: i64| u32::try_from(v).unwrap_or(0);
+        let to_u32 = |v: i64| u32::try_from(v).unwrap_or(0);
         Fields {
             year,
             month,
             day,
-            hour: small(second_of_day / 3600),
-            minute: small(second_of_day / 60 % 60),
-            second: small(second_of_day % 60),
-            yearday: small(days - days_from_civil(year, 1, 1) + 1),
+            hour: to_u32(second_of_day / 3600),
+            minute: to_u32(second_of_day / 60 % 60),
+            second: to_u32(second_of_day % 60),
+            yearday: to_u32(days - days_from_civil(year, 1, 1) + 1),
             weekday,
             weekyear,
             week,
@@ -181,8 +181,11 @@ impl DateTime {
     /// `2026-W47-6 00:03:17Z`: year of the week, week and weekday.
     pub fn week_date(self) -> String {
         let t = self.fields();
-        let clock = self.format_time_of_day();
-        format!("{:04}-W{:02}-{} {clock}", t.weekyear, t.week, t.weekday)
+        let time_of_day = self.format_time_of_day();
+        format!(
+            "{:04}-W{:02}-{} {time_of_day}",
+            t.weekyear, t.week, t.weekday
+        )
     }
 
     /// The time of day with its offset.
@@ -204,8 +207,8 @@ impl fmt::Display for DateTime {
     /// `2026-11-21 00:03:17Z`, or with `+02:00` for another offset.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let t = self.fields();
-        let clock = self.format_time_of_day();
-        write!(f, "{:04}-{:02}-{:02} {clock}", t.year, t.month, t.day)
+        let time_of_day = self.format_time_of_day();
+        write!(f, "{:04}-{:02}-{:02} {time_of_day}", t.year, t.month, t.day)
     }
 }
 
@@ -332,8 +335,8 @@ fn parse_date_time(text: &str, now: DateTime) -> Option<DateTime> {
 /// Days since 1970 of a calendar, ordinal or week date.
 fn parse_date(text: &str) -> Option<i64> {
     let number = |part: &str| -> Option<i64> {
-        let fits = (1..=6).contains(&part.len()) && part.bytes().all(|b| b.is_ascii_digit());
-        fits.then(|| part.parse().ok()).flatten()
+        let is_valid = (1..=6).contains(&part.len()) && part.bytes().all(|b| b.is_ascii_digit());
+        is_valid.then(|| part.parse().ok()).flatten()
     };
     let valid = |year: i64, month: i64, day: i64| -> Option<i64> {
         let month = u32::try_from(month).ok().filter(|m| (1..=12).contains(m))?;
@@ -350,8 +353,8 @@ fn parse_date(text: &str) -> Option<i64> {
             let (year, week, day) = (number_of_year(year)?, number(&week[1..])?, number(day)?);
             let first = monday_of_week_one(year);
             let weeks = (monday_of_week_one(year + 1) - first) / 7;
-            let fits = (1..=weeks).contains(&week) && (1..=7).contains(&day);
-            fits.then_some(first + (week - 1) * 7 + day - 1)
+            let is_valid = (1..=weeks).contains(&week) && (1..=7).contains(&day);
+            is_valid.then_some(first + (week - 1) * 7 + day - 1)
         }
         [year, month, day] => valid(number_of_year(year)?, number(month)?, number(day)?),
         [year, yearday] if yearday.len() == 3 => {

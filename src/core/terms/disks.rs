@@ -20,11 +20,8 @@ impl Disks {
     /// Creates the set. `None` stands for a disk that the node has never been able to read.
     pub fn new(all: impl IntoIterator<Item = Option<Uuid>>) -> Self {
         let Self(mut disks) = Self::NONE;
-        let known = all.into_iter().map(|id| id.unwrap_or(Uuid::max()));
-        disks
-            .iter_mut()
-            .zip(known)
-            .for_each(|(disk, id)| *disk = id);
+        let ids = all.into_iter().map(|id| id.unwrap_or(Uuid::max()));
+        disks.iter_mut().zip(ids).for_each(|(disk, id)| *disk = id);
         disks.sort_unstable_by(|a, b| b.cmp(a));
         Self(disks)
     }
@@ -41,8 +38,8 @@ impl Disks {
 
     /// Returns the UUIDs, with `None` for a disk that the node has never been able to read.
     pub fn all(&self) -> impl Iterator<Item = Option<Uuid>> {
-        let there = self.0.into_iter().filter(|id| !id.is_nil());
-        there.map(|id| Some(id).filter(|id| !id.is_max()))
+        let present = self.0.into_iter().filter(|id| !id.is_nil());
+        present.map(|id| Some(id).filter(|id| !id.is_max()))
     }
 }
 

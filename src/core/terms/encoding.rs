@@ -31,17 +31,21 @@ pub enum DecodeError {
 
 /// Decodes a file's content.
 pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, DecodeError> {
-    let known = |text| DecodedFile {
+    let without_guess = |text| DecodedFile {
         text,
         guessed_from_line: None,
     };
-    if let Some((encoding, mark)) = Encoding::for_bom(bytes) {
-        return decode_with(encoding, &bytes[mark..]).map(known);
+    if let Some((encoding, bom_length)) = Encoding::for_bom(bytes) {
+        return decode_with(encoding, &bytes[bom_length..]).map(without_guess);
     }
     // All supported files start with an ASCII character.
     match bytes {
-        [0, a, 0, b, ..] if *a > 0 && *b > 0 => return decode_with(UTF_16BE, bytes).map(known),
-        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => return decode_with(UTF_16LE, bytes).map(known),
+        [0, a, 0, b, ..] if *a > 0 && *b > 0 => {
+            return decode_with(UTF_16BE, bytes).map(without_guess);
+        }
+        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => {
+            return decode_with(UTF_16LE, bytes).map(without_guess);
+        }
         _ => {}
     }
     if let Some(label) = declared_encoding(bytes) {
@@ -49,11 +53,11 @@ pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, DecodeError> {
             .ok_or_else(|| DecodeError::Unknown(label.to_owned()))?;
         // If the declaration was readable byte by byte, the file is not UTF-16.
         if ![UTF_8, UTF_16LE, UTF_16BE].contains(&encoding) {
-            return decode_with(encoding, bytes).map(known);
+            return decode_with(encoding, bytes).map(without_guess);
         }
     }
     let Err(error) = std::str::from_utf8(bytes) else {
-        return decode_with(UTF_8, bytes).map(known);
+        return decode_with(UTF_8, bytes).map(without_guess);
     };
     let line = 1 + memchr::memchr_iter(b'\n', &bytes[..error.valid_up_to()]).count();
     if memchr::memchr(0, bytes).is_some() {
@@ -75,13 +79,13 @@ fn decode_with<'a>(
     // Rewrite the declaration so that a later reader does not convert the text again.
     let other = declared_encoding(text.as_bytes())
         .filter(|label| Encoding::for_label(label.as_bytes()) != Some(UTF_8));
-    let Some(place) =
+    let Some(range) =
         other.and_then(|label| Some(text.find(label)?..text.find(label)? + label.len()))
     else {
         return Ok(text);
     };
     let mut text = text.into_owned();
-    text.replace_range(place, "UTF-8");
+    text.replace_range(range, "UTF-8");
     Ok(Cow::Owned(text))
 }
 
@@ -115,7 +119,7 @@ mod tests {
         let text = "# für lb1\nprimitive vip";
         let latin: Vec<u8> = text.chars().map(|c| c as u8).collect();
         let marked = format!("\u{feff}{text}");
-        let ways = [
+        let encodings = [
             text.as_bytes().to_vec(),
             marked.clone().into_bytes(),
             utf_16(&marked, u16::to_le_bytes),
@@ -124,7 +128,7 @@ mod tests {
             utf_16(text, u16::to_be_bytes),
             latin,
         ];
-        for (at, bytes) in ways.iter().enumerate() {
+        for (at, bytes) in encodings.iter().enumerate() {
             let read = read(bytes).expect("text");
             assert_eq!(read.text, text, "{at}");
             assert_eq!(read.guessed_from_line, (at == 6).then_some(1), "{at}");

@@ -31,7 +31,7 @@ pub use role::Role;
 pub use score::{HealthScores, Score};
 pub use text::Str;
 pub use verb::Verb;
-pub(crate) use verb::words;
+pub(crate) use verb::keywords;
 
 /// The supported feature set (`crm_feature_set`), that of Pacemaker 3.0.
 pub const FEATURE_SET: &str = "3.20.5";

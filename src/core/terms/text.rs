@@ -11,9 +11,15 @@ pub type Str = Arc<str>;
 pub fn boolean(text: &str) -> Option<bool> {
     const TRUE: [&str; 5] = ["true", "on", "yes", "y", "1"];
     const FALSE: [&str; 5] = ["false", "off", "no", "n", "0"];
-    if TRUE.iter().any(|word| text.eq_ignore_ascii_case(word)) {
+    if TRUE
+        .iter()
+        .any(|keyword| text.eq_ignore_ascii_case(keyword))
+    {
         Some(true)
-    } else if FALSE.iter().any(|word| text.eq_ignore_ascii_case(word)) {
+    } else if FALSE
+        .iter()
+        .any(|keyword| text.eq_ignore_ascii_case(keyword))
+    {
         Some(false)
     } else {
         None

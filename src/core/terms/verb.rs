@@ -9,7 +9,7 @@ use super::Str;
 
 /// Declares an enum of keywords with their spellings, plus a variant for any other text. Parse it
 /// with `From`, which uses that variant only for unknown keywords.
-macro_rules! words {
+macro_rules! keywords {
     (
         $(#[$doc:meta])* $name:ident,
         $(#[$other_doc:meta])* $other:ident,
@@ -55,9 +55,9 @@ macro_rules! words {
         }
     };
 }
-pub(crate) use words;
+pub(crate) use keywords;
 
-words! {
+keywords! {
     /// An action on a resource, performed by its agent or by the executor. Ordered by name, and
     /// serialized as a string.
     #[derive(Serialize, Deserialize)]

@@ -407,10 +407,10 @@ impl Element {
     pub fn retain_children(&mut self, mut keep: impl FnMut(&Element) -> bool) {
         // Call the predicate once per child, because it may be stateful.
         let keep = |node: &Node| node.as_element().is_none_or(&mut keep);
-        let kept: Vec<bool> = self.0.nodes.iter().map(keep).collect();
-        if kept.contains(&false) {
-            let mut kept = kept.into_iter();
-            self.inner().nodes.retain(|_| kept.next() == Some(true));
+        let retained: Vec<bool> = self.0.nodes.iter().map(keep).collect();
+        if retained.contains(&false) {
+            let mut retained = retained.into_iter();
+            self.inner().nodes.retain(|_| retained.next() == Some(true));
         }
     }
 

@@ -151,8 +151,8 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
             problem,
         });
     }
-    let read = encoding::read(bytes).map_err(|illegible| {
-        let (line, problem) = match illegible {
+    let read = encoding::read(bytes).map_err(|decode_error| {
+        let (line, problem) = match decode_error {
             DecodeError::Binary(line) => (line, Problem::Encoding),
             DecodeError::Wrong(name) => (1, Problem::OtherEncoding(name.to_owned())),
             DecodeError::Unknown(name) => (1, Problem::UnknownEncoding(name)),
@@ -184,7 +184,7 @@ struct Parser<'a> {
     root: Option<Element>,
     elements: usize,
     /// The last offset whose line number was computed, and that line.
-    counted: (usize, u32),
+    last_position: (usize, u32),
     scratch: String,
     values: String,
 }
@@ -209,7 +209,7 @@ impl<'a> Parser<'a> {
             open: Vec::new(),
             root: None,
             elements: 0,
-            counted: (0, 1),
+            last_position: (0, 1),
             scratch: String::new(),
             values: String::new(),
         }
@@ -269,9 +269,9 @@ impl<'a> Parser<'a> {
                 self.scratch.clear();
                 let mut decoded = std::mem::take(&mut self.scratch);
                 decode_reference(&reference, &mut decoded).map_err(|problem| (start, problem))?;
-                let kept = self.push_text(&decoded, start);
+                let result = self.push_text(&decoded, start);
                 self.scratch = decoded;
-                kept?;
+                result?;
             }
             Event::Comment(text) => {
                 check_characters(&text).map_err(|(at, problem)| (start + 4 + at, problem))?;
@@ -322,7 +322,7 @@ impl<'a> Parser<'a> {
         }
         let name = tag.name();
         let name = name.as_ref();
-        let mut place = match self.shapes.tag(name) {
+        let mut position = match self.shapes.tag(name) {
             Some(known) => known,
             None => {
                 check_name(name).map_err(|problem| (start + 1, problem))?;
@@ -341,15 +341,15 @@ impl<'a> Parser<'a> {
             let key = attribute.key;
             let key = key.as_ref();
             let at = self.offset_of(key).unwrap_or(start);
-            place = match self.shapes.attribute(place, key) {
+            position = match self.shapes.attribute(position, key) {
                 Some(known) => known,
                 None => {
                     check_name(key).map_err(|problem| (at, problem))?;
-                    if self.shapes.has(place, key) {
+                    if self.shapes.has(position, key) {
                         let problem = Problem::DuplicateAttribute(key.into(), name.into());
                         return Err((start + 1, problem));
                     }
-                    self.shapes.add_attribute(place, key)
+                    self.shapes.add_attribute(position, key)
                 }
             };
             let raw: &str = &attribute.value;
@@ -363,7 +363,7 @@ impl<'a> Parser<'a> {
                 push_value(&mut self.values, &self.scratch);
             }
         }
-        let shape = self.shapes.shape(place);
+        let shape = self.shapes.shape(position);
         let line = self.line_at(start);
         Ok(OpenElement {
             shape,
@@ -410,10 +410,10 @@ impl<'a> Parser<'a> {
 
     /// Returns the line of an offset. Offsets must be passed in ascending order.
     fn line_at(&mut self, offset: usize) -> u32 {
-        let (from, line) = self.counted;
+        let (from, line) = self.last_position;
         let newlines = memchr::memchr_iter(b'\n', &self.text.as_bytes()[from..offset]).count();
         let line = line.saturating_add(u32::try_from(newlines).unwrap_or(u32::MAX));
-        self.counted = (offset, line);
+        self.last_position = (offset, line);
         line
     }
 
@@ -436,10 +436,10 @@ fn locate(text: &str, offset: usize, problem: Problem) -> ReadError {
     let before = &text[..offset];
     let line = before.bytes().filter(|b| *b == b'\n').count() + 1;
     let column = before.rsplit('\n').next().unwrap_or("").chars().count() + 1;
-    let small = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+    let to_u32 = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     ReadError {
-        line: small(line),
-        column: small(column),
+        line: to_u32(line),
+        column: to_u32(column),
         problem,
     }
 }

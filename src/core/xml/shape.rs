@@ -66,12 +66,12 @@ impl Shape {
 pub(super) struct ShapeTrie {
     names: BTreeMap<Box<str>, Arc<str>>,
     roots: BTreeMap<Arc<str>, usize>,
-    steps: Vec<TrieNode>,
+    nodes: Vec<TrieNode>,
 }
 
 struct TrieNode {
     name: Arc<str>,
-    before: Option<usize>,
+    parent: Option<usize>,
     next: BTreeMap<Arc<str>, usize>,
     /// The edge that the previous element took. The next one usually takes it too.
     recent: Option<usize>,
@@ -97,54 +97,54 @@ impl ShapeTrie {
     }
 
     /// Follows the edge for this name, if it exists.
-    pub(super) fn attribute(&mut self, place: TriePosition, name: &str) -> Option<TriePosition> {
-        let step = &self.steps[place.0];
-        if let Some(at) = step.recent.filter(|at| *self.steps[*at].name == *name) {
+    pub(super) fn attribute(&mut self, position: TriePosition, name: &str) -> Option<TriePosition> {
+        let node = &self.nodes[position.0];
+        if let Some(at) = node.recent.filter(|at| *self.nodes[*at].name == *name) {
             return Some(TriePosition(at));
         }
-        let at = *step.next.get(name)?;
-        self.steps[place.0].recent = Some(at);
+        let at = *node.next.get(name)?;
+        self.nodes[position.0].recent = Some(at);
         Some(TriePosition(at))
     }
 
     /// Adds an edge for a new name.
-    pub(super) fn add_attribute(&mut self, place: TriePosition, name: &str) -> TriePosition {
+    pub(super) fn add_attribute(&mut self, position: TriePosition, name: &str) -> TriePosition {
         let name = self.intern(name);
-        let at = self.push(name.clone(), Some(place.0));
-        let step = &mut self.steps[place.0];
-        step.next.insert(name, at);
-        step.recent = Some(at);
+        let at = self.push(name.clone(), Some(position.0));
+        let node = &mut self.nodes[position.0];
+        node.next.insert(name, at);
+        node.recent = Some(at);
         TriePosition(at)
     }
 
     /// Whether the name occurs on the path to this node.
-    pub(super) fn has(&self, place: TriePosition, name: &str) -> bool {
-        let mut at = place.0;
-        while let Some(before) = self.steps[at].before {
-            if *self.steps[at].name == *name {
+    pub(super) fn has(&self, position: TriePosition, name: &str) -> bool {
+        let mut at = position.0;
+        while let Some(parent) = self.nodes[at].parent {
+            if *self.nodes[at].name == *name {
                 return true;
             }
-            at = before;
+            at = parent;
         }
         false
     }
 
-    pub(super) fn shape(&mut self, place: TriePosition) -> Arc<Shape> {
-        if let Some(shape) = &self.steps[place.0].shape {
+    pub(super) fn shape(&mut self, position: TriePosition) -> Arc<Shape> {
+        if let Some(shape) = &self.nodes[position.0].shape {
             return shape.clone();
         }
         let mut names = Vec::new();
-        let mut at = place.0;
-        while let Some(before) = self.steps[at].before {
-            names.push(self.steps[at].name.clone());
-            at = before;
+        let mut at = position.0;
+        while let Some(parent) = self.nodes[at].parent {
+            names.push(self.nodes[at].name.clone());
+            at = parent;
         }
         names.reverse();
         let shape = Arc::new(Shape {
-            tag: self.steps[at].name.clone(),
+            tag: self.nodes[at].name.clone(),
             names: names.into(),
         });
-        self.steps[place.0].shape = Some(shape.clone());
+        self.nodes[position.0].shape = Some(shape.clone());
         shape
     }
 
@@ -157,14 +157,14 @@ impl ShapeTrie {
         name
     }
 
-    fn push(&mut self, name: Arc<str>, before: Option<usize>) -> usize {
-        self.steps.push(TrieNode {
+    fn push(&mut self, name: Arc<str>, parent: Option<usize>) -> usize {
+        self.nodes.push(TrieNode {
             name,
-            before,
+            parent,
             next: BTreeMap::new(),
             recent: None,
             shape: None,
         });
-        self.steps.len() - 1
+        self.nodes.len() - 1
     }
 }

@@ -240,21 +240,24 @@ fn score_increments_require_the_score_flag() {
 
 #[test]
 fn queries_return_matching_elements() {
-    let ask = |target: &str| {
+    let run_query = |target: &str| {
         run(&base(), Op::Query, target, "")
             .answer
             .unwrap()
             .unwrap()
             .to_string()
     };
-    assert_eq!(ask("nodes"), r#"<nodes><node id="1" uname="n1"/></nodes>"#);
-    assert_eq!(ask("//node"), r#"<node id="1" uname="n1"/>"#);
     assert_eq!(
-        ask("//node | //node_state"),
+        run_query("nodes"),
+        r#"<nodes><node id="1" uname="n1"/></nodes>"#
+    );
+    assert_eq!(run_query("//node"), r#"<node id="1" uname="n1"/>"#);
+    assert_eq!(
+        run_query("//node | //node_state"),
         r#"<xpath-query><node id="1" uname="n1"/><node_state id="1" uname="n1"/></xpath-query>"#
     );
-    assert_eq!(ask("//node/@uname"), r#"<xpath-query uname="n1"/>"#);
-    assert_eq!(ask("nonsense"), base().root().to_string());
+    assert_eq!(run_query("//node/@uname"), r#"<xpath-query uname="n1"/>"#);
+    assert_eq!(run_query("nonsense"), base().root().to_string());
 }
 
 #[test]
@@ -325,19 +328,26 @@ fn patch_applies_its_version_numbers() {
     let old = base();
     let new = run(&old, Op::Modify, "nodes", r#"<node id="1" type="member"/>"#);
     let patch = new.patch.unwrap();
-    let over = |patch: &Patch, cib: &Cib| {
+    let apply_patch = |patch: &Patch, cib: &Cib| {
         apply(
             cib,
             &Command::new(Op::Patch, Target::Whole, Some(patch.to_element())),
         )
     };
-    let applied = over(&patch, &old);
+    let applied = apply_patch(&patch, &old);
     assert_eq!(version(&applied), "0.6.0");
     assert_eq!(applied.cib.configuration(), new.cib.configuration());
-    assert_eq!(over(&patch, &applied.cib).answer.unwrap_err().exit().0, 103);
-    let mut free = patch.without_versions();
-    free.changes.retain(|change| change.path() != "/cib");
-    assert_eq!(version(&over(&free, &old)), "0.6.0");
+    assert_eq!(
+        apply_patch(&patch, &applied.cib)
+            .answer
+            .unwrap_err()
+            .exit()
+            .0,
+        103
+    );
+    let mut unversioned = patch.without_versions();
+    unversioned.changes.retain(|change| change.path() != "/cib");
+    assert_eq!(version(&apply_patch(&unversioned, &old)), "0.6.0");
 }
 
 #[test]

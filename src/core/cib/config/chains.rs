@@ -164,12 +164,12 @@ impl<'a> DependencyGraph<'a> {
 
     /// Returns the vertices in the order in which an iterative depth-first search finishes them.
     fn postorder(&self) -> Vec<usize> {
-        let (mut order, mut seen) = (Vec::new(), vec![false; self.vertices.len()]);
-        let mut stack: Vec<(usize, bool)> = (0..seen.len()).map(|at| (at, false)).collect();
+        let (mut order, mut visited) = (Vec::new(), vec![false; self.vertices.len()]);
+        let mut stack: Vec<(usize, bool)> = (0..visited.len()).map(|at| (at, false)).collect();
         while let Some((at, finished)) = stack.pop() {
             if finished {
                 order.push(at);
-            } else if !std::mem::replace(&mut seen[at], true) {
+            } else if !std::mem::replace(&mut visited[at], true) {
                 stack.push((at, true));
                 stack.extend(
                     self.vertices[at]
@@ -186,12 +186,12 @@ impl<'a> DependencyGraph<'a> {
     /// strongly connected components in topological order.
     fn longest_path(&self) -> (usize, &'a str) {
         let count = self.vertices.len();
-        let (mut seen, mut paths) = (vec![false; count], vec![(0, ""); count]);
+        let (mut visited, mut paths) = (vec![false; count], vec![(0, ""); count]);
         for root in self.postorder().into_iter().rev() {
             let (mut component, mut stack) = (Vec::new(), vec![root]);
             let (mut before, mut own) = ((0, ""), (0, ""));
             while let Some(at) = stack.pop() {
-                if std::mem::replace(&mut seen[at], true) {
+                if std::mem::replace(&mut visited[at], true) {
                     before = before.max(paths[at]);
                     continue;
                 }

@@ -45,35 +45,38 @@ impl fmt::Display for ExclusionReason {
 /// Returns the reason, if any, why these `<nodes>` exclude the given member from scheduling.
 pub fn left_out(nodes: Option<&Element>, id: &str, name: &str) -> Option<ExclusionReason> {
     let mut own = None;
-    let mut twice = None;
-    let mut stop = None;
+    let mut duplicate = None;
+    let mut first_unknown = None;
     for node in nodes.into_iter().flat_map(|it| it.children_named("node")) {
-        let Some(its_id) = node.id() else { continue };
-        let its_name = node.get("uname").unwrap_or(its_id);
+        let Some(node_id) = node.id() else { continue };
+        let node_name = node.get("uname").unwrap_or(node_id);
         let unknown = node.get("type").filter(|kind| !is_known_node_type(kind));
-        if its_id == id {
-            own = Some(match (&stop, unknown) {
+        if node_id == id {
+            own = Some(match (&first_unknown, unknown) {
                 (Some((first, kind)), _) => Err(ExclusionReason::Behind(
                     String::clone(first),
                     String::clone(kind),
                 )),
                 (None, Some(kind)) => Err(ExclusionReason::Type(kind.to_owned())),
-                (None, None) if its_name != name => {
-                    Err(ExclusionReason::Renamed(its_name.to_owned()))
+                (None, None) if node_name != name => {
+                    Err(ExclusionReason::Renamed(node_name.to_owned()))
                 }
                 (None, None) => Ok(()),
             });
-        } else if stop.is_none() && unknown.is_none() && its_name.eq_ignore_ascii_case(name) {
-            twice.get_or_insert_with(|| ExclusionReason::Twice(its_id.to_owned()));
+        } else if first_unknown.is_none()
+            && unknown.is_none()
+            && node_name.eq_ignore_ascii_case(name)
+        {
+            duplicate.get_or_insert_with(|| ExclusionReason::Twice(node_id.to_owned()));
         }
         if let Some(kind) = unknown {
-            stop.get_or_insert_with(|| (its_id.to_owned(), kind.to_owned()));
+            first_unknown.get_or_insert_with(|| (node_id.to_owned(), kind.to_owned()));
         }
     }
     match own {
         None => Some(ExclusionReason::Missing),
-        Some(Err(why)) => Some(why),
-        Some(Ok(())) => twice,
+        Some(Err(reason)) => Some(reason),
+        Some(Ok(())) => duplicate,
     }
 }
 
@@ -87,7 +90,7 @@ fn is_known_node_type(kind: &str) -> bool {
 /// configuration, so the nodes come from `now`. A node with the same name in `new` supplies the
 /// child elements. Remote nodes are configuration and are also taken from `new`.
 pub fn kept(now: &Element, new: Option<&Element>) -> Element {
-    let theirs = || new.into_iter().flat_map(|it| it.children_named("node"));
+    let imported_nodes = || new.into_iter().flat_map(|it| it.children_named("node"));
     let is_remote = |node: &Element| {
         node.get("type")
             .is_some_and(|kind| kind.eq_ignore_ascii_case("remote"))
@@ -99,12 +102,12 @@ pub fn kept(now: &Element, new: Option<&Element>) -> Element {
     let mut nodes = now.without_children();
     for node in now.children() {
         let mut node = node.clone();
-        if let Some(said) = theirs().find(|other| same_name(&node, other)) {
-            *node.nodes_mut() = said.nodes().to_vec();
+        if let Some(imported) = imported_nodes().find(|other| same_name(&node, other)) {
+            *node.nodes_mut() = imported.nodes().to_vec();
         }
         nodes.push(node);
     }
-    for remote in theirs().filter(|node| is_remote(node)) {
+    for remote in imported_nodes().filter(|node| is_remote(node)) {
         if !now.children().any(|node| same_name(node, remote)) {
             nodes.push(remote.clone());
         }
@@ -127,39 +130,42 @@ mod tests {
 
     #[test]
     fn member_needs_matching_id_name_and_known_type() {
-        let why = |inner: &str| left_out(Some(&nodes(inner)), "2", "b");
+        let reason_for = |inner: &str| left_out(Some(&nodes(inner)), "2", "b");
         let own = r#"<node id="2" uname="b"/>"#;
-        assert_eq!(why(own), None);
-        assert_eq!(why(r#"<node id="2" uname="b" type="Member"/>"#), None);
+        assert_eq!(reason_for(own), None);
         assert_eq!(
-            why(&format!(r#"<node id="r" uname="r" type="remote"/>{own}"#)),
+            reason_for(r#"<node id="2" uname="b" type="Member"/>"#),
+            None
+        );
+        assert_eq!(
+            reason_for(&format!(r#"<node id="r" uname="r" type="remote"/>{own}"#)),
             None
         );
         assert_eq!(left_out(None, "2", "b"), Some(ExclusionReason::Missing));
         assert_eq!(
-            why(r#"<node id="1084" uname="b"/>"#),
+            reason_for(r#"<node id="1084" uname="b"/>"#),
             Some(ExclusionReason::Missing)
         );
         assert_eq!(
-            why(r#"<node id="2" uname="a"/>"#),
+            reason_for(r#"<node id="2" uname="a"/>"#),
             Some(ExclusionReason::Renamed("a".into()))
         );
         assert_eq!(
-            why(r#"<node id="2" uname="b" type="normal"/>"#),
+            reason_for(r#"<node id="2" uname="b" type="normal"/>"#),
             Some(ExclusionReason::Type("normal".into()))
         );
         assert_eq!(
-            why(&format!(r#"<node id="1" uname="a" type="normal"/>{own}"#)),
+            reason_for(&format!(r#"<node id="1" uname="a" type="normal"/>{own}"#)),
             Some(ExclusionReason::Behind("1".into(), "normal".into()))
         );
         assert_eq!(
-            why(&format!(r#"<node id="1084" uname="B"/>{own}"#)),
+            reason_for(&format!(r#"<node id="1084" uname="B"/>{own}"#)),
             Some(ExclusionReason::Twice("1084".into()))
         );
         // Nodes after one with an unknown type are ignored.
         let behind =
             format!(r#"{own}<node id="7" uname="p" type="ping"/><node id="8" uname="b"/>"#);
-        assert_eq!(why(&behind), None);
+        assert_eq!(reason_for(&behind), None);
     }
 
     #[test]

@@ -91,7 +91,7 @@ mod tests {
         Move::of(&parse(text, &Limits::CIB).expect("well-formed"), 0)
     }
 
-    fn ruled(rule: &str) -> String {
+    fn ban_with_rule(rule: &str) -> String {
         format!(
             "<rsc_location id='cli-ban-db-on-n1' rsc='db' role='Started'><rule id='r' score='-INFINITY' boolean-op='and'>\
              <expression id='e' attribute='#uname' operation='eq' value='n1' type='string'/>{rule}</rule></rsc_location>"
@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn ban_with_lifetime_expires() {
-        let text = ruled("<date_expression id='d' operation='lt' end='1970-01-01 00:01:00Z'/>");
+        let text =
+            ban_with_rule("<date_expression id='d' operation='lt' end='1970-01-01 00:01:00Z'/>");
         let ban = read(&text).expect("made by ban");
         assert_eq!((ban.rsc.as_str(), ban.node.as_deref()), ("db", Some("n1")));
         assert_eq!((ban.ban, ban.until_s), (true, Some(60)));
@@ -111,13 +112,18 @@ mod tests {
     fn constraint_without_lifetime_or_with_custom_rule_never_expires() {
         let plain =
             "<rsc_location id='cli-prefer-db' rsc='db' role='Started' node='n2' score='INFINITY'/>";
-        let wish = read(plain).expect("made by move");
+        let preference = read(plain).expect("made by move");
         assert_eq!(
-            (wish.ban, wish.until_s, wish.node.as_deref()),
+            (
+                preference.ban,
+                preference.until_s,
+                preference.node.as_deref()
+            ),
             (false, None, Some("n2"))
         );
-        assert!(!wish.is_over(i64::MAX));
-        let after = ruled("<date_expression id='d' operation='gt' start='1970-01-01 00:01:00Z'/>");
+        assert!(!preference.is_over(i64::MAX));
+        let after =
+            ban_with_rule("<date_expression id='d' operation='gt' start='1970-01-01 00:01:00Z'/>");
         assert!(!read(&after).expect("by its id").is_over(i64::MAX));
         assert_eq!(
             read("<rsc_location id='near' rsc='db' node='n1' score='1'/>"),

@@ -66,8 +66,8 @@ pub fn resolve<'a>(top: &'a Element, element: &'a Element) -> Option<&'a Element
     let Some(reference) = element.get("id-ref") else {
         return Some(element);
     };
-    let fits = |e: &&Element| e.is(element.tag()) && e.id() == Some(reference);
-    let mut found = top.descendants().filter(fits);
+    let is_match = |e: &&Element| e.is(element.tag()) && e.id() == Some(reference);
+    let mut found = top.descendants().filter(is_match);
     match (found.next(), found.next()) {
         (Some(only), None) => Some(only),
         _ => None,

@@ -545,8 +545,8 @@ impl Kind {
             Kind::Integer | Kind::Score => number(),
             Kind::Count => text::integer(value).is_some_and(|n| n >= 0),
             Kind::Duration => span::parse_ms(value).is_ok(),
-            Kind::DurationBetween(least, most) => {
-                span::parse_ms(value).is_ok_and(|ms| (least..=most).contains(&ms))
+            Kind::DurationBetween(min, max) => {
+                span::parse_ms(value).is_ok_and(|ms| (min..=max).contains(&ms))
             }
             Kind::Timeout => span::parse_ms(value).is_ok() || text::integer(value) < Some(0),
             Kind::Percentage => {
@@ -555,7 +555,9 @@ impl Kind {
             Kind::Text | Kind::Version => true,
             // Quirk: the fencing action is the only case-sensitive choice. Its case is checked
             // where it is used.
-            Kind::Choice(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
+            Kind::Choice(keywords) => keywords
+                .iter()
+                .any(|keyword| keyword.eq_ignore_ascii_case(value)),
         }
     }
 
@@ -567,12 +569,12 @@ impl Kind {
             Kind::Count => "a number of at least 0".into(),
             Kind::Score => "a number, INFINITY or -INFINITY".into(),
             Kind::Duration => "a time span such as 30s or 5min".into(),
-            Kind::DurationBetween(least, most) => format!("a time span from {least}ms to {most}ms"),
+            Kind::DurationBetween(min, max) => format!("a time span from {min}ms to {max}ms"),
             Kind::Timeout => "a time span such as 30s, or -1".into(),
             Kind::Percentage => "a percentage such as 80%".into(),
             Kind::Text => "a text".into(),
             Kind::Version => "a version".into(),
-            Kind::Choice(words) => format!("one of {}", words.join(", ")),
+            Kind::Choice(keywords) => format!("one of {}", keywords.join(", ")),
         }
     }
 }

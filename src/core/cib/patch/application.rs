@@ -13,13 +13,13 @@ impl Patch {
         let (Some(source), Some(target)) = (self.source, self.target) else {
             return Ok(());
         };
-        for (have, needed) in current.counters().into_iter().zip(source.counters()) {
-            if have < needed {
+        for (actual, needed) in current.counters().into_iter().zip(source.counters()) {
+            if actual < needed {
                 let problem =
                     format!("it requires version {source}, but the current version is {current}");
                 return Err(Error::DiffFailed(problem));
             }
-            if have > needed {
+            if actual > needed {
                 return Err(Error::OldData {
                     found: source,
                     current,
@@ -43,9 +43,10 @@ impl Patch {
             match change {
                 Change::Delete { path, position } => delete(&mut root, path, *position)?,
                 Change::Modify { path, result, .. } => {
-                    let place = locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
+                    let indexes =
+                        locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
                     let element = root
-                        .at_mut(&place)
+                        .at_mut(&indexes)
                         .ok_or_else(|| missing_element_error(path))?;
                     element.take_attrs(result);
                 }
@@ -53,8 +54,9 @@ impl Patch {
                 Change::Move { path, .. } => {
                     // Park the node after its siblings so that it does not shift positions until it
                     // is placed.
-                    let place = locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
-                    let (parent, index) = parent_of(&mut root, &place, path)?;
+                    let indexes =
+                        locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
+                    let (parent, index) = parent_of(&mut root, &indexes, path)?;
                     let node = parent.nodes_mut().remove(index);
                     parent.nodes_mut().push(node);
                     queue.push(change);
@@ -85,7 +87,7 @@ impl Patch {
 
 fn delete(root: &mut Element, path: &str, position: Option<usize>) -> Result<(), Error> {
     if let (Some(parent), Some(index)) = (path.strip_suffix("/comment"), position) {
-        let Some(place) = locate(root, parent)? else {
+        let Some(indexes) = locate(root, parent)? else {
             return Ok(());
         };
         let is_comment = |e: &Element| {
@@ -93,17 +95,17 @@ fn delete(root: &mut Element, path: &str, position: Option<usize>) -> Result<(),
                 .get(index)
                 .is_some_and(|node| node.as_comment().is_some())
         };
-        if root.at(&place).is_some_and(is_comment)
-            && let Some(parent) = root.at_mut(&place)
+        if root.at(&indexes).is_some_and(is_comment)
+            && let Some(parent) = root.at_mut(&indexes)
         {
             parent.nodes_mut().remove(index);
         }
         return Ok(());
     }
-    let Some(place) = locate(root, path)? else {
+    let Some(indexes) = locate(root, path)? else {
         return Ok(());
     };
-    let (parent, index) = parent_of(root, &place, path)?;
+    let (parent, index) = parent_of(root, &indexes, path)?;
     parent.nodes_mut().remove(index);
     Ok(())
 }
@@ -115,17 +117,17 @@ fn place_node(root: &mut Element, change: &Change) -> Result<(), Error> {
             position,
             node,
         } => {
-            let place = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
+            let indexes = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
             let parent = root
-                .at_mut(&place)
+                .at_mut(&indexes)
                 .ok_or_else(|| missing_element_error(path))?;
             let end = parent.nodes().len();
             let index = position.unwrap_or(end).min(end);
             parent.nodes_mut().insert(index, node.clone());
         }
         Change::Move { path, position } => {
-            let place = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
-            let (parent, index) = parent_of(root, &place, path)?;
+            let indexes = locate(root, path)?.ok_or_else(|| missing_element_error(path))?;
+            let (parent, index) = parent_of(root, &indexes, path)?;
             if *position >= parent.nodes().len() {
                 return Err(Error::DiffFailed(format!(
                     "{path} cannot be moved to position {position}"
@@ -141,10 +143,10 @@ fn place_node(root: &mut Element, change: &Change) -> Result<(), Error> {
 
 fn parent_of<'a>(
     root: &'a mut Element,
-    place: &[usize],
+    indexes: &[usize],
     path: &str,
 ) -> Result<(&'a mut Element, usize), Error> {
-    let (index, parent) = place
+    let (index, parent) = indexes
         .split_last()
         .ok_or_else(|| Error::DiffFailed(format!("{path} is the whole document")))?;
     let parent = root
@@ -166,21 +168,21 @@ pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, E
         return Ok(None);
     }
     let mut at = root;
-    let mut place = Vec::new();
+    let mut indexes = Vec::new();
     for (tag, id) in steps {
-        let fits = |node: &Node| {
+        let is_match = |node: &Node| {
             node.as_element()
                 .is_some_and(|e| e.is(tag) && (id.is_none() || e.id() == id))
         };
-        let Some(index) = at.nodes().iter().position(fits) else {
+        let Some(index) = at.nodes().iter().position(is_match) else {
             return Ok(None);
         };
-        place.push(index);
+        indexes.push(index);
         at = at.nodes()[index]
             .as_element()
             .expect("the predicate matches only elements");
     }
-    Ok(Some(place))
+    Ok(Some(indexes))
 }
 
 /// A tag and an optional id.

@@ -103,7 +103,7 @@ impl Differ {
         let pairs = self.match_retained(old, new);
         // Deletions are reported in the old document's order, at any depth. `self.deletions` is
         // empty here, because each caller takes the deletions found by its recursive call.
-        let mut gone: Vec<(usize, Vec<Change>)> = collect_deletions(old, &pairs, path);
+        let mut deleted: Vec<(usize, Vec<Change>)> = collect_deletions(old, &pairs, path);
         let moved = moved_positions(&pairs);
         let mut pairs = pairs.iter().peekable();
         for (position, node) in new.iter().enumerate() {
@@ -127,7 +127,7 @@ impl Differ {
                     if is_moved || !before.ptr_eq(element) {
                         let path = path_below(path, element);
                         self.diff_element(before, element, &path);
-                        gone.push((*from, std::mem::take(&mut self.deletions)));
+                        deleted.push((*from, std::mem::take(&mut self.deletions)));
                         if is_moved {
                             self.others.push(Change::Move { path, position });
                         }
@@ -135,8 +135,11 @@ impl Differ {
                 }
             }
         }
-        gone.sort_by_key(|(place, _)| *place);
-        self.deletions = gone.into_iter().flat_map(|(_, changes)| changes).collect();
+        deleted.sort_by_key(|(old_position, _)| *old_position);
+        self.deletions = deleted
+            .into_iter()
+            .flat_map(|(_, changes)| changes)
+            .collect();
     }
 
     /// Returns the retained nodes, ordered by new position. All others were deleted or created.
@@ -153,18 +156,19 @@ impl Differ {
             }
             let names = names.get_or_insert_with(|| [old, new].map(SiblingCounts::from_nodes));
             let many = |key: &ElementKey<'_>| names.iter().any(|names| names.is_ambiguous(*key));
-            let doubtful: BTreeSet<ElementKey<'_>> = touched.into_iter().filter(many).collect();
-            if doubtful.is_empty() {
+            let newly_ambiguous: BTreeSet<ElementKey<'_>> =
+                touched.into_iter().filter(many).collect();
+            if newly_ambiguous.is_empty() {
                 return pairs;
             }
-            let tags: BTreeSet<&str> = doubtful
+            let tags: BTreeSet<&str> = newly_ambiguous
                 .iter()
                 .filter(|(_, id)| id.is_none())
                 .map(|(tag, _)| *tag)
                 .collect();
             let all = old.iter().chain(new).filter_map(Node::as_element);
             ambiguous.extend(all.filter(|e| tags.contains(e.tag())).map(element_key));
-            ambiguous.extend(doubtful);
+            ambiguous.extend(newly_ambiguous);
             pairs = match_nodes(old, new, &ambiguous);
         }
     }
@@ -180,9 +184,9 @@ fn collect_deletions(
     if pairs.len() == old.len() {
         return out;
     }
-    let stayed: BTreeSet<usize> = pairs.iter().map(|(from, _)| *from).collect();
-    let left = old.iter().enumerate();
-    for (index, node) in left.filter(|(index, _)| !stayed.contains(index)) {
+    let retained: BTreeSet<usize> = pairs.iter().map(|(from, _)| *from).collect();
+    let old_nodes = old.iter().enumerate();
+    for (index, node) in old_nodes.filter(|(index, _)| !retained.contains(index)) {
         let change = match node {
             Node::Text(_) => continue,
             // The position after the preceding deletions have been applied.
@@ -215,10 +219,10 @@ fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<ElementKey<'_>>) -
     if prefix == old.len() && prefix == new.len() {
         return pairs;
     }
-    let mut waiting: BTreeMap<ElementKey<'_>, VecDeque<usize>> = BTreeMap::new();
+    let mut unmatched: BTreeMap<ElementKey<'_>, VecDeque<usize>> = BTreeMap::new();
     for (index, node) in old.iter().enumerate().skip(prefix) {
         if let Node::Element(element) = node {
-            waiting
+            unmatched
                 .entry(element_key(element))
                 .or_default()
                 .push_back(index);
@@ -227,13 +231,13 @@ fn match_nodes(old: &[Node], new: &[Node], without: &BTreeSet<ElementKey<'_>>) -
     for (index, node) in new.iter().enumerate().skip(prefix) {
         let from = match node {
             Node::Element(e) if without.contains(&element_key(e)) => None,
-            Node::Element(e) => waiting
+            Node::Element(e) => unmatched
                 .get_mut(&element_key(e))
                 .and_then(VecDeque::pop_front),
             Node::Comment(text) => {
-                let stayed =
+                let retained =
                     matches!(old.get(index), Some(Node::Comment(before)) if before == text);
-                stayed.then_some(index)
+                retained.then_some(index)
             }
             Node::Text(_) => None,
         };
@@ -275,12 +279,12 @@ fn changed_keys<'a>(
         }
     }
     if pairs.len() < old.len() {
-        let stayed: BTreeSet<usize> = pairs.iter().map(|(from, _)| *from).collect();
-        let gone = old
+        let retained: BTreeSet<usize> = pairs.iter().map(|(from, _)| *from).collect();
+        let deleted = old
             .iter()
             .enumerate()
-            .filter(|(index, _)| !stayed.contains(index));
-        out.extend(gone.filter_map(|(_, node)| node.as_element().map(element_key)));
+            .filter(|(index, _)| !retained.contains(index));
+        out.extend(deleted.filter_map(|(_, node)| node.as_element().map(element_key)));
     }
     out
 }
@@ -305,11 +309,11 @@ impl<'a> SiblingCounts<'a> {
     /// that have one.
     fn is_ambiguous(&self, key: ElementKey<'_>) -> bool {
         let (tag, id) = key;
-        let fitting = match id {
+        let matching = match id {
             Some(_) => self.keys.get(&key),
             None => self.tags.get(tag),
         };
-        fitting.is_some_and(|n| *n > 1)
+        matching.is_some_and(|n| *n > 1)
     }
 }
 
@@ -322,8 +326,8 @@ fn attribute_change(old: &Element, new: &Element, path: &str, in_order: bool) ->
             attrs.push((name.to_string(), Some(value.to_string())));
         }
     }
-    let gone = old.attrs().filter(|(name, _)| !new.has(name));
-    attrs.extend(gone.map(|(name, _)| (name.to_string(), None)));
+    let deleted = old.attrs().filter(|(name, _)| !new.has(name));
+    attrs.extend(deleted.map(|(name, _)| (name.to_string(), None)));
     let result = || new.without_children();
     (!attrs.is_empty()).then(|| Change::Modify {
         path: path.into(),

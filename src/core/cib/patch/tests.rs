@@ -54,7 +54,7 @@ fn patch_round_trips_through_xml_and_json() {
 #[test]
 fn inapplicable_patches_are_rejected() {
     let root = read(r#"<cib epoch="1"><a id="1"/></cib>"#);
-    let refuse = |change: &str| {
+    let rejection = |change: &str| {
         let patch = read(&format!(r#"<diff format="2">{change}</diff>"#));
         Patch::from_element(&patch)
             .and_then(|patch| patch.apply(&root))
@@ -96,13 +96,17 @@ fn inapplicable_patches_are_rejected() {
             "not a path",
         ),
     ] {
-        let found = refuse(change);
+        let found = rejection(change);
         assert!(found.contains(expected), "{change}: {found}");
     }
     assert!(Patch::from_element(&read("<diff/>")).is_err());
-    let gone = read(r#"<diff format="2"><change operation="delete" path="/cib/nothing"/></diff>"#);
+    let deletion =
+        read(r#"<diff format="2"><change operation="delete" path="/cib/nothing"/></diff>"#);
     assert_eq!(
-        Patch::from_element(&gone).unwrap().apply(&root).unwrap(),
+        Patch::from_element(&deletion)
+            .unwrap()
+            .apply(&root)
+            .unwrap(),
         root
     );
 }

@@ -94,14 +94,14 @@ struct ContentModel {
 
 impl ContentModel {
     fn patterns(&self) -> Vec<Element> {
-        let mut taken: Vec<&str> = self.subject_attributes().to_vec();
+        let mut covered: Vec<&str> = self.subject_attributes().to_vec();
         let mut patterns = Vec::new();
         for (names, pattern) in self.choices() {
-            taken.extend(names);
+            covered.extend(names);
             patterns.push(pattern);
         }
         for rule in &self.rules.attributes {
-            if !taken.contains(&rule.name) && rule.applies_to(self.version) {
+            if !covered.contains(&rule.name) && rule.applies_to(self.version) {
                 patterns.push(self.attribute_pattern(rule));
             }
         }
@@ -119,20 +119,25 @@ impl ContentModel {
     /// Returns patterns for interdependent attributes, each with the attribute names that it
     /// covers.
     fn choices(&self) -> Vec<(Vec<&'static str>, Element)> {
-        let (must, may) = (
+        let (required, allowed) = (
             |name: &str| self.required_attribute(name),
             |name: &str| self.optional_attribute(name),
         );
-        let one_of = |a, b| (vec![a, b], choice([must(a), must(b)]));
-        let neither_or_one_of = |a, b| (vec![a, b], optional(choice([must(a), must(b)])));
+        let one_of = |a, b| (vec![a, b], choice([required(a), required(b)]));
+        let neither_or_one_of = |a, b| (vec![a, b], optional(choice([required(a), required(b)])));
         match self.tag {
             "nvpair" => {
                 let value = match self.version.0 >= 4 {
-                    true => must("value"),
-                    false => may("value"),
+                    true => required("value"),
+                    false => allowed("value"),
                 };
-                let own = group([must("id"), must("name"), value]);
-                let other = group([must("id-ref"), may("id"), may("name"), may("value")]);
+                let own = group([required("id"), required("name"), value]);
+                let other = group([
+                    required("id-ref"),
+                    allowed("id"),
+                    allowed("name"),
+                    allowed("value"),
+                ]);
                 vec![(vec!["id", "id-ref", "name", "value"], choice([own, other]))]
             }
             "rule" => vec![
@@ -150,29 +155,40 @@ impl ContentModel {
             "rsc_order" => vec![neither_or_one_of("kind", "score")],
             "fencing-level" => {
                 let by_attribute = [
-                    must("target-attribute"),
-                    must("target-value"),
-                    may("target"),
-                    may("target-pattern"),
+                    required("target-attribute"),
+                    required("target-value"),
+                    allowed("target"),
+                    allowed("target-pattern"),
                 ];
-                let by_name = [must("target"), may("target-pattern"), may("target-value")];
-                let by_pattern = [must("target-pattern"), may("target-value")];
+                let by_name = [
+                    required("target"),
+                    allowed("target-pattern"),
+                    allowed("target-value"),
+                ];
+                let by_pattern = [required("target-pattern"), allowed("target-value")];
                 let names = vec![
                     "target",
                     "target-pattern",
                     "target-attribute",
                     "target-value",
                 ];
-                let ways = [group(by_name), group(by_pattern), group(by_attribute)];
-                vec![(names, choice(ways))]
+                let alternatives = [group(by_name), group(by_pattern), group(by_attribute)];
+                vec![(names, choice(alternatives))]
             }
             "acl_permission" => {
-                let ways = [
-                    group([must("xpath"), may("reference"), may("object-type")]),
-                    group([must("reference"), may("object-type")]),
-                    must("object-type"),
+                let alternatives = [
+                    group([
+                        required("xpath"),
+                        allowed("reference"),
+                        allowed("object-type"),
+                    ]),
+                    group([required("reference"), allowed("object-type")]),
+                    required("object-type"),
                 ];
-                vec![(vec!["xpath", "reference", "object-type"], choice(ways))]
+                vec![(
+                    vec!["xpath", "reference", "object-type"],
+                    choice(alternatives),
+                )]
             }
             _ => Vec::new(),
         }
@@ -190,7 +206,7 @@ impl ContentModel {
         let other = Element::new("data")
             .with("type", "string")
             .with_child(wrap_patterns("except", [ocf.clone()]));
-        let mut ways = vec![
+        let mut alternatives = vec![
             group([
                 class(ocf),
                 self.required_attribute("provider"),
@@ -205,13 +221,13 @@ impl ContentModel {
         let mut names = vec!["class", "provider", "type"];
         if may_use_template {
             names.push("template");
-            ways.push(group([
+            alternatives.push(group([
                 self.required_attribute("template"),
                 self.optional_attribute("provider"),
                 self.optional_attribute("type"),
             ]));
         }
-        (names, choice(ways))
+        (names, choice(alternatives))
     }
 
     /// Returns the attributes that specify a constraint's subject.
@@ -228,7 +244,7 @@ impl ContentModel {
     /// Pattern for a constraint's subject: named resources or resource sets and, for a location, a
     /// node or rules.
     fn subject_pattern(&self) -> Element {
-        let (must, may) = (
+        let (required, allowed) = (
             |name: &str| self.required_attribute(name),
             |name: &str| self.optional_attribute(name),
         );
@@ -236,42 +252,42 @@ impl ContentModel {
         let subjects: [Vec<Element>; 2] = match self.tag {
             "rsc_location" => [
                 vec![choice([
-                    group([must("rsc"), may("rsc-pattern")]),
-                    must("rsc-pattern"),
+                    group([required("rsc"), allowed("rsc-pattern")]),
+                    required("rsc-pattern"),
                 ])],
                 Vec::new(),
             ],
             "rsc_colocation" => [
-                vec![must("rsc"), must("with-rsc")],
-                vec![may("rsc"), may("with-rsc")],
+                vec![required("rsc"), required("with-rsc")],
+                vec![allowed("rsc"), allowed("with-rsc")],
             ],
             "rsc_order" => [
-                vec![must("first"), must("then")],
-                vec![may("first"), may("then")],
+                vec![required("first"), required("then")],
+                vec![allowed("first"), allowed("then")],
             ],
-            _ => [vec![must("rsc")], Vec::new()],
+            _ => [vec![required("rsc")], Vec::new()],
         };
-        let places: Vec<(bool, Vec<Element>)> = match self.tag {
+        let placements: Vec<(bool, Vec<Element>)> = match self.tag {
             "rsc_location" => vec![
-                (false, vec![must("node"), must("score")]),
-                (true, vec![may("node"), may("score")]),
+                (false, vec![required("node"), required("score")]),
+                (true, vec![allowed("node"), allowed("score")]),
             ],
             _ => vec![(false, Vec::new())],
         };
-        let mut ways = Vec::new();
+        let mut alternatives = Vec::new();
         for (by_sets, subject) in subjects.into_iter().enumerate() {
-            for (by_rules, place) in &places {
+            for (by_rules, placement) in &placements {
                 let children = self.children_pattern(|child| match child.name {
                     "resource_set" if by_sets == 1 => Some("oneOrMore"),
                     "rule" if *by_rules => Some("oneOrMore"),
                     "rule" => None,
                     _ => self.cardinality(child),
                 });
-                let parts = subject.iter().chain(place).cloned();
-                ways.push(group(parts.chain(children)));
+                let parts = subject.iter().chain(placement).cloned();
+                alternatives.push(group(parts.chain(children)));
             }
         }
-        choice(ways)
+        choice(alternatives)
     }
 
     /// Returns the name of the pattern for a child's cardinality. An empty name means exactly once.
@@ -287,7 +303,7 @@ impl ContentModel {
     /// Pattern for the children, in any order.
     fn children_pattern(
         &self,
-        often: impl Fn(&ChildRule) -> Option<&'static str>,
+        cardinality_of: impl Fn(&ChildRule) -> Option<&'static str>,
     ) -> Option<Element> {
         let mut patterns = Vec::new();
         // Exactly one of these children is required.
@@ -306,7 +322,7 @@ impl ContentModel {
             patterns.push(choice(one));
         }
         for child in known().filter(|child| !only.contains(&child.name)) {
-            match often(child) {
+            match cardinality_of(child) {
                 Some("") => patterns.push(reference(child.name)),
                 Some(tag) => patterns.push(wrap_patterns(tag, [reference(child.name)])),
                 None => {}
@@ -352,8 +368,8 @@ fn attribute(rule: &AttributeRule) -> Element {
 /// Pattern for a value. Canonical keywords come first, because tools offer them to users; other
 /// spellings follow.
 fn value_pattern(kind: &AttributeType) -> Element {
-    let words = |words: &[&str]| -> Vec<Element> {
-        words.iter().map(|text| keyword_pattern(text)).collect()
+    let keywords = |keywords: &[&str]| -> Vec<Element> {
+        keywords.iter().map(|text| keyword_pattern(text)).collect()
     };
     match kind {
         AttributeType::Text | AttributeType::Reference(ReferenceTarget::Anything) => {
@@ -365,15 +381,15 @@ fn value_pattern(kind: &AttributeType) -> Element {
             let all = [
                 "true", "false", "on", "off", "yes", "no", "y", "n", "1", "0",
             ];
-            let mut ways = words(&all[..2]);
-            ways.push(pattern(&case_insensitive_regex(&all)));
-            choice(ways)
+            let mut alternatives = keywords(&all[..2]);
+            alternatives.push(pattern(&case_insensitive_regex(&all)));
+            choice(alternatives)
         }
         AttributeType::Number => pattern(r"\+?0*[0-9]{1,19}"),
         AttributeType::Score => {
-            let mut ways = words(&["INFINITY", "-INFINITY", "+INFINITY"]);
-            ways.push(pattern(r"[+\-]?[0-9]+"));
-            choice(ways)
+            let mut alternatives = keywords(&["INFINITY", "-INFINITY", "+INFINITY"]);
+            alternatives.push(pattern(r"[+\-]?[0-9]+"));
+            choice(alternatives)
         }
         AttributeType::Span => choice([
             pattern(r"\s*(\+?[0-9]+|-0+)(\.[0-9.]*)?\s*(([sSmMhH]|[uU][sS]).*)?"),
@@ -388,11 +404,11 @@ fn value_pattern(kind: &AttributeType) -> Element {
                 "Master",
                 "Slave",
             ];
-            let mut ways = words(&all);
-            ways.push(pattern(&case_insensitive_regex(&all)));
-            choice(ways)
+            let mut alternatives = keywords(&all);
+            alternatives.push(pattern(&case_insensitive_regex(&all)));
+            choice(alternatives)
         }
-        AttributeType::Choice(known) => choice(words(known)),
+        AttributeType::Choice(known) => choice(keywords(known)),
     }
 }
 
@@ -416,14 +432,14 @@ fn with_text(mut element: Element, text: &str) -> Element {
 }
 
 /// Returns a regular expression that matches the keywords case-insensitively.
-fn case_insensitive_regex(words: &[&str]) -> String {
+fn case_insensitive_regex(keywords: &[&str]) -> String {
     let letter = |c: char| match c.is_ascii_alphabetic() {
         true => format!("[{}{}]", c.to_ascii_uppercase(), c.to_ascii_lowercase()),
         false => c.to_string(),
     };
-    let words: Vec<String> = words
+    let keywords: Vec<String> = keywords
         .iter()
         .map(|word| word.chars().map(letter).collect())
         .collect();
-    words.join("|")
+    keywords.join("|")
 }

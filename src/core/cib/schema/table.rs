@@ -26,7 +26,7 @@ pub(super) struct AttributeRule {
     pub(super) kind: AttributeType,
     /// Whether any text is accepted. A value of the wrong type is treated as unset.
     pub(super) any_text: bool,
-    span: VersionRange,
+    versions: VersionRange,
 }
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct ChildRule {
     pub(super) required: bool,
     /// Whether at most one is allowed.
     pub(super) once: bool,
-    span: VersionRange,
+    versions: VersionRange,
 }
 
 /// A half-open range of schema versions.
@@ -53,13 +53,13 @@ impl VersionRange {
 
 impl AttributeRule {
     pub(super) fn applies_to(&self, version: (u32, u32)) -> bool {
-        self.span.contains(version)
+        self.versions.contains(version)
     }
 }
 
 impl ChildRule {
     pub(super) fn applies_to(&self, version: (u32, u32)) -> bool {
-        self.span.contains(version)
+        self.versions.contains(version)
     }
 }
 
@@ -199,10 +199,10 @@ fn parse_rule_line(line: &'static str) -> (&'static str, ElementRules) {
     let mut columns = line.split('|');
     let mut column = || columns.next().unwrap_or_default();
     let name = column().trim();
-    let attributes = column().split_whitespace().map(|word| {
-        let (word, span) = parse_version_range(word);
-        let (word, required) = parse_required(word);
-        let (name, kind) = word.split_once(':').unwrap_or((word, "text"));
+    let attributes = column().split_whitespace().map(|token| {
+        let (token, versions) = parse_version_range(token);
+        let (token, required) = parse_required(token);
+        let (name, kind) = token.split_once(':').unwrap_or((token, "text"));
         let (kind, any_text) = match kind.strip_prefix('~') {
             Some(kind) => (kind, true),
             None => (kind, false),
@@ -212,13 +212,13 @@ fn parse_rule_line(line: &'static str) -> (&'static str, ElementRules) {
             required,
             kind: parse_attribute_type(kind),
             any_text,
-            span,
+            versions,
         }
     });
     let attributes = attributes.collect();
-    let children = column().split_whitespace().map(|word| {
-        let (word, span) = parse_version_range(word);
-        let (name, required) = parse_required(word);
+    let children = column().split_whitespace().map(|token| {
+        let (token, versions) = parse_version_range(token);
+        let (name, required) = parse_required(token);
         let (name, once) = match name.strip_suffix('?') {
             Some(name) => (name, true),
             None => (name, required),
@@ -227,7 +227,7 @@ fn parse_rule_line(line: &'static str) -> (&'static str, ElementRules) {
             name,
             required,
             once,
-            span,
+            versions,
         }
     });
     (
@@ -239,12 +239,13 @@ fn parse_rule_line(line: &'static str) -> (&'static str, ElementRules) {
     )
 }
 
-fn parse_required(word: &'static str) -> (&'static str, bool) {
-    word.strip_suffix('!')
-        .map_or((word, false), |word| (word, true))
+fn parse_required(token: &'static str) -> (&'static str, bool) {
+    token
+        .strip_suffix('!')
+        .map_or((token, false), |token| (token, true))
 }
 
-fn parse_version_range(word: &'static str) -> (&'static str, VersionRange) {
+fn parse_version_range(token: &'static str) -> (&'static str, VersionRange) {
     let always = VersionRange {
         from: (0, 0),
         before: (u32::MAX, 0),
@@ -253,23 +254,23 @@ fn parse_version_range(word: &'static str) -> (&'static str, VersionRange) {
         let (major, minor) = text.split_once('.')?;
         Some((major.parse().ok()?, minor.parse().ok()?))
     };
-    if let Some((word, text)) = word.split_once('<') {
+    if let Some((token, text)) = token.split_once('<') {
         let before = version(text).expect("the table is well-formed");
-        return (word, VersionRange { before, ..always });
+        return (token, VersionRange { before, ..always });
     }
-    if let Some((word, text)) = word.split_once('>') {
+    if let Some((token, text)) = token.split_once('>') {
         let from = version(text).expect("the table is well-formed");
-        return (word, VersionRange { from, ..always });
+        return (token, VersionRange { from, ..always });
     }
-    (word, always)
+    (token, always)
 }
 
 fn parse_attribute_type(kind: &'static str) -> AttributeType {
-    if let Some(words) = kind
+    if let Some(keywords) = kind
         .strip_prefix("choice(")
         .and_then(|rest| rest.strip_suffix(')'))
     {
-        return AttributeType::Choice(words.split(',').collect());
+        return AttributeType::Choice(keywords.split(',').collect());
     }
     match kind {
         "id" => AttributeType::Id,

@@ -7,18 +7,23 @@ fn recorded_cibs_are_valid() {
         return;
     };
     let files = std::fs::read_dir(cases.join("xml")).unwrap();
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for file in files.map(|file| file.unwrap().path()) {
         let cib = Cib::parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();
         let name = file.file_stem().unwrap().to_string_lossy().to_string();
-        wrong.extend(
+        violations.extend(
             check(&cib)
                 .into_iter()
                 .map(|violation| format!("{name}: {violation}")),
         );
     }
-    wrong.sort();
-    assert!(wrong.is_empty(), "{}\n{}", wrong.len(), wrong.join("\n"));
+    violations.sort();
+    assert!(
+        violations.is_empty(),
+        "{}\n{}",
+        violations.len(),
+        violations.join("\n")
+    );
 }
 
 #[test]
@@ -28,10 +33,10 @@ fn unparsable_values_that_pacemaker_accepts_only_warn() {
         </resources><constraints/></configuration><status/></cib>"#;
     let cib = Cib::parse(text, &Limits::CIB).unwrap();
     assert!(check(&cib).is_empty());
-    let doubts = unreadable(&cib);
-    assert_eq!(doubts.len(), 2, "{doubts:?}");
+    let unparsable = unreadable(&cib);
+    assert_eq!(unparsable.len(), 2, "{unparsable:?}");
     assert!(
-        doubts[0]
+        unparsable[0]
             .problem
             .starts_with("interval is `soon`, it must be a time span")
     );
@@ -41,7 +46,7 @@ fn unparsable_values_that_pacemaker_accepts_only_warn() {
 }
 
 /// Returns the violations of a configuration with these sections.
-fn wrong(resources: &str, constraints: &str) -> String {
+fn violations(resources: &str, constraints: &str) -> String {
     let text = format!(
         "<cib validate-with=\"pacemaker-4.0\">\n<configuration><crm_config/><nodes/>\n<resources>{resources}</resources>\n<constraints>{constraints}</constraints></configuration><status/></cib>"
     );
@@ -150,7 +155,7 @@ fn errors_include_element_id_line_and_remedy() {
             "ordered relative to itself",
         ),
     ] {
-        let found = wrong(resources, constraints);
+        let found = violations(resources, constraints);
         assert!(
             found.contains(expected) && (found.is_empty() == expected.is_empty()),
             "{resources}{constraints}: {found}"

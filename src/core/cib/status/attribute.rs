@@ -13,7 +13,7 @@ use crate::{
 pub const FEATURE_SET: &str = "#feature-set";
 
 /// Sets an attribute, or removes it if there is no value.
-pub fn set(place: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option<&str>) -> Command {
+pub fn set(node: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option<&str>) -> Command {
     let Some(value) = value else {
         let below = format!("/transient_attributes/*/nvpair[@name={}]", literal(name));
         let below = match set_id {
@@ -22,19 +22,19 @@ pub fn set(place: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option
         };
         return Command {
             op: Op::DeleteAll,
-            ..Command::delete_xpath(&place.xpath(&below))
+            ..Command::delete_xpath(&node.xpath(&below))
         };
     };
     Command::modify(
         "status",
-        build_attributes_element(place, set_id, [(name, value)]),
+        build_attributes_element(node, set_id, [(name, value)]),
     )
     .or_create()
 }
 
 /// Removes all attributes of a node that has left.
-pub fn forget_all(place: &NodeIdentity) -> Command {
-    let xpath = place.xpath("/transient_attributes");
+pub fn forget_all(node: &NodeIdentity) -> Command {
+    let xpath = node.xpath("/transient_attributes");
     Command {
         op: Op::DeleteAll,
         ..Command::delete_xpath(&xpath)
@@ -53,11 +53,11 @@ pub fn get<'a>(cib: &'a Cib, node_id: &str, name: &str) -> Option<&'a str> {
 }
 
 fn build_attributes_element<'a>(
-    place: &NodeIdentity,
+    node: &NodeIdentity,
     set_id: Option<&str>,
     pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Element {
-    let own_id = format!("status-{}", place.id);
+    let own_id = format!("status-{}", node.id);
     let set_id = set_id.unwrap_or(&own_id);
     let mut set = Element::new("instance_attributes").with("id", set_id);
     for (name, value) in pairs {
@@ -70,9 +70,9 @@ fn build_attributes_element<'a>(
         );
     }
     let attributes = Element::new("transient_attributes")
-        .with("id", &place.id)
+        .with("id", &node.id)
         .with_child(set);
-    place.element().with_child(attributes)
+    node.element().with_child(attributes)
 }
 
 /// The effect of a failure on the fail count. // rules/cluster §11
@@ -97,7 +97,7 @@ pub fn last_failure_name(op: &OpKey) -> String {
 /// Records the failure time and, if `count` is set, updates the fail count in the same write. The
 /// increment is evaluated when the write is applied, so concurrent failures are not lost.
 pub fn failed(
-    place: &NodeIdentity,
+    node: &NodeIdentity,
     op: &OpKey,
     count: Option<FailCountIncrement>,
     now_s: i64,
@@ -113,7 +113,7 @@ pub fn failed(
     let pairs = pairs
         .into_iter()
         .chain([(time_name.as_str(), now.as_str())]);
-    let mut command = Command::modify("status", build_attributes_element(place, None, pairs))
+    let mut command = Command::modify("status", build_attributes_element(node, None, pairs))
         .or_create()
         .at(now_s);
     command.flags = Flags {
@@ -143,7 +143,7 @@ pub fn counted(state: &Element) -> Vec<String> {
 }
 
 /// Clears a resource's failures on a node, for all operations or for one.
-pub fn clear_failures(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
+pub fn clear_failures(node: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let condition = match op {
         Some((task, interval_ms)) => {
             let op = OpKey::new(rsc.clone(), task.clone(), interval_ms);
@@ -161,7 +161,7 @@ pub fn clear_failures(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)
             })
             .join(" or "),
     };
-    let xpath = place.xpath(&format!("/transient_attributes/*/nvpair[{condition}]"));
+    let xpath = node.xpath(&format!("/transient_attributes/*/nvpair[{condition}]"));
     Command {
         op: Op::DeleteAll,
         ..Command::delete_xpath(&xpath)
@@ -186,33 +186,29 @@ mod tests {
 
     #[test]
     fn attributes_are_set_and_removed() {
-        let place = NodeIdentity::new(1, "n1");
-        let cib = apply(&Cib::empty(), &set(&place, None, "pingd", Some("100"))).cib;
-        let cib = apply(&cib, &set(&place, Some("x"), "other", Some("y"))).cib;
+        let node = NodeIdentity::new(1, "n1");
+        let cib = apply(&Cib::empty(), &set(&node, None, "pingd", Some("100"))).cib;
+        let cib = apply(&cib, &set(&node, Some("x"), "other", Some("y"))).cib;
         assert_eq!(
             (get(&cib, "1", "pingd"), get(&cib, "1", "other")),
             (Some("100"), Some("y"))
         );
-        let cib = apply(&cib, &set(&place, None, "pingd", None)).cib;
+        let cib = apply(&cib, &set(&node, None, "pingd", None)).cib;
         assert_eq!(
             (get(&cib, "1", "pingd"), get(&cib, "1", "other")),
             (None, Some("y"))
         );
-        let cib = apply(&cib, &set(&place, Some("x"), "other", None)).cib;
+        let cib = apply(&cib, &set(&node, Some("x"), "other", None)).cib;
         assert_eq!(get(&cib, "1", "other"), None);
     }
 
     #[test]
     fn failures_are_counted_and_cleared() {
-        let place = NodeIdentity::new(1, "n1");
+        let node = NodeIdentity::new(1, "n1");
         let op: OpKey = "a:1_monitor_10000".parse().unwrap();
         let mut cib = Cib::empty();
         for expected in ["1", "2"] {
-            cib = apply(
-                &cib,
-                &failed(&place, &op, Some(FailCountIncrement::One), 77),
-            )
-            .cib;
+            cib = apply(&cib, &failed(&node, &op, Some(FailCountIncrement::One), 77)).cib;
             assert_eq!(
                 get(&cib, "1", "fail-count-a:1#monitor_10000"),
                 Some(expected)
@@ -220,7 +216,7 @@ mod tests {
         }
         cib = apply(
             &cib,
-            &failed(&place, &op, Some(FailCountIncrement::Infinity), 78),
+            &failed(&node, &op, Some(FailCountIncrement::Infinity), 78),
         )
         .cib;
         assert_eq!(
@@ -235,12 +231,12 @@ mod tests {
         );
         let other = apply(
             &cib,
-            &clear_failures(&place, &"a:1".into(), Some((&Verb::Start, 0))),
+            &clear_failures(&node, &"a:1".into(), Some((&Verb::Start, 0))),
         )
         .cib;
         assert_eq!(other, cib);
         for op in [Some((&Verb::Monitor, 10_000)), None] {
-            let cleared = apply(&cib, &clear_failures(&place, &"a:1".into(), op)).cib;
+            let cleared = apply(&cib, &clear_failures(&node, &"a:1".into(), op)).cib;
             assert_eq!(get(&cleared, "1", "fail-count-a:1#monitor_10000"), None);
             assert_eq!(get(&cleared, "1", "last-failure-a:1#monitor_10000"), None);
         }

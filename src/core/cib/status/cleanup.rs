@@ -20,23 +20,23 @@ pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<
     let state = cib
         .status()
         .and_then(|status| status.child_by_id("node_state", node_id));
-    let counted: Vec<String> = state.map(attribute::counted).unwrap_or_default();
-    let is_counted = |name: &str| {
-        let mut counted = counted.iter();
-        counted.any(|it| it == name || it == without_instance(name))
+    let with_fail_count: Vec<String> = state.map(attribute::counted).unwrap_or_default();
+    let has_fail_count = |name: &str| {
+        let mut with_fail_count = with_fail_count.iter();
+        with_fail_count.any(|it| it == name || it == without_instance(name))
     };
-    let known = state.and_then(|state| state.descend(&["lrm", "lrm_resources"]));
-    let histories = known
+    let recorded = state.and_then(|state| state.descend(&["lrm", "lrm_resources"]));
+    let histories = recorded
         .into_iter()
-        .flat_map(|known| known.children_named("lrm_resource"));
+        .flat_map(|recorded| recorded.children_named("lrm_resource"));
     let histories = histories.filter_map(|history| Some((history.id()?, history)));
     let mut found: Vec<RscId> = histories
-        .filter(|(name, history)| all || is_counted(name) || has_failed(name, history))
+        .filter(|(name, history)| all || has_fail_count(name) || has_failed(name, history))
         .map(|(name, _)| name.into())
         .collect();
     // A fail count may belong to a clone as a whole, or outlive its operation history.
-    for name in &counted {
-        if !found.iter().any(|known| known.as_str() == name) {
+    for name in &with_fail_count {
+        if !found.iter().any(|recorded| recorded.as_str() == name) {
             found.push(name.as_str().into());
         }
     }

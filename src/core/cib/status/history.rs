@@ -35,10 +35,10 @@ impl Entry {
     /// Reads an entry of this resource.
     pub fn read(rsc: &RscId, element: &Element) -> Self {
         let number = |name| element.get(name).and_then(text::integer);
-        let small = |name, otherwise: i32| {
+        let number_or = |name, default: i32| {
             number(name)
                 .and_then(|n| i32::try_from(n).ok())
-                .unwrap_or(otherwise)
+                .unwrap_or(default)
         };
         let owned = |name| element.get(name).map(str::to_string);
         let interval_ms = number("interval")
@@ -55,8 +55,8 @@ impl Entry {
                 interval_ms,
             ),
             call_id: number("call-id").unwrap_or(-1),
-            status: small("op-status", -1),
-            rc: small("rc-code", -1),
+            status: number_or("op-status", -1),
+            rc: number_or("rc-code", -1),
             key: key.unwrap_or_else(TransitionKey::unreadable),
             last_rc_change_s: number("last-rc-change"),
             exit_reason: owned("exit-reason").unwrap_or_default(),

@@ -168,8 +168,8 @@ impl MembershipUpdate {
     }
 
     /// Returns the command that writes this update.
-    pub fn command(&self, place: &NodeIdentity, now_s: i64) -> Command {
-        let element = place
+    pub fn command(&self, node: &NodeIdentity, now_s: i64) -> Command {
+        let element = node
             .element()
             .with_some("in_ccm", self.in_ccm.map(|s| s.to_string()))
             .with_some("crmd", self.crmd.map(|s| s.to_string()))
@@ -181,12 +181,9 @@ impl MembershipUpdate {
 
 /// Records that a node was fenced: marks it down and expected down, and deletes its history and
 /// transient attributes. // rules/cluster §12.1
-pub fn fenced(place: &NodeIdentity, now_s: i64) -> Command {
-    let mut element = place
-        .element()
-        .with("join", "down")
-        .with("expected", "down");
-    if place.remote {
+pub fn fenced(node: &NodeIdentity, now_s: i64) -> Command {
+    let mut element = node.element().with("join", "down").with("expected", "down");
+    if node.remote {
         element.set("node_fenced", &now_s.to_string());
     } else {
         element.set("in_ccm", "0");
@@ -194,20 +191,20 @@ pub fn fenced(place: &NodeIdentity, now_s: i64) -> Command {
     }
     Command::transaction(vec![
         Command::modify("status", element).or_create(),
-        forget_history(place),
-        super::attribute::forget_all(place),
+        forget_history(node),
+        super::attribute::forget_all(node),
     ])
     .at(now_s)
 }
 
 /// Deletes the node's operation history.
-pub fn forget_history(place: &NodeIdentity) -> Command {
-    Command::delete_xpath(&place.xpath("/lrm"))
+pub fn forget_history(node: &NodeIdentity) -> Command {
+    Command::delete_xpath(&node.xpath("/lrm"))
 }
 
 /// Deletes the state of a node that was removed from the cluster.
-pub fn remove(place: &NodeIdentity) -> Command {
-    Command::delete_xpath(&place.xpath(""))
+pub fn remove(node: &NodeIdentity) -> Command {
+    Command::delete_xpath(&node.xpath(""))
 }
 
 // Released library paths.
@@ -237,10 +234,10 @@ mod tests {
 
     #[test]
     fn join_fencing_and_removal_update_the_state() {
-        let place = NodeIdentity::new(1, "n1");
+        let node = NodeIdentity::new(1, "n1");
         let joined = apply(
             &Cib::empty(),
-            &MembershipUpdate::joined(5).command(&place, 5),
+            &MembershipUpdate::joined(5).command(&node, 5),
         )
         .cib;
         assert!(NodeState::all(&joined)[0].is_active());
@@ -248,11 +245,14 @@ mod tests {
         let state = root.at_mut(&[1, 0]).unwrap();
         state.push(Element::new("lrm"));
         state.push(Element::new("transient_attributes"));
-        let gone = apply(&Cib::new(root), &fenced(&place, 9)).cib;
+        let after_fencing = apply(&Cib::new(root), &fenced(&node, 9)).cib;
         assert_eq!(
-            gone.status().unwrap().to_string(),
+            after_fencing.status().unwrap().to_string(),
             r#"<status><node_state id="1" uname="n1" crm-debug-origin="systole" in_ccm="0" crmd="0" join="down" expected="down"/></status>"#
         );
-        assert_eq!(NodeState::all(&apply(&gone, &remove(&place)).cib), []);
+        assert_eq!(
+            NodeState::all(&apply(&after_fencing, &remove(&node)).cib),
+            []
+        );
     }
 }

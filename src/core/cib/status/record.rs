@@ -117,9 +117,9 @@ impl Execution {
 
     /// Returns the effect on the fail count: `None` if no failure is recorded, `Some(None)` if only
     /// its time is. // rules/cluster §11
-    fn fail_count_effect(&self, rules: FailCountOffsets) -> Option<Option<FailCountIncrement>> {
-        let unsettled = [ExecStatus::Pending, ExecStatus::Cancelled].contains(&self.status);
-        if unsettled || self.rc.effective().0 == self.key.target_rc {
+    fn fail_count_effect(&self, offsets: FailCountOffsets) -> Option<Option<FailCountIncrement>> {
+        let incomplete = [ExecStatus::Pending, ExecStatus::Cancelled].contains(&self.status);
+        if incomplete || self.rc.effective().0 == self.key.target_rc {
             return None;
         }
         if self.ignore_failure {
@@ -132,12 +132,12 @@ impl Execution {
                 FailCountIncrement::One
             }
         };
-        let by_itself = self.key.transition == -1;
+        let outside_transition = self.key.transition == -1;
         match self.recorded_op().task {
             _ if self.op.interval_ms > 0 => Some(Some(FailCountIncrement::One)),
             Verb::Promote | Verb::Demote => Some(Some(FailCountIncrement::One)),
-            Verb::Start => Some(Some(infinity(rules.start_is_fatal))),
-            Verb::Stop => Some(Some(infinity(rules.stop_is_fatal))),
+            Verb::Start => Some(Some(infinity(offsets.start_is_fatal))),
+            Verb::Stop => Some(Some(infinity(offsets.stop_is_fatal))),
             Verb::Monitor
             | Verb::Notify
             | Verb::MigrateTo
@@ -147,7 +147,7 @@ impl Execution {
             | Verb::MetaData
             | Verb::Cancel
             | Verb::Delete
-            | Verb::Other(_) => by_itself.then_some(Some(FailCountIncrement::One)),
+            | Verb::Other(_) => outside_transition.then_some(Some(FailCountIncrement::One)),
         }
     }
 }
@@ -183,12 +183,16 @@ impl FailCountOffsets {
 }
 
 /// Returns the write that records a completed execution.
-pub fn result(place: &NodeIdentity, execution: &Execution, rules: FailCountOffsets) -> Command {
-    results(place, std::slice::from_ref(execution), rules)
+pub fn result(node: &NodeIdentity, execution: &Execution, offsets: FailCountOffsets) -> Command {
+    results(node, std::slice::from_ref(execution), offsets)
 }
 
 /// Returns a single write that records several completed executions.
-pub fn results(place: &NodeIdentity, executions: &[Execution], rules: FailCountOffsets) -> Command {
+pub fn results(
+    node: &NodeIdentity,
+    executions: &[Execution],
+    offsets: FailCountOffsets,
+) -> Command {
     let now_s = executions
         .iter()
         .filter_map(|e| e.last_rc_change_s)
@@ -196,37 +200,37 @@ pub fn results(place: &NodeIdentity, executions: &[Execution], rules: FailCountO
         .unwrap_or(0);
     let mut commands = Vec::new();
     for execution in executions {
-        commands.push(entry_command(place, execution));
-        if let Some(count) = execution.fail_count_effect(rules) {
+        commands.push(entry_command(node, execution));
+        if let Some(count) = execution.fail_count_effect(offsets) {
             let op = execution.recorded_op();
             let when_s = execution.last_rc_change_s.unwrap_or(now_s);
-            commands.push(attribute::failed(place, &op, count, when_s));
+            commands.push(attribute::failed(node, &op, count, when_s));
         }
     }
     combine_commands(commands).at(now_s)
 }
 
 /// Returns the write that records an execution as pending.
-pub fn pending(place: &NodeIdentity, execution: &Execution) -> Command {
+pub fn pending(node: &NodeIdentity, execution: &Execution) -> Command {
     let pending = Execution {
         call_id: -1,
         status: ExecStatus::Pending,
         rc: OcfExit::PENDING,
         ..execution.clone()
     };
-    entry_command(place, &pending).at(execution.last_rc_change_s.unwrap_or(0))
+    entry_command(node, &pending).at(execution.last_rc_change_s.unwrap_or(0))
 }
 
 /// Returns the write that merges a node's local history into the CIB. Fail counts are unchanged,
 /// because failures were counted when they occurred.
-pub fn known(place: &NodeIdentity, executions: &[Execution]) -> Command {
+pub fn known(node: &NodeIdentity, executions: &[Execution]) -> Command {
     let entries = executions.iter();
-    Command::transaction(entries.map(|e| entry_command(place, e)).collect())
+    Command::transaction(entries.map(|e| entry_command(node, e)).collect())
 }
 
 /// Returns the write that removes the entry of a cancelled recurring operation.
 pub fn cancelled(
-    place: &NodeIdentity,
+    node: &NodeIdentity,
     op: &OpKey,
     call_id: Option<i64>,
     key: Option<&TransitionKey>,
@@ -239,49 +243,49 @@ pub fn cancelled(
         resource_path(&op.rsc),
         conditions.join(" and ")
     );
-    Command::delete_xpath(&place.xpath(&below))
+    Command::delete_xpath(&node.xpath(&below))
 }
 
 /// Returns a transaction precondition that fails unless the node's state has this incarnation and
 /// the incarnation was not fenced.
-pub fn in_life(place: &NodeIdentity, incarnation: u64) -> Command {
-    let life = literal(&incarnation.to_string());
-    let entry = Target::XPath(place.xpath(&format!(
-        "[@incarnation={life} and not(@fenced-incarnation={life})]"
+pub fn in_life(node: &NodeIdentity, incarnation: u64) -> Command {
+    let incarnation_literal = literal(&incarnation.to_string());
+    let entry = Target::XPath(node.xpath(&format!(
+        "[@incarnation={incarnation_literal} and not(@fenced-incarnation={incarnation_literal})]"
     )));
-    Command::new(Op::Modify, entry, Some(place.element()))
+    Command::new(Op::Modify, entry, Some(node.element()))
 }
 
 /// Returns the write for an operation that will not run. It has no effect unless the operation's
 /// entry is still pending. In that case it deletes the resource's history on the node to force a
 /// probe: the pending entry replaced that of the last operation, so the remaining entries (such as
 /// a monitor from before the last stop) would be misleading.
-pub fn withdrawn(place: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Command {
+pub fn withdrawn(node: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Command {
     let below = format!(
         "{}[lrm_rsc_op[@transition-key={} and @op-status='{}']]",
         resource_path(&op.rsc),
         literal(&key.to_string()),
         ExecStatus::Pending.code()
     );
-    Command::delete_xpath(&place.xpath(&below))
+    Command::delete_xpath(&node.xpath(&below))
 }
 
 /// Returns the write that deletes a resource's history and failures on a node.
-pub fn cleaned(place: &NodeIdentity, rsc: &RscId) -> Command {
+pub fn cleaned(node: &NodeIdentity, rsc: &RscId) -> Command {
     Command::transaction(vec![
-        forgotten(place, rsc),
-        attribute::clear_failures(place, rsc, None),
+        forgotten(node, rsc),
+        attribute::clear_failures(node, rsc, None),
     ])
 }
 
 /// Returns the write that deletes a resource's history on a node.
-pub fn forgotten(place: &NodeIdentity, rsc: &RscId) -> Command {
-    Command::delete_xpath(&place.xpath(&resource_path(rsc)))
+pub fn forgotten(node: &NodeIdentity, rsc: &RscId) -> Command {
+    Command::delete_xpath(&node.xpath(&resource_path(rsc)))
 }
 
 /// Returns the write that clears fail counts and the last-failure entry, for one operation or for
 /// all.
-pub fn failures_cleared(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
+pub fn failures_cleared(node: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>) -> Command {
     let id = literal(&format!("{rsc}_last_failure_0"));
     let mut condition = format!("@id={id}");
     if let Some((task, interval_ms)) = op {
@@ -291,9 +295,9 @@ pub fn failures_cleared(place: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u6
             literal(task.as_str())
         );
     }
-    let entry = place.xpath(&format!("{}/lrm_rsc_op[{condition}]", resource_path(rsc)));
+    let entry = node.xpath(&format!("{}/lrm_rsc_op[{condition}]", resource_path(rsc)));
     Command::transaction(vec![
-        attribute::clear_failures(place, rsc, op),
+        attribute::clear_failures(node, rsc, op),
         Command::delete_xpath(&entry),
     ])
 }
@@ -315,7 +319,7 @@ fn combine_commands(mut commands: Vec<Command>) -> Command {
     }
 }
 
-fn entry_command(place: &NodeIdentity, execution: &Execution) -> Command {
+fn entry_command(node: &NodeIdentity, execution: &Execution) -> Command {
     let mut rsc = Element::new("lrm_resource")
         .with("id", execution.op.rsc.as_str())
         .with("type", &execution.agent.kind)
@@ -329,14 +333,14 @@ fn entry_command(place: &NodeIdentity, execution: &Execution) -> Command {
     for id in entry_ids(execution) {
         rsc.push(entry_element(execution, &id));
     }
-    let state = place.element().with_child(lrm_element(place, vec![rsc]));
+    let state = node.element().with_child(lrm_element(node, vec![rsc]));
     Command::modify("status", state).or_create()
 }
 
-fn lrm_element(place: &NodeIdentity, resources: Vec<Element>) -> Element {
+fn lrm_element(node: &NodeIdentity, resources: Vec<Element>) -> Element {
     let resources = Element::new("lrm_resources").with_children(resources);
     Element::new("lrm")
-        .with("id", &place.id)
+        .with("id", &node.id)
         .with_child(resources)
 }
 

@@ -25,12 +25,12 @@ fn upgrade(schema: &str, sections: &[(&str, &str)]) -> Element {
     }
     text += "</configuration><status/></cib>";
     let new = latest(&parse(&text, &Limits::CIB).unwrap()).unwrap();
-    let wrong = crate::cib::schema::check(&Cib::new(new.clone()));
-    assert!(wrong.is_empty(), "{wrong:?}\n{new}");
+    let violations = crate::cib::schema::check(&Cib::new(new.clone()));
+    assert!(violations.is_empty(), "{violations:?}\n{new}");
     new.child("configuration").unwrap().clone()
 }
 
-fn one(schema: &str, section: &str, content: &str) -> String {
+fn upgrade_section(schema: &str, section: &str, content: &str) -> String {
     let configuration = upgrade(schema, &[(section, content)]);
     let section = configuration.child(section).unwrap();
     section.children().map(ToString::to_string).collect()
@@ -45,8 +45,8 @@ fn recorded_cibs_upgrade_and_stay_valid() {
     for file in files.map(|file| file.unwrap().path()) {
         let old = parse(std::fs::read(&file).unwrap(), &Limits::CIB).unwrap();
         let new = latest(&old).unwrap();
-        let wrong = crate::cib::schema::check(&Cib::new(new.clone()));
-        assert!(wrong.is_empty(), "{}: {wrong:?}", file.display());
+        let violations = crate::cib::schema::check(&Cib::new(new.clone()));
+        assert!(violations.is_empty(), "{}: {violations:?}", file.display());
         assert!(
             old.child("status")
                 .unwrap()
@@ -57,7 +57,7 @@ fn recorded_cibs_upgrade_and_stay_valid() {
 
 #[test]
 fn configuration_older_than_its_declared_schema_is_upgraded() {
-    let whole = |resources: &str| {
+    let document = |resources: &str| {
         let text = format!(
             r#"<cib validate-with="pacemaker-4.0"><configuration><crm_config/><nodes/><resources>{resources}</resources><constraints/>
             </configuration><status/></cib>"#
@@ -65,11 +65,11 @@ fn configuration_older_than_its_declared_schema_is_upgraded() {
         parse(&text, &Limits::CIB).unwrap()
     };
     let db = r#"<primitive id="db" class="ocf" provider="heartbeat" type="Dummy"/>"#;
-    let old = recalled(&whole(&format!(r#"<master id="m">{db}</master>"#)));
+    let old = recalled(&document(&format!(r#"<master id="m">{db}</master>"#)));
     assert!(old.to_string().contains(r#"<clone id="m">"#), "{old}");
     assert_eq!(old.get("validate-with"), Some(crate::cib::SCHEMA));
     // Current documents, and those invalid under every schema, are unchanged.
-    for same in [whole(db), whole("<nonsense/>")] {
+    for same in [document(db), document("<nonsense/>")] {
         assert_eq!(recalled(&same), same);
     }
 }
@@ -97,7 +97,7 @@ fn current_syntax_is_left_unchanged() {
 
 #[test]
 fn master_becomes_promotable_clone() {
-    let new = one(
+    let new = upgrade_section(
         "pacemaker-2.0",
         "resources",
         r#"<master id="m"><primitive id="p" class="ocf" provider="x" type="y"/></master>"#,
@@ -156,7 +156,7 @@ fn defaults_move_and_keep_precedence() {
 
 #[test]
 fn requires_moves_to_the_resource() {
-    let new = one(
+    let new = upgrade_section(
         "pacemaker-2.5",
         "resources",
         r#"<primitive id="p" class="ocf" provider="x" type="y"><operations><op id="s" name="start" interval="0"><instance_attributes id="i"><nvpair id="n" name="requires" value="nothing"/><nvpair id="t" name="timeout" value="5s"/></instance_attributes></op></operations></primitive>"#,
@@ -229,7 +229,7 @@ fn obsolete_classes_are_removed_with_their_references() {
 
 #[test]
 fn legacy_acls_are_converted() {
-    let new = one(
+    let new = upgrade_section(
         "pacemaker-1.2",
         "acls",
         r#"<acl_role id="r"><read id="x" ref="p"/></acl_role><acl_user id="bob"><role_ref id="r"/><write id="w" tag="nodes"/></acl_user>"#,
@@ -244,7 +244,7 @@ fn legacy_acls_are_converted() {
 #[test]
 fn duplicate_names_keep_the_first_value() {
     let set = r#"<clone id="c"><meta_attributes id="m"><nvpair id="a" name="promotable" value="true"/><nvpair id="b" name="target-role" value="Started"/><nvpair id="d" name="target-role" value="Stopped"/></meta_attributes><primitive id="p" class="ocf" provider="x" type="y"/></clone>"#;
-    let new = one("pacemaker-3.7", "resources", set);
+    let new = upgrade_section("pacemaker-3.7", "resources", set);
     assert!(
         new.contains("promotable") && new.contains("Started") && !new.contains("Stopped"),
         "{new}"

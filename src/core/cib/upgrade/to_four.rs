@@ -20,24 +20,24 @@ pub(super) fn transform(root: &mut Element) {
         split_multi_rule_locations(constraints);
     }
     if let Some(topology) = section(root, "fencing-topology") {
-        let too_late = |e: &Element| {
+        let index_too_high = |e: &Element| {
             e.is("fencing-level") && e.get("index").and_then(|i| i.parse::<u32>().ok()) > Some(9)
         };
-        remove_matching(topology, &too_late);
+        remove_matching(topology, &index_too_high);
     }
 }
 
 /// Replaces an `id-ref` that renames a pair with a standalone pair.
 fn inline_renaming_references(root: &mut Element) {
-    let is_one = |e: &Element| e.is("nvpair") && e.has("id-ref") && e.has("name");
-    if !root.descendants().any(is_one) {
+    let is_renaming_reference = |e: &Element| e.is("nvpair") && e.has("id-ref") && e.has("name");
+    if !root.descendants().any(is_renaming_reference) {
         return;
     }
-    let whole = root.clone();
+    let original = root.clone();
     let mut count = 0;
-    for_each_matching(root, &is_one, &mut |pair| {
+    for_each_matching(root, &is_renaming_reference, &mut |pair| {
         let reference = pair.get("id-ref").unwrap_or_default();
-        let target = whole
+        let target = original
             .descendants()
             .find(|e| e.is("nvpair") && e.id() == Some(reference));
         let value = target.and_then(|e| e.get("value")).map(str::to_string);
@@ -67,7 +67,7 @@ fn upgrade_nvpairs(configuration: &mut Element) {
         "utilization",
         "cluster_property_set",
     ];
-    let repeats = |set: &Element| {
+    let has_duplicates = |set: &Element| {
         let names: Vec<_> = set.children().filter_map(|pair| pair.get("name")).collect();
         let default = set.children().any(|e| {
             e.get("value")
@@ -77,7 +77,7 @@ fn upgrade_nvpairs(configuration: &mut Element) {
             && !default
             && names.iter().collect::<BTreeSet<_>>().len() < names.len()
     };
-    for_each_matching(configuration, &repeats, &mut |set| {
+    for_each_matching(configuration, &has_duplicates, &mut |set| {
         let mut seen = BTreeSet::new();
         set.retain_children(|pair| match pair.get("name") {
             Some(name) if pair.is("nvpair") => seen.insert(name.to_string()),
@@ -87,9 +87,9 @@ fn upgrade_nvpairs(configuration: &mut Element) {
     let in_meta = |set: &Element, names: &[&str]| {
         set.is("meta_attributes") && set.children().any(|pair| is_named(pair, names))
     };
-    const GONE: [&str; 3] = ["restart-type", "can_fail", "role_after_failure"];
-    for_each_matching(configuration, &|e| in_meta(e, &GONE), &mut |set| {
-        remove_matching(set, &|e| is_named(e, &GONE))
+    const REMOVED_NAMES: [&str; 3] = ["restart-type", "can_fail", "role_after_failure"];
+    for_each_matching(configuration, &|e| in_meta(e, &REMOVED_NAMES), &mut |set| {
+        remove_matching(set, &|e| is_named(e, &REMOVED_NAMES))
     });
 }
 
@@ -114,23 +114,23 @@ fn upgrade_cluster_options(root: &mut Element) {
 }
 
 fn upgrade_ping_nodes(root: &mut Element) {
-    let mut pinged = Vec::new();
+    let mut ping_nodes = Vec::new();
     let Some(nodes) = section(root, "nodes") else {
         return;
     };
     let is_ping = |e: &Element| e.is("node") && e.get("type") == Some("ping");
     for_each_matching(nodes, &is_ping, &mut |node| {
         node.set("type", "member");
-        pinged.extend(node.get("uname").map(str::to_string));
+        ping_nodes.extend(node.get("uname").map(str::to_string));
     });
     let Some(configuration) = root
         .child_mut("configuration")
-        .filter(|_| !pinged.is_empty())
+        .filter(|_| !ping_nodes.is_empty())
     else {
         return;
     };
     let constraints = configuration.child_or_new("constraints");
-    for name in pinged {
+    for name in ping_nodes {
         constraints.push(
             Element::new("rsc_location")
                 .with("id", format!("pcmk__3_10_upgrade-ping-{name}"))
@@ -188,21 +188,21 @@ fn drop_unsupported_resources(root: &mut Element) {
         .filter(|e| obsolete(e))
         .filter_map(|e| e.id().map(str::to_string))
         .collect();
-    let goes = |e: &Element| match e.tag() {
+    let is_unsupported = |e: &Element| match e.tag() {
         "primitive" => obsolete(e) || e.get("template").is_some_and(|id| templates.contains(id)),
         "template" => obsolete(e),
         "bundle" => e.child("rkt").is_some(),
         _ => false,
     };
     let before = resources.clone();
-    remove_matching(resources, &goes);
-    let hollow = |e: &Element| match e.tag() {
+    remove_matching(resources, &is_unsupported);
+    let is_empty_collective = |e: &Element| match e.tag() {
         "group" => e.child("primitive").is_none(),
         "clone" => e.child("primitive").is_none() && e.child("group").is_none(),
         _ => false,
     };
-    remove_matching(resources, &hollow);
-    remove_matching(resources, &hollow);
+    remove_matching(resources, &is_empty_collective);
+    remove_matching(resources, &is_empty_collective);
     if before.ptr_eq(resources) || before == *resources {
         return;
     }
@@ -211,25 +211,27 @@ fn drop_unsupported_resources(root: &mut Element) {
         let found = top.descendants().filter(|e| tags.contains(&e.tag()));
         found.filter_map(|e| e.id().map(str::to_string)).collect()
     };
-    let gone: BTreeSet<String> = &ids(&before) - &ids(resources);
-    let names_gone = |id: Option<&str>| id.is_some_and(|id| gone.contains(id));
+    let removed_ids: BTreeSet<String> = &ids(&before) - &ids(resources);
+    let is_removed = |id: Option<&str>| id.is_some_and(|id| removed_ids.contains(id));
     let Some(configuration) = root.child_mut("configuration") else {
         return;
     };
     remove_matching(configuration, &|e| {
-        matches!(e.tag(), "resource_ref" | "obj_ref") && names_gone(e.id())
+        matches!(e.tag(), "resource_ref" | "obj_ref") && is_removed(e.id())
     });
-    let had_sets = |e: &Element| e.is("resource_set") && !e.has_children() && !e.has("id-ref");
+    let is_emptied_set =
+        |e: &Element| e.is("resource_set") && !e.has_children() && !e.has("id-ref");
     let Some(constraints) = configuration.child_mut("constraints") else {
         return;
     };
     remove_matching(constraints, &|e| {
-        ENDS.iter().any(|name| names_gone(e.get(name)))
-            || (e.children().any(had_sets) && e.children_named("resource_set").all(had_sets))
+        ENDS.iter().any(|name| is_removed(e.get(name)))
+            || (e.children().any(is_emptied_set)
+                && e.children_named("resource_set").all(is_emptied_set))
     });
     for_each_matching(
         constraints,
-        &|e| e.children().any(had_sets),
+        &|e| e.children().any(is_emptied_set),
         &mut |constraint| {
             drop_empty_sets(constraint, &["resource_set"]);
         },

@@ -68,16 +68,16 @@ fn expand_references(root: &mut Element) {
             return;
         };
         uses += 1;
-        let again = if uses > 1 {
+        let use_prefix = if uses > 1 {
             format!("{uses}_")
         } else {
             String::new()
         };
         let mut copy = set.clone();
-        copy.set("id", &format!("_cibtr-2_{again}{id}"));
+        copy.set("id", &format!("_cibtr-2_{use_prefix}{id}"));
         for pair in copy.children_mut() {
             let own = pair.id().unwrap_or_default().to_string();
-            pair.set("id", &format!("__cibtr-2_{again}{id}__{own}"));
+            pair.set("id", &format!("__cibtr-2_{use_prefix}{id}__{own}"));
         }
         *reference = copy;
     });
@@ -138,13 +138,13 @@ fn upgrade_cluster_options(root: &mut Element) {
         let rule = set.child("rule").cloned();
         let set_id = set.id().unwrap_or("cluster").to_string();
         let old = set.nodes().to_vec();
-        let mut kept: Vec<Node> = Vec::new();
+        let mut retained: Vec<Node> = Vec::new();
         for node in old {
             let Some(pair) = node
                 .as_element()
                 .filter(|e| e.is("nvpair") && e.has("name"))
             else {
-                kept.push(node);
+                retained.push(node);
                 continue;
             };
             let (name, value) = (pair.get("name").unwrap_or_default(), pair.get("value"));
@@ -172,10 +172,10 @@ fn upgrade_cluster_options(root: &mut Element) {
             } else if dashed == "transition-idle-timeout" {
                 pair.set("name", "cluster-delay");
             }
-            kept.push(Node::Element(pair));
+            retained.push(Node::Element(pair));
         }
-        if *set.nodes() != kept {
-            *set.nodes_mut() = kept;
+        if *set.nodes() != retained {
+            *set.nodes_mut() = retained;
         }
     });
     let Some(configuration) = root
@@ -302,7 +302,7 @@ const MOVED_OP_META_ATTRIBUTES: [&str; 8] = [
 
 fn upgrade_operations(rsc: &mut Element) {
     let mut requires = None;
-    let concerned = |e: &Element| {
+    let needs_upgrade = |e: &Element| {
         e.is("op")
             && (e.has("requires")
                 || e.descendants().any(|pair| is_named(pair, &["requires"]))
@@ -312,11 +312,13 @@ fn upgrade_operations(rsc: &mut Element) {
                         .any(|n| find_nvpair(set, n).is_some())
                 }))
     };
-    for_each_matching(rsc, &concerned, &mut |op| {
-        let begins = matches!(op.get("name"), Some("start" | "promote"));
-        let written = op.descendants().find(|e| is_named(e, &["requires"]));
-        let value = op.get("requires").or(written.and_then(|e| e.get("value")));
-        if begins && requires.is_none() {
+    for_each_matching(rsc, &needs_upgrade, &mut |op| {
+        let is_start_or_promote = matches!(op.get("name"), Some("start" | "promote"));
+        let requires_pair = op.descendants().find(|e| is_named(e, &["requires"]));
+        let value = op
+            .get("requires")
+            .or(requires_pair.and_then(|e| e.get("value")));
+        if is_start_or_promote && requires.is_none() {
             requires = value.map(str::to_string);
         }
         op.unset("requires");

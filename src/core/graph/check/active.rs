@@ -31,13 +31,13 @@ pub(super) fn find_active_resources<'c>(
     index: &ActionIndex<'_>,
 ) -> ActiveResources<'c> {
     let mut active = ActiveResources::new();
-    let begins: BTreeSet<&str> = index
-        .steps
+    let starting: BTreeSet<&str> = index
+        .actions
         .iter()
-        .filter(|step| is_activation(step))
-        .filter_map(|step| action_resource_id(step))
+        .filter(|action| is_activation(action))
+        .filter_map(|action| action_resource_id(action))
         .collect();
-    if begins.is_empty() {
+    if starting.is_empty() {
         return active;
     }
     let (Some(configuration), Some(status)) = (cib.child("configuration"), cib.child("status"))
@@ -46,7 +46,7 @@ pub(super) fn find_active_resources<'c>(
     };
     let fencing = fencing_enabled(configuration);
     let failed_stop_counts = !may_ignore_failures(configuration);
-    let once = single_instance_primitives(configuration);
+    let single_instance = single_instance_primitives(configuration);
     let states: Vec<&Element> = status.children_named("node_state").collect();
     for state in &states {
         let Some(name) = cluster_node(configuration, &states, state) else {
@@ -58,22 +58,22 @@ pub(super) fn find_active_resources<'c>(
             .into_iter()
             .flat_map(|entries| entries.children_named("lrm_resource"))
         {
-            let id = entry.id().filter(|id| begins.contains(id));
-            let Some((&id, &kind)) = id.and_then(|id| once.get_key_value(id)) else {
+            let id = entry.id().filter(|id| starting.contains(id));
+            let Some((&id, &kind)) = id.and_then(|id| single_instance.get_key_value(id)) else {
                 continue;
             };
-            let counts = match presence {
+            let applies = match presence {
                 NodePresence::Member => true,
                 NodePresence::Lost => fencing && kind == FencingRequirement::NeedsFencing,
                 NodePresence::Unclear => false,
             };
-            if counts
+            if applies
                 && is_certainly_active(entry, failed_stop_counts)
                 && is_only_history_entry(state, entry)
             {
                 let nodes = BTreeSet::new();
-                let runs = active.entry(id).or_insert(ActiveNodes { kind, nodes });
-                runs.nodes.insert(name);
+                let active_nodes = active.entry(id).or_insert(ActiveNodes { kind, nodes });
+                active_nodes.nodes.insert(name);
             }
         }
     }
@@ -84,22 +84,22 @@ pub(super) fn find_active_resources<'c>(
 pub(super) fn require_stop_before_start(
     index: &ActionIndex<'_>,
     active: &ActiveResources<'_>,
-    wanted: &mut Vec<RequiredOrdering>,
-    found: &mut Vec<Violation>,
+    required: &mut Vec<RequiredOrdering>,
+    violations: &mut Vec<Violation>,
 ) {
-    for (then, start) in index.steps.iter().enumerate() {
-        let runs = action_resource_id(start).and_then(|rsc| active.get(rsc));
-        let (Some(runs), Some(target)) = (runs, action_node(start)) else {
+    for (then, start) in index.actions.iter().enumerate() {
+        let active_nodes = action_resource_id(start).and_then(|rsc| active.get(rsc));
+        let (Some(active_nodes), Some(target)) = (active_nodes, action_node(start)) else {
             continue;
         };
-        if !is_real(start) || !is_activation(start) || index.never[then] {
+        if !is_real(start) || !is_activation(start) || index.unreachable[then] {
             continue;
         }
         let rsc = action_resource_id(start).unwrap_or_default();
         let source = start
             .meta("migrate_source")
             .filter(|_| start.task == Verb::MigrateFrom);
-        for node in runs
+        for node in active_nodes
             .nodes
             .iter()
             .filter(|node| **node != target && Some(**node) != source)
@@ -109,19 +109,19 @@ pub(super) fn require_stop_before_start(
             let stops = index.find(rsc, Verb::Stop);
             if stops
                 .iter()
-                .any(|stop| action_node(index.steps[*stop]) == Some(node))
+                .any(|stop| action_node(index.actions[*stop]) == Some(node))
             {
                 continue;
             }
-            let kill = index
-                .steps
+            let fencing = index
+                .actions
                 .iter()
-                .position(|step| step.kills_node() && action_node(step) == Some(node));
+                .position(|action| action.kills_node() && action_node(action) == Some(node));
             let rule = Rule::StartedElsewhere;
-            match kill {
-                Some(_) if runs.kind == FencingRequirement::Other => {}
-                Some(first) => wanted.push(RequiredOrdering { first, then, rule }),
-                None => found.push(Violation {
+            match fencing {
+                Some(_) if active_nodes.kind == FencingRequirement::Other => {}
+                Some(first) => required.push(RequiredOrdering { first, then, rule }),
+                None => violations.push(Violation {
                     rule,
                     first: format!("{rsc} on {node}"),
                     then: describe_action(start),
@@ -142,7 +142,7 @@ enum NodePresence {
 }
 
 fn node_presence(state: &Element) -> NodePresence {
-    let (Some(seen), Some(peer), Some(join), Some(expected)) = (
+    let (Some(in_ccm), Some(crmd), Some(join), Some(expected)) = (
         state.get("in_ccm"),
         state.get("crmd"),
         state.get("join"),
@@ -150,7 +150,7 @@ fn node_presence(state: &Element) -> NodePresence {
     ) else {
         return NodePresence::Unclear;
     };
-    match (seen, peer, join, expected) {
+    match (in_ccm, crmd, join, expected) {
         ("true", "online", "member", "member") => NodePresence::Member,
         ("false", _, _, "member") => NodePresence::Lost,
         _ => NodePresence::Unclear,
@@ -171,14 +171,16 @@ fn cluster_node<'c>(
             .flat_map(Element::children)
     };
     let configured = nodes().find(|node| node.get("uname") == Some(name))?;
-    let twin = |node: &&Element| node.id() == configured.id() || node.get("uname") == Some(name);
-    if nodes().filter(twin).count() > 1 {
+    let is_duplicate =
+        |node: &&Element| node.id() == configured.id() || node.get("uname") == Some(name);
+    if nodes().filter(is_duplicate).count() > 1 {
         return None;
     }
-    let is_full = matches!(configured.get("type"), None | Some("member" | "normal"));
+    let is_cluster_node = matches!(configured.get("type"), None | Some("member" | "normal"));
     let same = |other: &&&Element| other.get("uname") == Some(name) || other.id() == state.id();
     let only = states.iter().filter(same).count() == 1;
-    (is_full && only && configured.id() == state.id() && !state.has("remote_node")).then_some(name)
+    (is_cluster_node && only && configured.id() == state.id() && !state.has("remote_node"))
+        .then_some(name)
 }
 
 /// Whether a lost node must be fenced before the resource starts elsewhere.
@@ -191,20 +193,20 @@ enum FencingRequirement {
 
 /// Returns the primitives outside clones and bundles.
 fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, FencingRequirement> {
-    let says_requires = |element: &Element| {
+    let may_set_requires = |element: &Element| {
         element
             .descendants()
             .any(|e| e.has("requires") || e.get("name") == Some("requires") || e.has("id-ref"))
     };
-    let elsewhere = configuration
+    let required_by_defaults = configuration
         .children()
         .filter(|section| matches!(section.tag(), "rsc_defaults" | "op_defaults" | "tags"))
-        .any(says_requires);
-    let mut once = BTreeMap::new();
+        .any(may_set_requires);
+    let mut single_instance = BTreeMap::new();
     let Some(resources) = configuration.child("resources") else {
-        return once;
+        return single_instance;
     };
-    let templates = resources.children_named("template").any(says_requires);
+    let templates = resources.children_named("template").any(may_set_requires);
     // Connection resources and resources inside a container follow the rules of their hosts.
     let hosted = |element: &Element| {
         element.descendants().any(|e| {
@@ -213,7 +215,7 @@ fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, Fencing
         })
     };
     if resources.children_named("template").any(hosted) {
-        return once;
+        return single_instance;
     }
     for top in resources.children() {
         let members: Vec<&Element> = match top.tag() {
@@ -223,18 +225,18 @@ fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, Fencing
         };
         for member in members {
             let device = member.get("class") == Some("stonith");
-            let open = elsewhere || templates || says_requires(top) || device;
-            let kind = if open {
+            let is_uncertain = required_by_defaults || templates || may_set_requires(top) || device;
+            let kind = if is_uncertain {
                 FencingRequirement::Other
             } else {
                 FencingRequirement::NeedsFencing
             };
             if let Some(id) = member.id().filter(|_| !hosted(top)) {
-                once.insert(id, kind);
+                single_instance.insert(id, kind);
             }
         }
     }
-    once
+    single_instance
 }
 
 fn fencing_enabled(configuration: &Element) -> bool {
@@ -269,8 +271,8 @@ fn strip_instance_number(id: &str) -> &str {
 }
 
 /// Whether the action activates a resource on a node (`start` or `migrate_from`).
-fn is_activation(step: &Action) -> bool {
-    matches!(step.task, Task::Resource(Verb::Start | Verb::MigrateFrom))
+fn is_activation(action: &Action) -> bool {
+    matches!(action.task, Task::Resource(Verb::Start | Verb::MigrateFrom))
 }
 
 /// Whether this is the node's only history entry for the resource.
@@ -285,8 +287,8 @@ fn is_only_history_entry(state: &Element, entry: &Element) -> bool {
 
 /// Whether the latest conclusive operation shows that the resource is active.
 fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
-    let mut rows: Vec<(i64, &Element)> = Vec::new();
-    let on_node = |row: &Element| row.get("on_node").map(str::to_owned);
+    let mut operations: Vec<(i64, &Element)> = Vec::new();
+    let on_node = |operation: &Element| operation.get("on_node").map(str::to_owned);
     let first = entry.children_named("lrm_rsc_op").next().map(on_node);
     if entry
         .children_named("lrm_rsc_op")
@@ -296,36 +298,39 @@ fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
         // Entries written by different versions cannot be ordered. // rules/input §21
         return false;
     }
-    for row in entry.children_named("lrm_rsc_op") {
-        let call = row.get("call-id").and_then(|text| text.parse().ok());
-        match (row.get("operation"), call) {
+    for operation in entry.children_named("lrm_rsc_op") {
+        let call = operation.get("call-id").and_then(|text| text.parse().ok());
+        match (operation.get("operation"), call) {
             (Some("migrate_to" | "migrate_from"), _) | (_, None) => return false,
             // A pending operation is inconclusive.
-            (_, Some(call)) if call >= 0 => rows.push((call, row)),
+            (_, Some(call)) if call >= 0 => operations.push((call, operation)),
             _ => {}
         }
     }
     // Two entries with the same id are ambiguous too, and an entry without an id is ignored.
     // // rules/input §21, §22.1
-    let ids: BTreeSet<&str> = rows.iter().filter_map(|(_, row)| row.id()).collect();
-    if ids.len() < rows.len() {
+    let ids: BTreeSet<&str> = operations
+        .iter()
+        .filter_map(|(_, operation)| operation.id())
+        .collect();
+    if ids.len() < operations.len() {
         return false;
     }
-    rows.sort_by_key(|(call, _)| *call);
-    if rows.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+    operations.sort_by_key(|(call, _)| *call);
+    if operations.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return false;
     }
     let mut is_active = false;
-    for (_, row) in rows {
-        let done = row.get("op-status") == Some("0");
-        match (row.get("operation"), row.get("rc-code")) {
+    for (_, operation) in operations {
+        let done = operation.get("op-status") == Some("0");
+        match (operation.get("operation"), operation.get("rc-code")) {
             (Some("start"), Some("0")) if done => is_active = true,
             (Some("start"), _) => is_active = false,
             (Some("stop"), Some("0" | "7")) if done => is_active = false,
             (Some("stop"), _) => is_active &= failed_stop_counts,
             // A successful probe shows that the resource is active; a monitor that did not find it
             // overrides earlier results.
-            (Some("monitor"), Some("0")) if done && row.get("interval") == Some("0") => {
+            (Some("monitor"), Some("0")) if done && operation.get("interval") == Some("0") => {
                 is_active = true;
             }
             (Some("monitor"), Some("0")) => {}
@@ -343,12 +348,12 @@ mod tests {
     use crate::xml::{Element, Limits, read::parse};
 
     /// Builds a CIB with the given membership state of h1 and history of `db` on h1.
-    fn cib(presence: &str, rows: &str) -> Element {
+    fn cib(presence: &str, operations: &str) -> Element {
         let text = format!(
             r#"<cib><configuration><crm_config/><nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes>
             <resources><primitive id="db" class="ocf" provider="x" type="D"/></resources></configuration>
             <status><node_state id="1" uname="h1" {presence}><lrm id="1"><lrm_resources>
-            <lrm_resource id="db">{rows}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
+            <lrm_resource id="db">{operations}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
         parse(&text, &Limits::default()).expect("well-formed")
     }
@@ -366,21 +371,30 @@ mod tests {
 
     #[test]
     fn active_resource_stops_before_starting_elsewhere() {
-        let runs = cib(MEMBER, START);
-        assert_eq!(rules(&runs, "1 real start db h2"), [Rule::StartedElsewhere]);
-        assert_eq!(rules(&runs, "1 real start db h1"), []);
-        let stopped_elsewhere = "1 real stop db h2 \n 2 real start db h2 <- 1";
-        assert_eq!(rules(&runs, stopped_elsewhere), [Rule::StartedElsewhere]);
+        let active_nodes = cib(MEMBER, START);
         assert_eq!(
-            rules(&runs, "1 real stop db h1 \n 2 real start db h2 <- 1"),
+            rules(&active_nodes, "1 real start db h2"),
+            [Rule::StartedElsewhere]
+        );
+        assert_eq!(rules(&active_nodes, "1 real start db h1"), []);
+        let stopped_elsewhere = "1 real stop db h2 \n 2 real start db h2 <- 1";
+        assert_eq!(
+            rules(&active_nodes, stopped_elsewhere),
+            [Rule::StartedElsewhere]
+        );
+        assert_eq!(
+            rules(
+                &active_nodes,
+                "1 real stop db h1 \n 2 real start db h2 <- 1"
+            ),
             []
         );
         let stopped = cib(MEMBER, &[START, STOP].concat());
         assert_eq!(rules(&stopped, "1 real start db h2"), []);
         let failed = STOP.replace("rc-code=\"0\"", "rc-code=\"1\"");
-        let runs_still = cib(MEMBER, &[START, &failed].concat());
+        let still_active = cib(MEMBER, &[START, &failed].concat());
         assert_eq!(
-            rules(&runs_still, "1 real start db h2"),
+            rules(&still_active, "1 real start db h2"),
             [Rule::StartedElsewhere]
         );
     }
@@ -400,27 +414,39 @@ mod tests {
     #[test]
     fn ambiguous_history_is_ignored() {
         let failed = STOP.replace("rc-code=\"0\"", "rc-code=\"1\"");
-        let rows = [START, &failed].concat();
+        let operations = [START, &failed].concat();
         let start = "1 real start db h2";
-        assert_eq!(rules(&cib(MEMBER, &rows), start), [Rule::StartedElsewhere]);
-        let but = |old: &str, new: &str| {
-            let text = crate::xml::write::pretty(&cib(MEMBER, &rows));
+        assert_eq!(
+            rules(&cib(MEMBER, &operations), start),
+            [Rule::StartedElsewhere]
+        );
+        let cib_with = |old: &str, new: &str| {
+            let text = crate::xml::write::pretty(&cib(MEMBER, &operations));
             assert!(text.contains(old), "{old} is replaced");
             parse(text.replace(old, new), &Limits::default()).expect("well-formed")
         };
-        let forgiven = r#"<crm_config/><op_defaults><meta_attributes id="m"><nvpair id="n" name="on-fail" value="ignore"/></meta_attributes></op_defaults>"#;
-        assert_eq!(rules(&but("<crm_config/>", forgiven), start), []);
+        let ignore_failures = r#"<crm_config/><op_defaults><meta_attributes id="m"><nvpair id="n" name="on-fail" value="ignore"/></meta_attributes></op_defaults>"#;
+        assert_eq!(
+            rules(&cib_with("<crm_config/>", ignore_failures), start),
+            []
+        );
         let same_id = r#"<node id="1" uname="h2"/>"#;
         assert_eq!(
-            rules(&but(r#"<node id="2" uname="h2"/>"#, same_id), start),
+            rules(&cib_with(r#"<node id="2" uname="h2"/>"#, same_id), start),
             []
         );
         assert_eq!(
-            rules(&but(r#"call-id="3""#, r#"call-id="3" on_node="h1""#), start),
+            rules(
+                &cib_with(r#"call-id="3""#, r#"call-id="3" on_node="h1""#),
+                start
+            ),
             []
         );
-        assert_eq!(rules(&but(r#"type="D""#, r#"type="remote""#), start), []);
-        assert_eq!(rules(&but(r#" id="b" o"#, r#" id="a" o"#), start), []);
-        assert_eq!(rules(&but(r#" id="b" o"#, " o"), start), []);
+        assert_eq!(
+            rules(&cib_with(r#"type="D""#, r#"type="remote""#), start),
+            []
+        );
+        assert_eq!(rules(&cib_with(r#" id="b" o"#, r#" id="a" o"#), start), []);
+        assert_eq!(rules(&cib_with(r#" id="b" o"#, " o"), start), []);
     }
 }

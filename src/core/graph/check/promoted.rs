@@ -14,49 +14,50 @@ struct RoleChanges {
     promotes: Vec<usize>,
     demotes: Vec<usize>,
     /// `promoted-max`, as given in the promote actions.
-    most: Option<usize>,
+    promoted_max: Option<usize>,
 }
 
 /// Requires demotions to precede promotions, since they free the promoted slots, and reports a
 /// graph that promotes more than `promoted-max` instances.
 pub(super) fn check_promotions(
     index: &ActionIndex<'_>,
-    wanted: &mut Vec<RequiredOrdering>,
-    found: &mut Vec<Violation>,
+    required: &mut Vec<RequiredOrdering>,
+    violations: &mut Vec<Violation>,
 ) {
-    let mut families: BTreeMap<&str, RoleChanges> = BTreeMap::new();
-    for (at, action) in index.steps.iter().enumerate() {
-        let Some(rsc) = action_resource_id(action).filter(|_| is_real(action) && !index.never[at])
+    let mut by_resource: BTreeMap<&str, RoleChanges> = BTreeMap::new();
+    for (at, action) in index.actions.iter().enumerate() {
+        let Some(rsc) =
+            action_resource_id(action).filter(|_| is_real(action) && !index.unreachable[at])
         else {
             continue;
         };
         let base = rsc.split_once(':').map_or(rsc, |(base, _)| base);
         match action.task {
             Task::Resource(Verb::Promote) => {
-                let family = families.entry(base).or_default();
-                family.promotes.push(at);
-                let most = action
+                let changes = by_resource.entry(base).or_default();
+                changes.promotes.push(at);
+                let promoted_max = action
                     .meta("promoted_max")
                     .and_then(|text| text.parse().ok());
-                family.most = family.most.max(most);
+                changes.promoted_max = changes.promoted_max.max(promoted_max);
             }
-            Task::Resource(Verb::Demote) => families.entry(base).or_default().demotes.push(at),
+            Task::Resource(Verb::Demote) => by_resource.entry(base).or_default().demotes.push(at),
             _ => {}
         }
     }
-    for family in families.values() {
-        if let (Some(most), Some(last)) = (family.most, family.promotes.last())
-            && family.promotes.len() > most
+    for changes in by_resource.values() {
+        if let (Some(promoted_max), Some(last)) = (changes.promoted_max, changes.promotes.last())
+            && changes.promotes.len() > promoted_max
         {
-            found.push(Violation {
+            violations.push(Violation {
                 rule: Rule::TooManyPromoted,
-                first: format!("promoted-max={most}"),
-                then: describe_action(index.steps[*last]),
+                first: format!("promoted-max={promoted_max}"),
+                then: describe_action(index.actions[*last]),
             });
         }
-        for &then in &family.promotes {
-            for &first in &family.demotes {
-                wanted.push(RequiredOrdering {
+        for &then in &changes.promotes {
+            for &first in &changes.demotes {
+                required.push(RequiredOrdering {
                     first,
                     then,
                     rule: Rule::PromoteBeforeDemote,

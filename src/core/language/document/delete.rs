@@ -16,22 +16,22 @@ impl Document {
     /// constraints. Those of any other resource are deleted.
     /// Returns the ids of the other deleted objects.
     pub fn delete(&mut self, id: &str) -> Result<Vec<String>, String> {
-        let Some((place, element)) = self.find(id) else {
+        let Some((section_kind, element)) = self.find(id) else {
             return Err(format!(
                 "there is no object {id:?}; crm configure show lists them"
             ));
         };
         let element = element.clone();
-        let mut gone = Vec::new();
-        if place == ObjectSection::Topology {
+        let mut deleted = Vec::new();
+        if section_kind == ObjectSection::Topology {
             self.configuration
                 .retain_children(|section| !section.is("fencing-topology"));
-        } else if place == ObjectSection::Resource {
+        } else if section_kind == ObjectSection::Resource {
             let first = element.children().find(|child| is_resource(child.tag()));
-            let heir = first
+            let successor = first
                 .and_then(Element::id)
                 .filter(|_| !element.is("bundle"));
-            self.delete_resource(&element, heir, &mut gone)?;
+            self.delete_resource(&element, successor, &mut deleted)?;
         } else {
             if element.is("acl_role") {
                 let users = self
@@ -51,22 +51,22 @@ impl Document {
                     ));
                 }
             }
-            let section = self.configuration.child_or_new(place.section());
+            let section = self.configuration.child_or_new(section_kind.section());
             section.retain_children(|child| {
-                child.tag() != element.tag() || object_name(place, child) != id
+                child.tag() != element.tag() || object_name(section_kind, child) != id
             });
         }
         // Rebuild from scratch, so that the ids of all deleted objects can be reused.
-        self.used = ids::defined_ids(&self.configuration);
-        self.places = PositionIndex::build(&self.configuration);
-        Ok(gone)
+        self.used_ids = ids::defined_ids(&self.configuration);
+        self.positions = PositionIndex::build(&self.configuration);
+        Ok(deleted)
     }
 
     fn delete_resource(
         &mut self,
         element: &Element,
-        heir: Option<&str>,
-        gone: &mut Vec<String>,
+        successor: Option<&str>,
+        deleted: &mut Vec<String>,
     ) -> Result<(), String> {
         let id = element.id().unwrap_or_default().to_owned();
         let objects = self.objects();
@@ -95,7 +95,7 @@ impl Document {
             ));
         }
         if let Some(section) = self.configuration.child_mut("constraints") {
-            if let Some(heir) = heir {
+            if let Some(successor) = successor {
                 // The member alone is never promoted, so these could not be satisfied.
                 let promotable = is_promotable(element);
                 let except: BTreeSet<String> = section
@@ -103,22 +103,23 @@ impl Document {
                     .filter(|constraint| promotable && depends_on_promotion(constraint))
                     .filter_map(|constraint| constraint.id().map(str::to_owned))
                     .collect();
-                for redirected in redirect_references(section, &id, heir, &except) {
+                for redirected in redirect_references(section, &id, successor, &except) {
                     match redirected.to {
-                        Some(_) => self.followed.push(redirected),
-                        None => gone.push(redirected.constraint),
+                        Some(_) => self.redirected_constraints.push(redirected),
+                        None => deleted.push(redirected.constraint),
                     }
                 }
             }
-            let mut kept = Vec::new();
+            let mut retained = Vec::new();
             for constraint in section.children() {
                 match without_reference(constraint, &id) {
-                    Some(rest) => kept.push(rest),
-                    None => gone.push(constraint.id().unwrap_or_default().to_owned()),
+                    Some(rest) => retained.push(rest),
+                    None => deleted.push(constraint.id().unwrap_or_default().to_owned()),
                 }
             }
             section.clear();
-            kept.into_iter()
+            retained
+                .into_iter()
                 .for_each(|constraint| section.push(constraint));
         }
         if let Some(tags) = self.configuration.child_mut("tags") {
@@ -144,8 +145,8 @@ impl Document {
             .into_iter()
             .for_each(|member| resources.push(member));
         if empty {
-            gone.push(parent.id().unwrap_or_default().to_owned());
-            self.delete_resource(&parent, heir, gone)?;
+            deleted.push(parent.id().unwrap_or_default().to_owned());
+            self.delete_resource(&parent, successor, deleted)?;
         }
         Ok(())
     }
@@ -190,12 +191,12 @@ fn without_reference(constraint: &Element, id: &str) -> Option<Element> {
         .children_named("resource_set")
         .map(|set| set.children().count())
         .sum();
-    let least = if rest.is("rsc_location") || rest.is("rsc_ticket") {
+    let minimum = if rest.is("rsc_location") || rest.is("rsc_ticket") {
         1
     } else {
         2
     };
-    (named >= least
+    (named >= minimum
         || rest
             .children_named("resource_set")
             .any(|set| set.has("id-ref")))

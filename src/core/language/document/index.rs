@@ -14,9 +14,9 @@ const INDEXED_SECTIONS: [&str; 5] = ["resources", "constraints", "tags", "acls",
 /// Positions ignore removals since the index was built, so later elements need no renumbering.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PositionIndex {
-    known: BTreeMap<(&'static str, String), usize>,
+    by_name: BTreeMap<(&'static str, String), usize>,
     /// Sorted positions of the elements removed from the resources section.
-    gone: Vec<usize>,
+    removed: Vec<usize>,
 }
 
 /// The only section that loses elements while others are added, as members move into their groups.
@@ -28,18 +28,18 @@ fn indexed_section(tag: &str) -> Option<&'static str> {
 
 impl PositionIndex {
     pub(super) fn build(configuration: &Element) -> Self {
-        let mut places = Self::default();
+        let mut positions = Self::default();
         for section in configuration.children() {
             let Some(tag) = indexed_section(section.tag()) else {
                 continue;
             };
             for (at, node) in section.nodes().iter().enumerate() {
                 if let Some(element) = node.as_element() {
-                    places.record_position(tag, element, at);
+                    positions.record_position(tag, element, at);
                 }
             }
         }
-        places
+        positions
     }
 
     /// Records the position of an element and of all resources in it.
@@ -47,16 +47,16 @@ impl PositionIndex {
         let Some(section) = indexed_section(section) else {
             return;
         };
-        let place = self.index_position(section, at);
-        self.index_element(section, element, place);
+        let position = self.index_position(section, at);
+        self.index_element(section, element, position);
     }
 
-    fn index_element(&mut self, section: &'static str, element: &Element, place: usize) {
+    fn index_element(&mut self, section: &'static str, element: &Element, position: usize) {
         if let Some(id) = element.id() {
-            self.known.insert((section, id.to_owned()), place);
+            self.by_name.insert((section, id.to_owned()), position);
         }
         for inner in element.children().filter(|inner| is_resource(inner.tag())) {
-            self.index_element(section, inner, place);
+            self.index_element(section, inner, position);
         }
     }
 
@@ -65,10 +65,10 @@ impl PositionIndex {
         if section != RESOURCES_SECTION {
             return at;
         }
-        let (mut low, mut high) = (0, self.gone.len());
+        let (mut low, mut high) = (0, self.removed.len());
         while low < high {
             let middle = usize::midpoint(low, high);
-            match self.gone[middle] - middle <= at {
+            match self.removed[middle] - middle <= at {
                 true => low = middle + 1,
                 false => high = middle,
             }
@@ -76,36 +76,43 @@ impl PositionIndex {
         at + low
     }
 
-    /// Returns the position in the section of the element that `is` accepts.
+    /// Returns the position in the section of the element that `predicate` accepts.
     pub(super) fn find(
         &self,
         section: &Element,
         id: &str,
-        is: impl Fn(&Element) -> bool,
+        predicate: impl Fn(&Element) -> bool,
     ) -> Option<usize> {
         let nodes = section.nodes();
-        let fits = |at: &usize| nodes.get(*at).and_then(Node::as_element).is_some_and(&is);
-        let Some(tag) = indexed_section(section.tag()) else {
-            return (0..nodes.len()).find(fits);
+        let is_match = |at: &usize| {
+            nodes
+                .get(*at)
+                .and_then(Node::as_element)
+                .is_some_and(&predicate)
         };
-        let place = *self.known.get(&(tag, id.to_owned()))?;
+        let Some(tag) = indexed_section(section.tag()) else {
+            return (0..nodes.len()).find(is_match);
+        };
+        let position = *self.by_name.get(&(tag, id.to_owned()))?;
         let at = match tag {
-            RESOURCES_SECTION => place - self.gone.partition_point(|gone| *gone < place),
-            _ => place,
+            RESOURCES_SECTION => {
+                position - self.removed.partition_point(|removed| *removed < position)
+            }
+            _ => position,
         };
         // Objects of different kinds may share a name.
         Some(at)
-            .filter(fits)
-            .or_else(|| (0..nodes.len()).find(fits))
+            .filter(is_match)
+            .or_else(|| (0..nodes.len()).find(is_match))
     }
 
     /// Returns the path to a resource, whether top-level or inside a collective.
     pub(super) fn path_to(&self, resources: &Element, id: &str) -> Option<Vec<usize>> {
-        let inside = |element: &Element| {
-            let is_one = is_resource(element.tag()) || element.is("template");
-            is_one && (element.id() == Some(id) || path_to(element, id).is_some())
+        let contains_id = |element: &Element| {
+            let is_candidate = is_resource(element.tag()) || element.is("template");
+            is_candidate && (element.id() == Some(id) || path_to(element, id).is_some())
         };
-        let at = self.find(resources, id, inside)?;
+        let at = self.find(resources, id, contains_id)?;
         let top = resources.nodes()[at].as_element()?;
         let rest = match top.id() == Some(id) {
             true => Vec::new(),
@@ -116,9 +123,9 @@ impl PositionIndex {
 
     /// Records the removal of the resource at this position.
     pub(super) fn record_removal(&mut self, at: usize) {
-        let place = self.index_position(RESOURCES_SECTION, at);
-        let before = self.gone.partition_point(|gone| *gone < place);
-        self.gone.insert(before, place);
+        let position = self.index_position(RESOURCES_SECTION, at);
+        let before = self.removed.partition_point(|removed| *removed < position);
+        self.removed.insert(before, position);
     }
 }
 
@@ -135,19 +142,19 @@ mod tests {
             let named = |at: usize| Element::new("primitive").with("id", format!("r{at}"));
             let resources = Element::new(RESOURCES_SECTION).with_children((0..8).map(named));
             let mut configuration = Element::new("configuration").with_child(resources);
-            let mut places = PositionIndex::build(&configuration);
-            let mut made = 8;
+            let mut positions = PositionIndex::build(&configuration);
+            let mut next_number = 8;
             for (what, which) in steps {
                 let resources = configuration.child_or_new(RESOURCES_SECTION);
                 let count = resources.nodes().len();
                 let at = if what == 2 || count == 0 { count } else { which.index(count) };
                 if what == 0 && at < count {
                     resources.nodes_mut().remove(at);
-                    places.record_removal(at);
+                    positions.record_removal(at);
                 } else {
-                    let element = named(made);
-                    made += 1;
-                    places.record_position(RESOURCES_SECTION, &element, at);
+                    let element = named(next_number);
+                    next_number += 1;
+                    positions.record_position(RESOURCES_SECTION, &element, at);
                     super::super::put_at(resources, at, element);
                 }
                 let resources = configuration.child_or_new(RESOURCES_SECTION);
@@ -156,7 +163,7 @@ mod tests {
                     // Require a hit on the first probe, because the linear fallback would hide a
                     // wrong index.
                     let looked_at = std::cell::Cell::new(0);
-                    let found = places.find(resources, id, |one| {
+                    let found = positions.find(resources, id, |one| {
                         looked_at.set(looked_at.get() + 1);
                         one.id() == Some(id)
                     });

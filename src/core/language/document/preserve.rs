@@ -14,14 +14,14 @@ use crate::language::equivalence;
 pub(super) fn restore_unchanged(
     new: &mut Element,
     old: &Element,
-    written: &BTreeSet<String>,
+    explicit_ids: &BTreeSet<String>,
 ) -> bool {
     if new == old {
         return false;
     }
-    let mut named = equivalence::referenced_ids(old);
-    named.extend(equivalence::referenced_ids(new));
-    named.extend(written.iter().cloned());
+    let mut significant_ids = equivalence::referenced_ids(old);
+    significant_ids.extend(equivalence::referenced_ids(new));
+    significant_ids.extend(explicit_ids.iter().cloned());
     let mut any = false;
     for section in new.children_mut() {
         let former = old.children().find(|former| former.is(section.tag()));
@@ -32,7 +32,7 @@ pub(super) fn restore_unchanged(
             let levels = |section: &Element| {
                 let mut levels: Vec<String> = section
                     .children()
-                    .map(|level| equivalence::canonical_child(level, &named))
+                    .map(|level| equivalence::canonical_child(level, &significant_ids))
                     .collect();
                 levels.sort_unstable();
                 levels
@@ -43,7 +43,7 @@ pub(super) fn restore_unchanged(
             }
             is_same
         } else {
-            restore_unchanged_children(section, former, &named)
+            restore_unchanged_children(section, former, &significant_ids)
         };
     }
     any
@@ -52,22 +52,22 @@ pub(super) fn restore_unchanged(
 fn restore_unchanged_children(
     parent: &mut Element,
     old: &Element,
-    named: &BTreeSet<String>,
+    significant_ids: &BTreeSet<String>,
 ) -> bool {
-    let formers: BTreeMap<(&str, &str), &Element> = old
+    let previous_by_key: BTreeMap<(&str, &str), &Element> = old
         .children()
         .map(|former| (identity_key(former), former))
         .collect();
     let mut any = false;
     for child in parent.children_mut() {
-        let former = formers.get(&identity_key(child)).copied();
+        let former = previous_by_key.get(&identity_key(child)).copied();
         let Some(former) = former.filter(|former| *former != child) else {
             continue;
         };
         if child.children().any(|member| is_resource(member.tag())) {
-            any |= restore_unchanged_children(child, former, named);
+            any |= restore_unchanged_children(child, former, significant_ids);
         }
-        if equivalence::is_equivalent(child, former, named) && former != child {
+        if equivalence::is_equivalent(child, former, significant_ids) && former != child {
             *child = with_members(former, child);
             any = true;
         }
@@ -78,13 +78,16 @@ fn restore_unchanged_children(
 /// Returns the old element with its current members, which are separate objects.
 fn with_members(former: &Element, now: &Element) -> Element {
     let mut members = now.children().filter(|child| is_resource(child.tag()));
-    let mut kept = former.clone();
-    for child in kept.children_mut().filter(|child| is_resource(child.tag())) {
+    let mut restored = former.clone();
+    for child in restored
+        .children_mut()
+        .filter(|child| is_resource(child.tag()))
+    {
         if let Some(member) = members.next() {
             *child = member.clone();
         }
     }
-    kept
+    restored
 }
 
 /// Restores the order of existing objects, which breaks scheduling ties, and appends new ones.
@@ -95,11 +98,11 @@ pub(super) fn restore_order(new: &mut Element, old: &Element) {
         let Some(former) = former.filter(|former| *former != section) else {
             continue;
         };
-        let mut left: Vec<Option<Node>> = std::mem::take(section.nodes_mut())
+        let mut remaining: Vec<Option<Node>> = std::mem::take(section.nodes_mut())
             .into_iter()
             .map(Some)
             .collect();
-        let places: BTreeMap<(String, String), usize> = left
+        let positions: BTreeMap<(String, String), usize> = remaining
             .iter()
             .enumerate()
             .filter_map(|(at, node)| {
@@ -114,13 +117,13 @@ pub(super) fn restore_order(new: &mut Element, old: &Element) {
                 continue;
             };
             let (tag, name) = identity_key(element);
-            match places.get(&(tag.to_owned(), name.to_owned())) {
-                Some(at) => nodes.extend(left[*at].take()),
+            match positions.get(&(tag.to_owned(), name.to_owned())) {
+                Some(at) => nodes.extend(remaining[*at].take()),
                 None if is_empty_list(element) => nodes.push(node.clone()),
                 None => {}
             }
         }
-        nodes.extend(left.into_iter().flatten());
+        nodes.extend(remaining.into_iter().flatten());
         *section.nodes_mut() = nodes;
     }
 }

@@ -43,30 +43,33 @@ pub(super) fn redirect_references(
     to: &str,
     except: &BTreeSet<String>,
 ) -> Vec<RedirectedConstraint> {
-    let moves = |constraint: &Element| {
+    let is_affected = |constraint: &Element| {
         !constraint.id().is_some_and(|id| except.contains(id))
             && constraint::named(constraint).any(|id| id == from)
     };
-    if !constraints.children().any(moves) {
+    if !constraints.children().any(is_affected) {
         return Vec::new();
     }
-    let mut followed = Vec::new();
-    let mut left = Vec::new();
+    let mut redirected_constraints = Vec::new();
+    let mut retained = Vec::new();
     for node in constraints.nodes() {
-        let Some(constraint) = node.as_element().filter(|constraint| moves(constraint)) else {
-            left.push(node.clone());
+        let Some(constraint) = node
+            .as_element()
+            .filter(|constraint| is_affected(constraint))
+        else {
+            retained.push(node.clone());
             continue;
         };
         let renamed = with_reference_replaced(constraint, from, to);
-        followed.push(RedirectedConstraint {
+        redirected_constraints.push(RedirectedConstraint {
             constraint: constraint.id().unwrap_or_default().to_owned(),
             from: from.to_owned(),
             to: renamed.is_some().then(|| to.to_owned()),
         });
-        left.extend(renamed.map(Into::into));
+        retained.extend(renamed.map(Into::into));
     }
-    *constraints.nodes_mut() = left;
-    followed
+    *constraints.nodes_mut() = retained;
+    redirected_constraints
 }
 
 /// Returns the constraint with the reference replaced, or `None` if it would relate a resource to
@@ -78,8 +81,8 @@ fn with_reference_replaced(constraint: &Element, from: &str, to: &str) -> Option
             new.set(end, to);
         }
     }
-    let itself = |a: &str, b: &str| new.has(a) && new.get(a) == new.get(b);
-    if itself("rsc", "with-rsc") || itself("first", "then") {
+    let is_self_reference = |a: &str, b: &str| new.has(a) && new.get(a) == new.get(b);
+    if is_self_reference("rsc", "with-rsc") || is_self_reference("first", "then") {
         return None;
     }
     let related = new.is("rsc_order") || new.is("rsc_colocation");

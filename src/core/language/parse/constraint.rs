@@ -18,24 +18,24 @@ pub(super) fn parse_location(
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("location constraint")?;
     let mut element = Element::new("rsc_location").with("id", &id.text);
-    let what = cursor.next("a resource, /PATTERN/ or { RESOURCES }")?;
+    let target = cursor.next("a resource, /PATTERN/ or { RESOURCES }")?;
     let mut sets = Vec::new();
-    if what.is("{") {
+    if target.is("{") {
         sets = ResourceSetParser::new("role")
             .parse(cursor, references)?
-            .found;
+            .sets;
         if !cursor.take("}") {
             return Err(cursor.missing_token_error("}"));
         }
-    } else if let Some(pattern) = what.text.strip_prefix('/') {
+    } else if let Some(pattern) = target.text.strip_prefix('/') {
         let pattern = pattern.strip_suffix('/').ok_or_else(|| {
-            SyntaxError::at(what.span.clone(), "the pattern is not closed")
+            SyntaxError::at(target.span.clone(), "the pattern is not closed")
                 .cure("write it as /PATTERN/")
         })?;
         element.set("rsc-pattern", pattern);
     } else {
-        references.push((what.text.clone(), what.span.clone()));
-        element.set("rsc", &what.text);
+        references.push((target.text.clone(), target.span.clone()));
+        element.set("rsc", &target.text);
     }
     loop {
         if let Some(role) = cursor
@@ -49,18 +49,18 @@ pub(super) fn parse_location(
             break;
         }
     }
-    let word = cursor
+    let token = cursor
         .peek()
         .ok_or_else(|| cursor.missing_token_error("SCORE: NODE, or rule ..."))?;
-    if word.is("rule") {
+    if token.is("rule") {
         element = element.with_children(sets);
         while cursor.take("rule") {
             element.push(parse_rule(cursor)?);
         }
-        if let Some(word) = cursor.peek() {
+        if let Some(token) = cursor.peek() {
             return Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is not expected here", word.text),
+                token.span.clone(),
+                format!("{:?} is not expected here", token.text),
             )
             .cure(
                 "expressions are joined by \"and\" or \"or\"; another rule begins with \"rule\"",
@@ -68,7 +68,7 @@ pub(super) fn parse_location(
         }
         return Ok(element);
     }
-    let score = split_score(&word.text).ok_or_else(|| invalid_score_error(word))?;
+    let score = split_score(&token.text).ok_or_else(|| invalid_score_error(token))?;
     cursor.skip();
     let node = cursor.next("the node")?;
     element.set("score", &score);
@@ -81,8 +81,8 @@ pub(super) fn parse_colocation(
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("colocation")?;
-    let word = cursor.next("a score, for example inf:")?;
-    let score = parse_score(word).ok_or_else(|| invalid_score_error(word))?;
+    let token = cursor.next("a score, for example inf:")?;
+    let score = parse_score(token).ok_or_else(|| invalid_score_error(token))?;
     let mut element = Element::new("rsc_colocation")
         .with("id", &id.text)
         .with("score", &score);
@@ -103,7 +103,7 @@ pub(super) fn parse_colocation(
         element.set("with-rsc", with);
         set_if_some(&mut element, "with-rsc-role", with_role);
     } else {
-        element = element.with_children(sets.found);
+        element = element.with_children(sets.sets);
     }
     loop {
         if let Some(attribute) = cursor.take_pair("node-attribute") {
@@ -122,21 +122,21 @@ pub(super) fn parse_order(
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("order")?;
     let mut element = Element::new("rsc_order").with("id", &id.text);
-    if let Some(word) = cursor.peek()
-        && let Some(text) = word.text.strip_suffix(':')
-        && !word.quoted
+    if let Some(token) = cursor.peek()
+        && let Some(text) = token.text.strip_suffix(':')
+        && !token.quoted
     {
         let kind = ["Mandatory", "Optional", "Serialize"]
             .into_iter()
             .find(|kind| kind.eq_ignore_ascii_case(text))
-            .or_else(|| match parse_score(word)?.as_str() {
+            .or_else(|| match parse_score(token)?.as_str() {
                 "0" => Some("Optional"),
                 score if score.starts_with('-') => None,
                 _ => Some("Mandatory"),
             });
         let Some(kind) = kind else {
             return Err(SyntaxError::at(
-                word.span.clone(),
+                token.span.clone(),
                 format!("{text:?} is not a valid order kind"),
             )
             .cure("one of Mandatory:, Optional:, Serialize:"));
@@ -161,15 +161,15 @@ pub(super) fn parse_order(
         element.set("then", then);
         set_if_some(&mut element, "then-action", then_action);
     } else {
-        element = element.with_children(sets.found);
+        element = element.with_children(sets.sets);
     }
     loop {
-        if let Some(word) = cursor.peek()
+        if let Some(token) = cursor.peek()
             && let Some(text) = cursor.take_pair("symmetrical")
         {
             let value = crate::terms::text::boolean(text).ok_or_else(|| {
                 SyntaxError::at(
-                    word.span.clone(),
+                    token.span.clone(),
                     format!("{text:?} is neither true nor false"),
                 )
                 .cure("symmetrical=true or symmetrical=false")
@@ -186,11 +186,11 @@ pub(super) fn parse_ticket(
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("ticket constraint")?;
-    let word = cursor.next("the ticket with a colon, for example ticketA:")?;
-    let Some(ticket) = word.text.strip_suffix(':').filter(|text| !text.is_empty()) else {
+    let token = cursor.next("the ticket with a colon, for example ticketA:")?;
+    let Some(ticket) = token.text.strip_suffix(':').filter(|text| !text.is_empty()) else {
         return Err(SyntaxError::at(
-            word.span.clone(),
-            format!("{:?} is not a ticket", word.text),
+            token.span.clone(),
+            format!("{:?} is not a ticket", token.text),
         )
         .cure("write its name with a colon, for example ticketA:"));
     };
@@ -203,7 +203,7 @@ pub(super) fn parse_ticket(
         element.set("rsc", resource);
         set_if_some(&mut element, "rsc-role", role.as_deref());
     } else {
-        element = element.with_children(sets.found);
+        element = element.with_children(sets.sets);
     }
     if let Some(policy) = cursor.take_pair("loss-policy") {
         element.set("loss-policy", policy);
@@ -218,11 +218,11 @@ fn set_if_some(element: &mut Element, name: &str, value: Option<&str>) {
 }
 
 /// Parses a score, including crmsh's legacy keywords for 0 and INFINITY.
-fn parse_score(word: &StatementToken) -> Option<String> {
-    match word.text.to_ascii_lowercase().as_str() {
+fn parse_score(token: &StatementToken) -> Option<String> {
+    match token.text.to_ascii_lowercase().as_str() {
         "mandatory:" => Some("INFINITY".to_owned()),
         "advisory:" => Some("0".to_owned()),
-        _ => split_score(&word.text),
+        _ => split_score(&token.text),
     }
 }
 
@@ -231,23 +231,23 @@ fn parse_score(word: &StatementToken) -> Option<String> {
 struct ResourceSetParser {
     /// `role` or `action`: what follows the colon of a resource.
     suffix: &'static str,
-    found: Vec<Element>,
+    sets: Vec<Element>,
     /// All referenced resources, in order.
     resources: Vec<(String, Option<String>)>,
     /// Whether brackets or set attributes were used.
     explicit: bool,
     /// Whether the next resource starts a new set.
-    fresh: bool,
+    starts_new_set: bool,
 }
 
 impl ResourceSetParser {
     fn new(suffix: &'static str) -> Self {
         ResourceSetParser {
             suffix,
-            found: Vec::new(),
+            sets: Vec::new(),
             resources: Vec::new(),
             explicit: false,
-            fresh: true,
+            starts_new_set: true,
         }
     }
 
@@ -258,24 +258,24 @@ impl ResourceSetParser {
         references: &mut References,
     ) -> Result<Self, SyntaxError> {
         let mut open: Option<(StatementToken, usize)> = None;
-        while let Some(word) = cursor.peek() {
-            if word.is("}") {
+        while let Some(token) = cursor.peek() {
+            if token.is("}") {
                 break;
             }
-            if word.is("_rsc_set_") {
+            if token.is("_rsc_set_") {
                 self.explicit = true;
                 cursor.skip();
                 continue;
             }
-            if let Some((name, value)) = word.pair() {
+            if let Some((name, value)) = token.pair() {
                 if !matches!(name, "sequential" | "require-all") {
                     break;
                 }
-                self.set_attribute(open.as_ref().map(|(_, from)| *from), word, name, value)?;
+                self.set_attribute(open.as_ref().map(|(_, from)| *from), token, name, value)?;
                 cursor.skip();
                 continue;
             }
-            for piece in split_brackets(word) {
+            for piece in split_brackets(token) {
                 match piece.text.as_str() {
                     "(" | "[" => {
                         if let Some((earlier, _)) = &open {
@@ -289,15 +289,15 @@ impl ResourceSetParser {
                             )));
                         }
                         self.explicit = true;
-                        self.fresh = true;
-                        open = Some((piece, self.found.len()));
+                        self.starts_new_set = true;
+                        open = Some((piece, self.sets.len()));
                     }
                     ")" | "]" => {
-                        let wanted = if piece.text == ")" { "(" } else { "[" };
+                        let expected = if piece.text == ")" { "(" } else { "[" };
                         match open.take() {
                             Some((begin, from))
-                                if begin.text == wanted && self.found.len() > from => {}
-                            Some((begin, _)) if begin.text == wanted => {
+                                if begin.text == expected && self.sets.len() > from => {}
+                            Some((begin, _)) if begin.text == expected => {
                                 return Err(SyntaxError::at(piece.span, "an empty set")
                                     .cure("name at least one resource in it"));
                             }
@@ -309,41 +309,43 @@ impl ResourceSetParser {
                                 .cure("sets are written ( a b ) or [ a b ]"));
                             }
                         }
-                        self.fresh = true;
+                        self.starts_new_set = true;
                     }
-                    _ => {
-                        self.add_resource(&piece, open.as_ref().map(|(word, _)| word), references)?
-                    }
+                    _ => self.add_resource(
+                        &piece,
+                        open.as_ref().map(|(token, _)| token),
+                        references,
+                    )?,
                 }
             }
             cursor.skip();
         }
         match open {
             None => Ok(self),
-            Some((word, _)) => Err(SyntaxError::at(word.span, "this set is never closed")
+            Some((token, _)) => Err(SyntaxError::at(token.span, "this set is never closed")
                 .cure("sets are written ( a b ) or [ a b ]")),
         }
     }
 
     fn add_resource(
         &mut self,
-        word: &StatementToken,
+        token: &StatementToken,
         open: Option<&StatementToken>,
         references: &mut References,
     ) -> Result<(), SyntaxError> {
-        let (name, suffix) = match word.text.split_once(':') {
+        let (name, suffix) = match token.text.split_once(':') {
             Some((name, suffix)) => (name, Some(suffix)),
-            None => (word.text.as_str(), None),
+            None => (token.text.as_str(), None),
         };
-        self.validate_resource(word, name, suffix)?;
-        references.push((name.to_owned(), word.span.clone()));
+        self.validate_resource(token, name, suffix)?;
+        references.push((name.to_owned(), token.span.clone()));
         self.resources
             .push((name.to_owned(), suffix.map(str::to_owned)));
         let same = self
-            .found
+            .sets
             .last()
             .is_some_and(|set| set.get(self.suffix) == suffix);
-        if self.fresh || !same {
+        if self.starts_new_set || !same {
             let mut set = Element::new("resource_set");
             if let Some(bracket) = open {
                 if bracket.text == "[" {
@@ -351,24 +353,24 @@ impl ResourceSetParser {
                 }
                 set.set("sequential", "false");
             }
-            self.found.push(set.with_some(self.suffix, suffix));
-            self.fresh = false;
+            self.sets.push(set.with_some(self.suffix, suffix));
+            self.starts_new_set = false;
         }
-        let set = self.found.last_mut().expect("a set was just made");
+        let set = self.sets.last_mut().expect("a set was just made");
         set.push(Element::new("resource_ref").with("id", name));
         Ok(())
     }
 
     fn validate_resource(
         &self,
-        word: &StatementToken,
+        token: &StatementToken,
         name: &str,
         suffix: Option<&str>,
     ) -> Result<(), SyntaxError> {
         if !super::is_id(name) {
             return Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is not a valid resource name", word.text),
+                token.span.clone(),
+                format!("{:?} is not a valid resource name", token.text),
             )
             .cure(format!(
                 "write RESOURCE or RESOURCE:{}",
@@ -385,7 +387,7 @@ impl ResourceSetParser {
         }
         let suffix = suffix.unwrap_or_default();
         Err(SyntaxError::at(
-            word.span.clone(),
+            token.span.clone(),
             format!("{suffix:?} is not a valid {}", self.suffix),
         )
         .cure(if self.suffix == "role" {
@@ -398,27 +400,27 @@ impl ResourceSetParser {
     fn set_attribute(
         &mut self,
         open: Option<usize>,
-        word: &StatementToken,
+        token: &StatementToken,
         name: &str,
         value: &str,
     ) -> Result<(), SyntaxError> {
         let value = crate::terms::text::boolean(value).ok_or_else(|| {
             SyntaxError::at(
-                word.span.clone(),
+                token.span.clone(),
                 format!("{value:?} is neither true nor false"),
             )
             .cure(format!("{name}=true or {name}=false"))
         })?;
-        if open.is_none() && self.fresh {
+        if open.is_none() && self.starts_new_set {
             return Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is outside of any set", word.text),
+                token.span.clone(),
+                format!("{:?} is outside of any set", token.text),
             )
             .cure("write it within the brackets of its set"));
         }
         self.explicit = true;
-        let from = open.unwrap_or(self.found.len().saturating_sub(1));
-        for set in self.found.iter_mut().skip(from) {
+        let from = open.unwrap_or(self.sets.len().saturating_sub(1));
+        for set in self.sets.iter_mut().skip(from) {
             if value {
                 set.unset(name);
             } else {
@@ -431,22 +433,22 @@ impl ResourceSetParser {
     fn require_enough_resources(
         &self,
         cursor: &Cursor<'_>,
-        wanted: &str,
+        expected: &str,
     ) -> Result<(), SyntaxError> {
-        let least = if wanted == "a resource" || self.explicit {
+        let minimum = if expected == "a resource" || self.explicit {
             1
         } else {
             2
         };
-        if self.resources.len() >= least {
+        if self.resources.len() >= minimum {
             return Ok(());
         }
         Err(match cursor.peek() {
-            Some(word) => SyntaxError::at(
-                word.span.clone(),
-                format!("expected {wanted} before {:?}", word.text),
+            Some(token) => SyntaxError::at(
+                token.span.clone(),
+                format!("expected {expected} before {:?}", token.text),
             ),
-            None => cursor.missing_token_error(wanted),
+            None => cursor.missing_token_error(expected),
         })
     }
 
@@ -463,17 +465,17 @@ impl ResourceSetParser {
 }
 
 /// Splits adjacent brackets off a word: `(a` becomes `(` and `a`.
-fn split_brackets(word: &StatementToken) -> Vec<StatementToken> {
-    if word.quoted {
-        return vec![word.clone()];
+fn split_brackets(token: &StatementToken) -> Vec<StatementToken> {
+    if token.quoted {
+        return vec![token.clone()];
     }
-    let text = word.text.as_str();
+    let text = token.text.as_str();
     let begin = text.len() - text.trim_start_matches(['(', '[']).len();
     let end = text.trim_end_matches([')', ']']).len().max(begin);
-    let mut found: Vec<StatementToken> = (0..begin).map(|at| word.substring(at, at + 1)).collect();
+    let mut found: Vec<StatementToken> = (0..begin).map(|at| token.substring(at, at + 1)).collect();
     if end > begin {
-        found.push(word.substring(begin, end));
+        found.push(token.substring(begin, end));
     }
-    found.extend((end..text.len()).map(|at| word.substring(at, at + 1)));
+    found.extend((end..text.len()).map(|at| token.substring(at, at + 1)));
     found
 }

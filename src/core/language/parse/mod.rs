@@ -122,9 +122,9 @@ pub struct Object {
 
 impl Object {
     /// Wraps an element that was read as XML.
-    pub fn of(place: ObjectSection, element: Element) -> Self {
+    pub fn of(section: ObjectSection, element: Element) -> Self {
         Object {
-            place,
+            place: section,
             element,
             span: 0..0,
             name_span: 0..0,
@@ -174,9 +174,9 @@ pub fn parse_all(source: &str) -> Result<Vec<Object>, SyntaxError> {
 
 /// Parses one statement.
 pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
-    let words = without_id_prefix(&statement.words);
+    let tokens = without_id_prefix(&statement.words);
     let mut cursor = Cursor {
-        words: &words,
+        tokens: &tokens,
         at: 0,
         end: statement.span.end,
     };
@@ -184,8 +184,8 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
     let mut references = Vec::new();
     let name_span = cursor
         .peek()
-        .map_or(keyword.span.clone(), |word| word.span.clone());
-    let (place, mut element) = match keyword.text.as_str() {
+        .map_or(keyword.span.clone(), |token| token.span.clone());
+    let (section, mut element) = match keyword.text.as_str() {
         "node" => (ObjectSection::Node, other::parse_node(&mut cursor)?),
         "primitive" => (
             ObjectSection::Resource,
@@ -258,19 +258,19 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
         ),
         "alert" => (ObjectSection::Alert, other::parse_alert(&mut cursor)?),
         "xml" => {
-            let (place, element) = parse_raw_xml(statement)?;
+            let (section, element) = parse_raw_xml(statement)?;
             let members = element.children().filter(|child| child.is(MEMBER_REF_TAG));
             let named =
                 members.filter_map(|child| Some((child.id()?.to_owned(), statement.span.clone())));
             references.extend(named);
-            (place, element)
+            (section, element)
         }
-        word => {
+        token => {
             let error = SyntaxError::at(
                 keyword.span.clone(),
-                format!("{word:?} is not an object type"),
+                format!("{token:?} is not an object type"),
             );
-            return Err(match meant(word, KEYWORDS.iter().copied()) {
+            return Err(match meant(token, KEYWORDS.iter().copied()) {
                 Some(meant) => error.cure(format!("did you mean {meant:?}?")),
                 None => error.cure(format!("one of: {}", KEYWORDS.join(", "))),
             });
@@ -288,7 +288,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
         element.nodes_mut().splice(0..0, comments);
     }
     Ok(Object {
-        place,
+        place: section,
         element,
         span: statement.span.clone(),
         name_span,
@@ -297,7 +297,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
 }
 
 /// Reduces `id=NAME` after the keyword to `NAME`; crmsh accepts both.
-fn without_id_prefix(words: &[StatementToken]) -> Cow<'_, [StatementToken]> {
+fn without_id_prefix(tokens: &[StatementToken]) -> Cow<'_, [StatementToken]> {
     // In these statements the second word is not the object's id.
     const UNNAMED: &[&str] = &[
         "node",
@@ -306,16 +306,16 @@ fn without_id_prefix(words: &[StatementToken]) -> Cow<'_, [StatementToken]> {
         "op_defaults",
         "fencing_topology",
     ];
-    match words {
+    match tokens {
         [keyword, id, ..]
             if matches!(id.pair(), Some(("id", name)) if !name.is_empty())
                 && !UNNAMED.contains(&keyword.text.as_str()) =>
         {
-            let mut words = words.to_vec();
-            words[1] = id.substring("id=".len(), id.text.len());
-            Cow::Owned(words)
+            let mut tokens = tokens.to_vec();
+            tokens[1] = id.substring("id=".len(), id.text.len());
+            Cow::Owned(tokens)
         }
-        _ => Cow::Borrowed(words),
+        _ => Cow::Borrowed(tokens),
     }
 }
 
@@ -346,24 +346,24 @@ fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), Synt
         )
     })?;
     let tag = element.tag().to_owned();
-    let place = match tag.as_str() {
+    let section = match tag.as_str() {
         "meta_attributes" => Some(infer_defaults_section(&element)),
         "rsc_defaults" | "op_defaults" => {
-            let place = if tag == "op_defaults" {
+            let section = if tag == "op_defaults" {
                 ObjectSection::OpDefaults
             } else {
                 ObjectSection::RscDefaults
             };
             let inner = element.children().next().cloned();
-            return inner.map(|inner| (place, inner)).ok_or_else(|| {
+            return inner.map(|inner| (section, inner)).ok_or_else(|| {
                 SyntaxError::at(statement.span.clone(), format!("<{tag}> is empty"))
             });
         }
         _ => ObjectSection::of_tag(&tag),
     };
-    match place {
+    match section {
         Some(ObjectSection::Topology) => Ok((ObjectSection::Topology, element)),
-        Some(place) if element.id().is_some() => Ok((place, element)),
+        Some(section) if element.id().is_some() => Ok((section, element)),
         Some(_) => Err(SyntaxError::at(statement.span.clone(), format!("the element <{tag}> has no id"))
             .cure("give it an id=\"...\"")),
         None => Err(SyntaxError::at(
@@ -402,7 +402,7 @@ fn infer_defaults_section(set: &Element) -> ObjectSection {
 
 /// A position in a statement's words.
 pub(super) struct Cursor<'a> {
-    words: &'a [StatementToken],
+    tokens: &'a [StatementToken],
     at: usize,
     end: usize,
 }
@@ -410,17 +410,17 @@ pub(super) struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     /// Returns the next word without consuming it.
     pub(super) fn peek(&self) -> Option<&'a StatementToken> {
-        self.words.get(self.at)
+        self.tokens.get(self.at)
     }
 
     /// Consumes the next word, which is required.
-    pub(super) fn next(&mut self, wanted: &str) -> Result<&'a StatementToken, SyntaxError> {
-        let word = self
-            .words
+    pub(super) fn next(&mut self, expected: &str) -> Result<&'a StatementToken, SyntaxError> {
+        let token = self
+            .tokens
             .get(self.at)
-            .ok_or_else(|| self.missing_token_error(wanted))?;
+            .ok_or_else(|| self.missing_token_error(expected))?;
         self.at += 1;
-        Ok(word)
+        Ok(token)
     }
 
     /// Skips the next word.
@@ -430,16 +430,16 @@ impl<'a> Cursor<'a> {
 
     /// Consumes the next word if it equals `text`.
     pub(super) fn take(&mut self, text: &str) -> bool {
-        let found = self.peek().is_some_and(|word| word.is(text));
+        let found = self.peek().is_some_and(|token| token.is(text));
         self.at += usize::from(found);
         found
     }
 
     /// Whether the word after the next one equals `text`.
     pub(super) fn is_followed_by(&self, text: &str) -> bool {
-        self.words
+        self.tokens
             .get(self.at + 1)
-            .is_some_and(|word| word.is(text))
+            .is_some_and(|token| token.is(text))
     }
 
     /// Consumes the next word if it is `name=value`, and returns the value.
@@ -452,14 +452,14 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes an object name, which must be a valid XML id.
-    pub(super) fn id(&mut self, of: &str) -> Result<&'a StatementToken, SyntaxError> {
-        let word = self.next(&format!("the id of the {of}"))?;
-        if is_id(&word.text) {
-            return Ok(word);
+    pub(super) fn id(&mut self, object_kind: &str) -> Result<&'a StatementToken, SyntaxError> {
+        let token = self.next(&format!("the id of the {object_kind}"))?;
+        if is_id(&token.text) {
+            return Ok(token);
         }
         Err(SyntaxError::at(
-            word.span.clone(),
-            format!("{:?} can't be the id of a {of}", word.text),
+            token.span.clone(),
+            format!("{:?} can't be the id of a {object_kind}", token.text),
         )
         .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
     }
@@ -468,19 +468,19 @@ impl<'a> Cursor<'a> {
     pub(super) fn finish(&self) -> Result<(), SyntaxError> {
         match self.peek() {
             None => Ok(()),
-            Some(word) => Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is not expected here", word.text),
+            Some(token) => Err(SyntaxError::at(
+                token.span.clone(),
+                format!("{:?} is not expected here", token.text),
             )),
         }
     }
 
     /// Builds the error for a missing word at the end of the statement.
-    pub(super) fn missing_token_error(&self, wanted: &str) -> SyntaxError {
-        let span = match self.words.get(self.at.wrapping_sub(1)) {
-            Some(last) if self.at >= self.words.len() => last.span.end..last.span.end,
+    pub(super) fn missing_token_error(&self, expected: &str) -> SyntaxError {
+        let span = match self.tokens.get(self.at.wrapping_sub(1)) {
+            Some(last) if self.at >= self.tokens.len() => last.span.end..last.span.end,
             _ => self.end..self.end,
         };
-        SyntaxError::at(span, format!("expected {wanted} after this"))
+        SyntaxError::at(span, format!("expected {expected} after this"))
     }
 }

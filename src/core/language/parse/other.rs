@@ -12,49 +12,50 @@ pub(super) fn parse_node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
     if let Some(id) = cursor.take_pair("$id") {
         element.set("id", id);
     }
-    let mut word = cursor.next("the name of the node")?;
-    if let Some(id) = word
+    let mut token = cursor.next("the name of the node")?;
+    if let Some(id) = token
         .text
         .strip_suffix(':')
         .filter(|id| !id.is_empty() && cursor.peek().is_some())
     {
         element.set("id", id);
-        word = cursor.next("the name of the node")?;
+        token = cursor.next("the name of the node")?;
     }
-    let (name, kind) = match word.text.split_once(':') {
+    let (name, kind) = match token.text.split_once(':') {
         Some((name, kind)) => (name, Some(kind)),
-        None => (word.text.as_str(), None),
+        None => (token.text.as_str(), None),
     };
-    if name.is_empty() || word.pair().is_some() {
+    if name.is_empty() || token.pair().is_some() {
         return Err(SyntaxError::at(
-            word.span.clone(),
-            format!("{:?} is not a valid node name", word.text),
+            token.span.clone(),
+            format!("{:?} is not a valid node name", token.text),
         )
         .cure("node [ID:] NAME[:TYPE] [attributes NAME=VALUE ...] [utilization NAME=VALUE ...]"));
     }
     element.set("uname", name);
     if let Some(kind) = kind.filter(|kind| *kind != "normal") {
         if !matches!(kind, "member" | "ping" | "remote") {
-            return Err(
-                SyntaxError::at(word.span.clone(), format!("{kind:?} is not a node type"))
-                    .cure("one of member, remote, ping"),
-            );
+            return Err(SyntaxError::at(
+                token.span.clone(),
+                format!("{kind:?} is not a node type"),
+            )
+            .cure("one of member, remote, ping"));
         }
         element.set("type", kind);
     }
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         if let Some(text) = cursor.take_pair("description") {
             element.set("description", text);
             continue;
         }
-        let tag = match word.text.as_str() {
+        let tag = match token.text.as_str() {
             "attributes" | "params" => "instance_attributes",
             "utilization" => "utilization",
-            _ if word.pair().is_some() || word.is("rule") => {
+            _ if token.pair().is_some() || token.is("rule") => {
                 element.push(set::parse_set(cursor, "instance_attributes")?);
                 continue;
             }
-            _ => return Err(set::unexpected_token_error(word)),
+            _ => return Err(set::unexpected_token_error(token)),
         };
         cursor.skip();
         element.push(set::parse_set(cursor, tag)?);
@@ -66,8 +67,8 @@ pub(super) fn parse_tag(
     cursor: &mut Cursor<'_>,
     references: &mut References,
 ) -> Result<Element, SyntaxError> {
-    let word = cursor.next("the id of the tag")?;
-    let id = word.text.strip_suffix(':').unwrap_or(&word.text);
+    let token = cursor.next("the id of the tag")?;
+    let id = token.text.strip_suffix(':').unwrap_or(&token.text);
     let mut element = Element::new("tag").with("id", id);
     while cursor.peek().is_some() {
         let member = cursor.id("tagged object")?;
@@ -89,11 +90,11 @@ pub(super) fn parse_fencing_topology(
     let mut element = Element::new("fencing-topology");
     let mut target = Element::new("fencing-level");
     let mut index = 0;
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         cursor.skip();
-        let begins = if let Some(pattern) = word.text.strip_prefix("pattern:") {
+        let new_target = if let Some(pattern) = token.text.strip_prefix("pattern:") {
             Some(Element::new("fencing-level").with("target-pattern", pattern))
-        } else if let Some((name, value)) = word
+        } else if let Some((name, value)) = token
             .text
             .strip_prefix("attr:")
             .and_then(|text| text.split_once('='))
@@ -104,34 +105,36 @@ pub(super) fn parse_fencing_topology(
                     .with("target-value", value),
             )
         } else {
-            word.text
+            token
+                .text
                 .strip_suffix(':')
-                .filter(|_| !word.quoted)
+                .filter(|_| !token.quoted)
                 .map(|node| Element::new("fencing-level").with("target", node))
         };
-        if let Some(begins) = begins {
-            target = begins;
+        if let Some(new_target) = new_target {
+            target = new_target;
             index = 0;
             continue;
         }
-        if word.text.split(',').any(|device| !super::is_id(device)) {
+        if token.text.split(',').any(|device| !super::is_id(device)) {
             return Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is not a list of fence devices", word.text),
+                token.span.clone(),
+                format!("{:?} is not a list of fence devices", token.text),
             )
             .cure("write NODE: DEVICE[,DEVICE...] ..., without blanks around commas"));
         }
         references.extend(
-            word.text
+            token
+                .text
                 .split(',')
-                .map(|device| (device.to_owned(), word.span.clone())),
+                .map(|device| (device.to_owned(), token.span.clone())),
         );
         index += 1;
         element.push(
             target
                 .clone()
                 .with("index", index.to_string())
-                .with("devices", &word.text),
+                .with("devices", &token.text),
         );
     }
     // The keyword alone means no levels, but a target without devices is an error.
@@ -167,17 +170,17 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
     if let Some(text) = cursor.take_pair("description") {
         element.set("description", text);
     }
-    while let Some(word) = cursor.peek() {
-        if !matches!(word.text.as_str(), "read" | "write" | "deny") {
+    while let Some(token) = cursor.peek() {
+        if !matches!(token.text.as_str(), "read" | "write" | "deny") {
             return Err(SyntaxError::at(
-                word.span.clone(),
-                format!("{:?} is not a permission", word.text),
+                token.span.clone(),
+                format!("{:?} is not a permission", token.text),
             )
             .cure("one of read, write, deny, followed by its target"));
         }
         cursor.skip();
         let description = cursor.take_pair("description");
-        for permission in parse_permissions(cursor, &word.text)? {
+        for permission in parse_permissions(cursor, &token.text)? {
             element.push(permission.with_some("description", description));
         }
     }
@@ -192,13 +195,13 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
 fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
     let new = || Element::new("acl_permission").with("kind", kind);
     let mut found: Vec<Element> = Vec::new();
-    while let Some(word) = cursor.peek() {
-        if matches!(word.text.as_str(), "read" | "write" | "deny") && !word.quoted {
+    while let Some(token) = cursor.peek() {
+        if matches!(token.text.as_str(), "read" | "write" | "deny") && !token.quoted {
             break;
         }
-        let (name, rest) = match word.text.split_once(':') {
+        let (name, rest) = match token.text.split_once(':') {
             Some((name, rest)) => (name, Some(rest)),
-            None => (word.text.as_str(), None),
+            None => (token.text.as_str(), None),
         };
         let mut element = match (name, found.last()) {
             ("attr" | "attribute", Some(last)) if !last.has("attribute") => {
@@ -216,7 +219,7 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
                         "`{bare}` compares an attribute with an element and never matches: its \
                          quotes are missing"
                     );
-                    return Err(SyntaxError::at(word.span.clone(), text).cure(
+                    return Err(SyntaxError::at(token.span.clone(), text).cure(
                         "the shell strips one pair of quotes and crm another: \
                          \"xpath:\\\"//nvpair[@name='ip']\\\"\"",
                     ));
@@ -230,8 +233,8 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
                 Some(path) => element.set("xpath", &path),
                 None => {
                     return Err(SyntaxError::at(
-                        word.span.clone(),
-                        format!("{:?} is not a valid permission target", word.text),
+                        token.span.clone(),
+                        format!("{:?} is not a valid permission target", token.text),
                     )
                     .cure("xpath:PATH, ref:ID, type:TAG, attr:NAME, or one of meta: params: utilization: location: property node nodeattr nodeutil status cib"));
                 }
@@ -315,12 +318,12 @@ pub(super) fn parse_alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxErro
     let mut element = Element::new("alert")
         .with("id", &id.text)
         .with("path", &path.text);
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         if let Some(text) = cursor.take_pair("description") {
             element.set("description", text);
             continue;
         }
-        match word.text.as_str() {
+        match token.text.as_str() {
             "to" => {
                 cursor.skip();
                 element.push(parse_recipient(cursor)?);
@@ -329,7 +332,7 @@ pub(super) fn parse_alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxErro
                 cursor.skip();
                 element.push(parse_select(cursor)?);
             }
-            _ => parse_alert_attributes(cursor, &mut element, word)?,
+            _ => parse_alert_attributes(cursor, &mut element, token)?,
         }
     }
     Ok(element)
@@ -338,12 +341,12 @@ pub(super) fn parse_alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxErro
 fn parse_alert_attributes(
     cursor: &mut Cursor<'_>,
     element: &mut Element,
-    word: &StatementToken,
+    token: &StatementToken,
 ) -> Result<(), SyntaxError> {
-    let tag = match word.text.as_str() {
+    let tag = match token.text.as_str() {
         "attributes" | "params" => "instance_attributes",
         "meta" => "meta_attributes",
-        _ => return Err(set::unexpected_token_error(word)),
+        _ => return Err(set::unexpected_token_error(token)),
     };
     cursor.skip();
     element.push(set::parse_set(cursor, tag)?);
@@ -358,13 +361,13 @@ fn parse_recipient(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     }
     let value = cursor.next("the recipient")?;
     element.set("value", &value.text);
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         if let Some(text) = cursor.take_pair("description") {
             element.set("description", text);
         } else if braced && cursor.take("}") {
             return Ok(element);
-        } else if matches!(word.text.as_str(), "attributes" | "params" | "meta") {
-            parse_alert_attributes(cursor, &mut element, word)?;
+        } else if matches!(token.text.as_str(), "attributes" | "params" | "meta") {
+            parse_alert_attributes(cursor, &mut element, token)?;
         } else {
             break;
         }
@@ -378,8 +381,8 @@ fn parse_recipient(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
 
 fn parse_select(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let mut element = Element::new("select");
-    while let Some(word) = cursor.peek() {
-        match word.text.as_str() {
+    while let Some(token) = cursor.peek() {
+        match token.text.as_str() {
             kind @ ("nodes" | "fencing" | "resources") => {
                 cursor.skip();
                 element.push(Element::new(&format!("select_{kind}")));

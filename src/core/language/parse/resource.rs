@@ -53,14 +53,14 @@ pub(super) fn parse_primitive(cursor: &mut Cursor<'_>, tag: &str) -> Result<Elem
 }
 
 /// Parses `[class:[provider:]]type`. The class defaults to ocf and the provider to heartbeat.
-fn parse_agent_name(word: &StatementToken, element: &mut Element) -> Result<(), SyntaxError> {
-    let parts: Vec<&str> = word.text.splitn(3, ':').collect();
-    let bad = |message: String| {
-        Err(SyntaxError::at(word.span.clone(), message)
+fn parse_agent_name(token: &StatementToken, element: &mut Element) -> Result<(), SyntaxError> {
+    let parts: Vec<&str> = token.text.splitn(3, ':').collect();
+    let invalid = |message: String| {
+        Err(SyntaxError::at(token.span.clone(), message)
             .cure("for example ocf:heartbeat:IPaddr2, systemd:nginx or stonith:fence_ipmilan"))
     };
-    if word.pair().is_some() || parts.iter().any(|part| part.is_empty()) {
-        return bad(format!("{:?} is not a valid agent name", word.text));
+    if token.pair().is_some() || parts.iter().any(|part| part.is_empty()) {
+        return invalid(format!("{:?} is not a valid agent name", token.text));
     }
     let (class, provider, kind) = match parts.as_slice() {
         [kind] => ("ocf", Some("heartbeat"), (*kind).to_owned()),
@@ -68,8 +68,8 @@ fn parse_agent_name(word: &StatementToken, element: &mut Element) -> Result<(), 
         ["ocf", provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
         [class, rest @ ..] if AGENT_CLASSES.contains(class) => (*class, None, rest.join(":")),
         [provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
-        [class, ..] => return bad(format!("{class:?} is not an agent class")),
-        [] => return bad("an agent is missing".to_owned()),
+        [class, ..] => return invalid(format!("{class:?} is not an agent class")),
+        [] => return invalid("an agent is missing".to_owned()),
     };
     element.set("class", class);
     if let Some(provider) = provider {
@@ -89,15 +89,15 @@ pub(super) fn parse_sets_and_operations(
 ) -> Result<(), SyntaxError> {
     let mut op: Option<Element> = None;
     let mut ops: Option<Element> = None;
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         if let Some(text) = cursor.take_pair("description") {
             element.set("description", text);
             continue;
         }
-        if word.quoted && word.pair().is_none() {
-            return Err(unexpected_token_error(word));
+        if token.quoted && token.pair().is_none() {
+            return Err(unexpected_token_error(token));
         }
-        let keyword = word.text.as_str();
+        let keyword = token.text.as_str();
         if !matches!(keyword, "op_params" | "op_meta") {
             ops = append_operation(op.take(), ops);
         }
@@ -121,10 +121,10 @@ pub(super) fn parse_sets_and_operations(
                     found.set("id-ref", reference);
                 } else if let Some(id) = cursor.take_pair("$id") {
                     found.set("id", id);
-                } else if let Some(word) = cursor.peek().filter(|word| word.pair().is_some()) {
+                } else if let Some(token) = cursor.peek().filter(|token| token.pair().is_some()) {
                     // Reject the pair; it would otherwise become an agent parameter.
-                    let what = format!("{:?} is not expected here", word.text);
-                    return Err(SyntaxError::at(word.span.clone(), what).cure(
+                    let what = format!("{:?} is not expected here", token.text);
+                    return Err(SyntaxError::at(token.span.clone(), what).cure(
                         "operations takes $id=ID or $id-ref=ID; use single quotes so that the \
                          shell does not expand $id",
                     ));
@@ -149,17 +149,17 @@ pub(super) fn parse_sets_and_operations(
                     Some(op) => op.push(parameters),
                     None => {
                         return Err(SyntaxError::at(
-                            word.span.clone(),
+                            token.span.clone(),
                             format!("{keyword:?} does not follow an operation"),
                         )
                         .cure("write it after op NAME ..."));
                     }
                 }
             }
-            _ if word.pair().is_some() || keyword == "rule" || keyword.starts_with('@') => {
+            _ if token.pair().is_some() || keyword == "rule" || keyword.starts_with('@') => {
                 element.push(set::parse_set(cursor, first)?);
             }
-            _ => return Err(unexpected_section_error(word, operations)),
+            _ => return Err(unexpected_section_error(token, operations)),
         }
     }
     ops = append_operation(op.take(), ops);
@@ -171,16 +171,16 @@ pub(super) fn parse_sets_and_operations(
     Ok(())
 }
 
-fn unexpected_section_error(word: &StatementToken, operations: bool) -> SyntaxError {
+fn unexpected_section_error(token: &StatementToken, operations: bool) -> SyntaxError {
     let known = ["params", "meta", "utilization", "operations", "op"];
     let known = &known[..if operations { 5 } else { 3 }];
-    match meant(&word.text, known.iter().copied()) {
+    match meant(&token.text, known.iter().copied()) {
         Some(meant) => SyntaxError::at(
-            word.span.clone(),
-            format!("{:?} is not expected here", word.text),
+            token.span.clone(),
+            format!("{:?} is not expected here", token.text),
         )
         .cure(format!("did you mean {meant:?}?")),
-        None => unexpected_token_error(word),
+        None => unexpected_token_error(token),
     }
 }
 
@@ -211,8 +211,8 @@ fn parse_operation(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     }
     let mut element = Element::new("op").with("name", &name.text);
     let mut parameters = Element::new("instance_attributes");
-    while let Some(word) = cursor.peek() {
-        let Some((name, value)) = word.pair() else {
+    while let Some(token) = cursor.peek() {
+        let Some((name, value)) = token.pair() else {
             break;
         };
         if name == "$id" {
@@ -244,8 +244,9 @@ pub(super) fn parse_group(
     let id = cursor.id("group")?;
     let mut element = Element::new("group").with("id", &id.text);
     let mut members = Vec::new();
-    while let Some(word) = cursor.peek() {
-        if word.quoted || word.pair().is_some() || SECTION_KEYWORDS.contains(&word.text.as_str()) {
+    while let Some(token) = cursor.peek() {
+        if token.quoted || token.pair().is_some() || SECTION_KEYWORDS.contains(&token.text.as_str())
+        {
             break;
         }
         members.push(member_reference(cursor.id("member")?, references));
@@ -257,9 +258,9 @@ pub(super) fn parse_group(
     Ok(element.with_children(members))
 }
 
-fn member_reference(word: &StatementToken, references: &mut References) -> Element {
-    references.push((word.text.clone(), word.span.clone()));
-    Element::new(MEMBER_REF_TAG).with("id", &word.text)
+fn member_reference(token: &StatementToken, references: &mut References) -> Element {
+    references.push((token.text.clone(), token.span.clone()));
+    Element::new(MEMBER_REF_TAG).with("id", &token.text)
 }
 
 pub(super) fn parse_clone(
@@ -280,12 +281,12 @@ pub(super) fn parse_bundle(
 ) -> Result<Element, SyntaxError> {
     let id = cursor.id("bundle")?;
     let mut element = Element::new("bundle").with("id", &id.text);
-    while let Some(word) = cursor.peek() {
+    while let Some(token) = cursor.peek() {
         if let Some(text) = cursor.take_pair("description") {
             element.set("description", text);
             continue;
         }
-        let keyword = word.text.as_str();
+        let keyword = token.text.as_str();
         cursor.skip();
         match keyword {
             "docker" | "podman" | "rkt" => {
@@ -306,7 +307,7 @@ pub(super) fn parse_bundle(
             "primitive" => element.push(member_reference(cursor.id("primitive")?, references)),
             _ => {
                 return Err(SyntaxError::at(
-                    word.span.clone(),
+                    token.span.clone(),
                     format!("{keyword:?} is not a bundle keyword"),
                 )
                 .cure("one of docker, podman, rkt, network, storage, meta, primitive"));

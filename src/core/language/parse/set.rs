@@ -41,10 +41,10 @@ pub(super) fn parse_options(
     let mut id = default.to_owned();
     if let Some(given) = cursor.take_pair("$id") {
         id = given.to_owned();
-    } else if let Some(word) = cursor.peek()
-        && let Some(name) = word.text.strip_suffix(':')
-        && !word.quoted
-        && split_score(&word.text).is_none()
+    } else if let Some(token) = cursor.peek()
+        && let Some(name) = token.text.strip_suffix(':')
+        && !token.quoted
+        && split_score(&token.text).is_none()
         && is_id(name)
     {
         id = name.to_owned();
@@ -69,9 +69,9 @@ pub(super) fn parse_set(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, S
 }
 
 fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), SyntaxError> {
-    if let Some(word) = cursor.peek()
-        && let Some(score) = split_score(&word.text)
-        && !word.quoted
+    if let Some(token) = cursor.peek()
+        && let Some(score) = split_score(&token.text)
+        && !token.quoted
     {
         element.set("score", &score);
         cursor.skip();
@@ -79,14 +79,14 @@ fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), 
     while cursor.take("rule") {
         element.push(parse_rule(cursor)?);
     }
-    while let Some(word) = cursor.peek() {
-        let pair = if let Some((name, value)) = word.pair() {
-            let (id, name) = parse_pair_name(word, name)?;
+    while let Some(token) = cursor.peek() {
+        let pair = if let Some((name, value)) = token.pair() {
+            let (id, name) = parse_pair_name(token, name)?;
             Element::new("nvpair")
                 .with_some("id", id)
                 .with("name", name)
                 .with("value", value)
-        } else if let Some(reference) = word.text.strip_prefix('@').filter(|_| !word.quoted) {
+        } else if let Some(reference) = token.text.strip_prefix('@').filter(|_| !token.quoted) {
             let (reference, name) = match reference.split_once(':') {
                 Some((reference, name)) => (reference, Some(name)),
                 None => (reference, None),
@@ -94,13 +94,13 @@ fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), 
             Element::new("nvpair")
                 .with("id-ref", reference)
                 .with_some("name", name)
-        } else if word.quoted
-            || SECTION_KEYWORDS.contains(&word.text.as_str())
-            || !is_id(&word.text)
+        } else if token.quoted
+            || SECTION_KEYWORDS.contains(&token.text.as_str())
+            || !is_id(&token.text)
         {
             break;
         } else {
-            Element::new("nvpair").with("name", &word.text)
+            Element::new("nvpair").with("name", &token.text)
         };
         element.push(pair);
         cursor.skip();
@@ -110,7 +110,7 @@ fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), 
 
 /// Parses `NAME`, or `$ID:NAME` for a pair that others reference as `@ID`.
 fn parse_pair_name<'a>(
-    word: &StatementToken,
+    token: &StatementToken,
     name: &'a str,
 ) -> Result<(Option<&'a str>, &'a str), SyntaxError> {
     let Some(rest) = name.strip_prefix('$') else {
@@ -119,7 +119,7 @@ fn parse_pair_name<'a>(
     match rest.split_once(':') {
         Some((id, name)) if is_id(id) && !name.is_empty() => Ok((Some(id), name)),
         _ => Err(
-            SyntaxError::at(word.span.clone(), format!("{name:?} is not expected here")).cure(
+            SyntaxError::at(token.span.clone(), format!("{name:?} is not expected here")).cure(
                 "$id=ID and $id-ref=ID must directly follow params, meta, op, ...; write a \
                      shared value as $ID:NAME=VALUE",
             ),
@@ -128,13 +128,13 @@ fn parse_pair_name<'a>(
 }
 
 /// Builds the error for a word that does not start another part of the statement.
-pub(super) fn unexpected_token_error(word: &StatementToken) -> SyntaxError {
+pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
     let error = SyntaxError::at(
-        word.span.clone(),
-        format!("expected name=value near {:?}", word.text),
+        token.span.clone(),
+        format!("expected name=value near {:?}", token.text),
     );
-    match super::meant(&word.text, SECTION_KEYWORDS.iter().copied()) {
-        Some(meant) => error.cure(format!("did you mean {meant:?}?")),
+    match super::meant(&token.text, SECTION_KEYWORDS.iter().copied()) {
+        Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
         None => error.cure("write name=value, with quotes around a value that has blanks"),
     }
 }
@@ -170,17 +170,17 @@ pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
             break;
         }
     }
-    let word = cursor
+    let token = cursor
         .peek()
         .ok_or_else(|| cursor.missing_token_error("a score or an expression"))?;
-    match word.text.strip_suffix(':').filter(|_| !word.quoted) {
+    match token.text.strip_suffix(':').filter(|_| !token.quoted) {
         Some(text) => {
-            match split_score(&word.text) {
+            match split_score(&token.text) {
                 Some(score) => element.set("score", &score),
                 None if Score::parse(text).is_none() && is_attribute_name(text) => {
                     element.set("score-attribute", text);
                 }
-                None => return Err(invalid_score_error(word)),
+                None => return Err(invalid_score_error(token)),
             }
             cursor.skip();
         }
@@ -188,15 +188,15 @@ pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
     }
     element.push(parse_expression(cursor)?);
     let mut combined: Option<&str> = None;
-    while let Some(word) = cursor.peek() {
-        let operator = match word.text.as_str() {
-            "and" if !word.quoted => "and",
-            "or" if !word.quoted => "or",
+    while let Some(token) = cursor.peek() {
+        let operator = match token.text.as_str() {
+            "and" if !token.quoted => "and",
+            "or" if !token.quoted => "or",
             _ => break,
         };
         if combined.is_some_and(|earlier| earlier != operator) {
             return Err(
-                SyntaxError::at(word.span.clone(), "\"and\" and \"or\" in one rule")
+                SyntaxError::at(token.span.clone(), "\"and\" and \"or\" in one rule")
                     .cure("write two rules, or nested rules as XML"),
             );
         }
@@ -211,9 +211,12 @@ pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
 }
 
 /// Builds the error for an invalid score.
-pub(super) fn invalid_score_error(word: &StatementToken) -> SyntaxError {
-    SyntaxError::at(word.span.clone(), format!("{:?} is not a score", word.text))
-        .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
+pub(super) fn invalid_score_error(token: &StatementToken) -> SyntaxError {
+    SyntaxError::at(
+        token.span.clone(),
+        format!("{:?} is not a score", token.text),
+    )
+    .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
 }
 
 fn is_attribute_name(text: &str) -> bool {
@@ -235,17 +238,17 @@ fn parse_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
         }
         _ => {}
     }
-    let word = cursor.next("a comparison (lt, gt, lte, gte, eq, ne)")?;
-    let (kind, operation) = match word.text.split_once(':') {
+    let token = cursor.next("a comparison (lt, gt, lte, gte, eq, ne)")?;
+    let (kind, operation) = match token.text.split_once(':') {
         Some((kind, operation)) => (Some(kind), operation),
-        None => (None, word.text.as_str()),
+        None => (None, token.text.as_str()),
     };
     if !Comparison::WITH_VALUE.contains(&Comparison::from(operation))
         || kind.is_some_and(|kind| !COMPARISON_TYPES.contains(&kind))
     {
         return Err(SyntaxError::at(
-            word.span.clone(),
-            format!("{:?} is not a comparison", word.text),
+            token.span.clone(),
+            format!("{:?} is not a comparison", token.text),
         )
         .cure("[string:|integer:|number:|version:] and one of lt, gt, lte, gte, eq, ne"));
     }
@@ -288,9 +291,9 @@ const DATE_FIELDS: &[&str] = &[
 ];
 
 fn parse_date_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
-    let word = cursor.next("lt, gt, in or spec")?;
+    let token = cursor.next("lt, gt, in or spec")?;
     let element = Element::new("date_expression");
-    Ok(match word.text.as_str() {
+    Ok(match token.text.as_str() {
         "lt" => {
             let end = parse_date_value(cursor, "end")?;
             element.with("operation", "lt").with("end", end)
@@ -325,7 +328,7 @@ fn parse_date_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
         }
         other => {
             return Err(SyntaxError::at(
-                word.span.clone(),
+                token.span.clone(),
                 format!("{other:?} is not a date expression"),
             )
             .cure(
@@ -336,10 +339,10 @@ fn parse_date_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
 }
 
 fn parse_date_value<'a>(cursor: &mut Cursor<'a>, name: &str) -> Result<&'a str, SyntaxError> {
-    let word = cursor.next("a date, for example 2027-01-31")?;
-    Ok(match word.pair() {
+    let token = cursor.next("a date, for example 2027-01-31")?;
+    Ok(match token.pair() {
         Some((given, value)) if given == name => value,
-        _ => &word.text,
+        _ => &token.text,
     })
 }
 

@@ -52,8 +52,8 @@ pub(super) fn format_agent(element: &Element) -> Option<String> {
 pub(super) fn format_pair(pair: &Element) -> Option<String> {
     let name = pair.get("name");
     // crmsh derives an id from the name, and an invalid id makes it reject the whole file.
-    let fits = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if name.is_some_and(|name| !name.chars().all(fits)) {
+    let is_id_char = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if name.is_some_and(|name| !name.chars().all(is_id_char)) {
         return None;
     }
     if let Some(reference) = pair.get("id-ref") {

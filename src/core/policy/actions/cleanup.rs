@@ -45,7 +45,7 @@ impl ActionScheduler<'_> {
         task: Task,
         interval_ms: u64,
         call_id: Option<i64>,
-        why: &'static str,
+        cause: &'static str,
     ) -> ActIdx {
         let key = ActionKey::Op(task, interval_ms);
         let idx = request::resource_action(
@@ -57,15 +57,15 @@ impl ActionScheduler<'_> {
             Some(node),
             false,
         );
-        self.plan.record_required(idx, || Cause::Cancelled(why));
+        self.plan.record_required(idx, || Cause::Cancelled(cause));
         let name = Arc::clone(self.plan.name(task));
-        let it = self.plan.get_mut(idx);
-        it.task = Task::CANCEL;
-        it.cancels = Some(task);
-        it.meta.set("operation", name);
-        it.meta.set("interval", interval_ms.to_string());
+        let action = self.plan.get_mut(idx);
+        action.task = Task::CANCEL;
+        action.cancels = Some(task);
+        action.meta.set("operation", name);
+        action.meta.set("interval", interval_ms.to_string());
         if let Some(call_id) = call_id {
-            it.meta.set("call-id", call_id.to_string());
+            action.meta.set("call-id", call_id.to_string());
             self.order(
                 OrderingSide::task(rsc, Task::STOP),
                 OrderingSide::action(idx),
@@ -80,7 +80,7 @@ impl ActionScheduler<'_> {
         if !self.facts.options.stop_removed_resources {
             return;
         }
-        for rsc in &self.place.order {
+        for rsc in &self.placement.order {
             if !self.facts.rscs[*rsc].flags.removed {
                 continue;
             }

@@ -27,27 +27,28 @@ impl ActionScheduler<'_> {
     /// Creates the instances' actions and the collective's start, running, stop and stopped
     /// pseudo-actions.
     pub(super) fn create_instances(&mut self, collective: RscIdx, instances: &[RscIdx]) {
-        let mut doing = InstanceActivity::default();
+        let mut activity = InstanceActivity::default();
         for instance in instances {
             self.create_actions(*instance);
             for leaf in self.plan.now.leaves(*instance) {
-                self.summarize_activity(leaf, &mut doing);
+                self.summarize_activity(leaf, &mut activity);
             }
         }
-        let start = self.collective_pseudo_action(collective, Task::START, !doing.starting, true);
+        let start =
+            self.collective_pseudo_action(collective, Task::START, !activity.starting, true);
         let running = self.collective_pseudo_action(
             collective,
             Task::RUNNING,
-            !doing.starting,
-            doing.active || doing.starting,
+            !activity.starting,
+            activity.active || activity.starting,
         );
-        let stop = self.collective_pseudo_action(collective, Task::STOP, !doing.stopping, true);
+        let stop = self.collective_pseudo_action(collective, Task::STOP, !activity.stopping, true);
         let stopped =
-            self.collective_pseudo_action(collective, Task::STOPPED, !doing.stopping, true);
+            self.collective_pseudo_action(collective, Task::STOPPED, !activity.stopping, true);
         for done in [running, stopped] {
             self.plan.get_mut(done).priority = 1_000_000;
         }
-        if !doing.restarting {
+        if !activity.restarting {
             self.plan.get_mut(stop).flags.set(ActionFlags::MIGRATABLE);
         }
         let clone = matches!(self.facts.rscs[collective].kind, ResourceKind::Clone(_));
@@ -91,18 +92,18 @@ impl ActionScheduler<'_> {
         )
     }
 
-    fn summarize_activity(&self, leaf: RscIdx, doing: &mut InstanceActivity) {
-        doing.active |= !self.facts.rscs[leaf].active.is_empty();
+    fn summarize_activity(&self, leaf: RscIdx, activity: &mut InstanceActivity) {
+        activity.active |= !self.facts.rscs[leaf].active.is_empty();
         let (mut starts, mut stops) = (false, false);
         for idx in self.plan.of(leaf) {
-            let it = self.plan.get(*idx);
-            if it.required() {
-                starts |= it.task == Task::START && it.runnable();
-                stops |= it.task == Task::STOP && (it.pseudo() || it.runnable());
+            let action = self.plan.get(*idx);
+            if action.required() {
+                starts |= action.task == Task::START && action.runnable();
+                stops |= action.task == Task::STOP && (action.pseudo() || action.runnable());
             }
         }
-        doing.starting |= starts;
-        doing.stopping |= stops;
-        doing.restarting |= starts && stops;
+        activity.starting |= starts;
+        activity.stopping |= stops;
+        activity.restarting |= starts && stops;
     }
 }

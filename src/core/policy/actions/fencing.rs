@@ -149,10 +149,10 @@ fn add_device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx
 }
 
 /// Sets the action's `priority-fencing-delay`. rules/actions §12.5
-fn set_priority_delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, asked: bool) {
+fn set_priority_delay(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx, requested: bool) {
     const NAME: &str = "priority-fencing-delay";
     let configured = facts.options.priority_fencing_delay_s;
-    if configured <= 0 || !(asked || plan.get(idx).meta.contains(NAME)) {
+    if configured <= 0 || !(requested || plan.get(idx).meta.contains(NAME)) {
         return;
     }
     let members: Vec<NodeIdx> = facts
@@ -290,8 +290,9 @@ pub(super) fn require_unfencing(
     if !facts.unfencing || device.is_some_and(|device| !facts.rscs[device].flags.fence_device) {
         return;
     }
-    let fit = |plan: &Plan, node: NodeIdx| plan.now.clean(node) && !plan.now.nodes[node].shutdown;
-    if let Some(node) = node.filter(|node| fit(plan, *node)) {
+    let is_eligible =
+        |plan: &Plan, node: NodeIdx| plan.now.clean(node) && !plan.now.nodes[node].shutdown;
+    if let Some(node) = node.filter(|node| is_eligible(plan, *node)) {
         let idx = find_or_create_fencing(
             plan,
             facts,
@@ -306,7 +307,7 @@ pub(super) fn require_unfencing(
         }
     } else if let Some(device) = device {
         for node in &facts.node_order {
-            if facts.rscs[device].allowed.contains(*node) && fit(plan, *node) {
+            if facts.rscs[device].allowed.contains(*node) && is_eligible(plan, *node) {
                 let idx = find_or_create_fencing(
                     plan,
                     facts,
@@ -392,8 +393,8 @@ impl ActionScheduler<'_> {
 
     /// Orders a fencing action against the actions of all managed resources. rules/actions §12.7
     fn order_fencing_against_resources(&mut self, fencing: ActIdx, target: NodeIdx) {
-        for at in 0..self.place.order.len() {
-            for leaf in self.plan.now.leaves(self.place.order[at]) {
+        for at in 0..self.placement.order.len() {
+            for leaf in self.plan.now.leaves(self.placement.order[at]) {
                 if self.plan.now.rscs[leaf].managed {
                     self.order_fencing_before_starts(fencing, target, leaf);
                     self.imply_stops_by_fencing(fencing, target, leaf);
@@ -412,13 +413,15 @@ impl ActionScheduler<'_> {
         let known = known(rsc) || anonymous_parent.is_some_and(known);
         for at in 0..self.plan.of(rsc).len() {
             let idx = self.plan.of(rsc)[at];
-            let it = self.plan.get(idx);
-            match it.needs {
+            let action = self.plan.get(idx);
+            match action.needs {
                 super::super::facts::OpRequirement::Fencing => {
                     self.plan.relate(fencing, idx, EdgeKinds::ORD);
                 }
                 super::super::facts::OpRequirement::Quorum => {
-                    if it.task == Task::START && self.place.allowed[rsc].contains(target) && !known
+                    if action.task == Task::START
+                        && self.placement.allowed[rsc].contains(target)
+                        && !known
                     {
                         self.plan
                             .relate(fencing, idx, EdgeKinds::ORD | EdgeKinds::FIRST_GATES);
@@ -452,8 +455,8 @@ impl ActionScheduler<'_> {
                 self.notify_after_fencing(rsc, stop, fencing, target);
             }
         }
-        let there = &self.plan.now.nodes[target];
-        let lost = !there.online || there.unclean || self.plan.now.rscs[rsc].failed;
+        let node_state = &self.plan.now.nodes[target];
+        let lost = !node_state.online || node_state.unclean || self.plan.now.rscs[rsc].failed;
         for demote in self
             .plan
             .with_key_on(rsc, ActionKey::of(Task::DEMOTE), target)
@@ -548,9 +551,9 @@ impl ActionScheduler<'_> {
         self.plan.get_mut(idx).meta.set("op_no_wait", "true");
         self.plan.record_required(idx, || Cause::Leaving { node });
         for stop in self.plan.newest_first() {
-            let it = self.plan.get(stop);
-            let Some(rsc) = it.rsc else { continue };
-            if it.task != Task::STOP || it.node != Some(node) {
+            let action = self.plan.get(stop);
+            let Some(rsc) = action.rsc else { continue };
+            if action.task != Task::STOP || action.node != Some(node) {
                 continue;
             }
             let (fact, now) = (&facts.rscs[rsc], &self.plan.now.rscs[rsc]);
@@ -574,12 +577,16 @@ impl ActionScheduler<'_> {
 
     /// Whether a guest node's container will stop or move.
     pub(super) fn will_stop(&self, node: NodeIdx, container: RscIdx) -> bool {
-        let (there, now) = (&self.plan.now.nodes[node], &self.plan.now.rscs[container]);
+        let (node_state, now) = (&self.plan.now.nodes[node], &self.plan.now.rscs[container]);
         let moves = now.orig_role > Role::Stopped
             && now
                 .assigned
                 .is_some_and(|to| !self.facts.rscs[container].active.contains(&to));
-        there.remote_reset || there.unclean || now.failed || now.next_role == Role::Stopped || moves
+        node_state.remote_reset
+            || node_state.unclean
+            || now.failed
+            || now.next_role == Role::Stopped
+            || moves
     }
 
     /// Whether the node is a remote node (with its own connection resource, not a guest node).

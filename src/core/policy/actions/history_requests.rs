@@ -10,8 +10,8 @@ use super::{ActionScheduler, fencing, request};
 impl ActionScheduler<'_> {
     pub(super) fn schedule_history_requests(&mut self) {
         let facts = self.facts;
-        for wish in &facts.wishes {
-            match wish {
+        for request in &facts.wishes {
+            match request {
                 ActionRequest::Recurring {
                     rsc,
                     node,
@@ -75,7 +75,7 @@ impl ActionScheduler<'_> {
                 ActionRequest::DeferredFailureCheck { .. } => {}
             }
         }
-        for (node, reason, cause) in &self.place.fencing {
+        for (node, reason, cause) in &self.placement.fencing {
             let fence = fencing::find_or_create_fencing(
                 &mut self.plan,
                 facts,
@@ -87,7 +87,7 @@ impl ActionScheduler<'_> {
             );
             self.plan.record_required(fence, || cause.clone());
         }
-        for (rsc, node) in &self.place.dropped_locks {
+        for (rsc, node) in &self.placement.dropped_locks {
             self.clear_shutdown_lock(*rsc, *node);
         }
     }
@@ -127,8 +127,8 @@ impl ActionScheduler<'_> {
     /// rules/input §25.5
     pub(super) fn run_deferred_failure_checks(&mut self) {
         let facts = self.facts;
-        for wish in facts.wishes.iter().rev() {
-            if let ActionRequest::DeferredFailureCheck { rsc, node, entry } = wish
+        for request in facts.wishes.iter().rev() {
+            if let ActionRequest::DeferredFailureCheck { rsc, node, entry } = request
                 && self.params_changed_since_failure(*rsc, *node, *entry)
             {
                 self.clear_failcount(*rsc, *node, None, Cause::DefinitionChanged);

@@ -20,10 +20,10 @@ impl ActionScheduler<'_> {
         let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
         let stop = self.find_or_create_action(rsc, Task::STOP, Some(from), true);
         let continues = self.plan.now.rscs[rsc].migration_target.is_some();
-        let leave = (!continues)
+        let migrate_to = (!continues)
             .then(|| self.find_or_create_action(rsc, Task::MIGRATE_TO, Some(from), true));
-        let arrive = self.find_or_create_action(rsc, Task::MIGRATE_FROM, Some(to), true);
-        for idx in [Some(start), Some(stop), leave, Some(arrive)]
+        let migrate_from = self.find_or_create_action(rsc, Task::MIGRATE_FROM, Some(to), true);
+        for idx in [Some(start), Some(stop), migrate_to, Some(migrate_from)]
             .into_iter()
             .flatten()
         {
@@ -35,18 +35,18 @@ impl ActionScheduler<'_> {
             self.facts.nodes[from].name.clone(),
             self.facts.nodes[to].name.clone(),
         );
-        for idx in [leave, Some(arrive)].into_iter().flatten() {
-            let it = self.plan.get_mut(idx);
-            it.meta.set("migrate_source", source.as_str());
-            it.meta.set("migrate_target", target.as_str());
+        for idx in [migrate_to, Some(migrate_from)].into_iter().flatten() {
+            let action = self.plan.get_mut(idx);
+            action.meta.set("migrate_source", source.as_str());
+            action.meta.set("migrate_target", target.as_str());
         }
         let probe = OrderingSide::task(rsc, Task::MONITOR);
-        match leave {
-            Some(leave) => {
-                let it = self.plan.get_mut(leave);
-                it.needs = needs;
+        match migrate_to {
+            Some(migrate_to) => {
+                let action = self.plan.get_mut(migrate_to);
+                action.needs = needs;
                 if !self.facts.rscs[rsc].flags.connection {
-                    it.meta.set("record-pending", "true");
+                    action.meta.set("record-pending", "true");
                 }
                 self.order(
                     probe,
@@ -61,7 +61,7 @@ impl ActionScheduler<'_> {
                 );
             }
             None => {
-                self.plan.get_mut(arrive).needs = needs;
+                self.plan.get_mut(migrate_from).needs = needs;
                 self.order(
                     probe,
                     OrderingSide::task(rsc, Task::MIGRATE_FROM),

@@ -35,42 +35,42 @@ use plan::{ActIdx, EdgeKinds, OrderingSide, Plan, Task};
 /// State of one scheduling run: its inputs and the plan being built.
 pub(super) struct ActionScheduler<'a> {
     pub(super) facts: &'a Facts,
-    pub(super) place: &'a Placement,
+    pub(super) placement: &'a Placement,
     pub(super) plan: Plan,
     /// Definition checks deferred until after assignment: resource, history entry, and operation
     /// index in that entry.
     deferred: Vec<(RscIdx, usize, usize)>,
     /// The cause recorded for the required actions that are currently being created.
-    why: Option<Cause>,
+    cause: Option<Cause>,
 }
 
 /// Step 4: schedules the actions. With `record`, the later effects of orderings on actions are
 /// recorded. The order of the calls determines the action ids. rules/actions §2
 #[must_use]
-pub fn plan(facts: &Facts, constraints: &Constraints, place: &Placement, record: bool) -> Plan {
+pub fn plan(facts: &Facts, constraints: &Constraints, placement: &Placement, record: bool) -> Plan {
     let early = state_before_placement(facts, constraints);
-    let mut make = ActionScheduler {
+    let mut scheduler = ActionScheduler {
         facts,
-        place,
+        placement,
         plan: Plan::new(early, constraints.tasks.clone()),
         deferred: Vec::new(),
-        why: None,
+        cause: None,
     };
-    make.plan.record = record;
-    make.schedule_history_requests();
-    orders::add_constraint_orderings(&mut make.plan, facts, constraints);
-    make.check_definition_changes();
-    make.adopt_placement();
-    make.update_unassigned_actions();
-    make.run_deferred_digest_checks();
-    make.schedule_probes();
-    make.clear_removed();
-    for rsc in &place.order {
-        make.create_actions(*rsc);
+    scheduler.plan.record = record;
+    scheduler.schedule_history_requests();
+    orders::add_constraint_orderings(&mut scheduler.plan, facts, constraints);
+    scheduler.check_definition_changes();
+    scheduler.adopt_placement();
+    scheduler.update_unassigned_actions();
+    scheduler.run_deferred_digest_checks();
+    scheduler.schedule_probes();
+    scheduler.clear_removed();
+    for rsc in &placement.order {
+        scheduler.create_actions(*rsc);
     }
-    make.order_remote();
-    make.fence_and_shut_down();
-    make.plan
+    scheduler.order_remote();
+    scheduler.fence_and_shut_down();
+    scheduler.plan
 }
 
 /// Returns the state of resources and nodes before assignment, with ticket effects applied. History
@@ -90,7 +90,7 @@ impl ActionScheduler<'_> {
     /// Switches to the resource and node state after assignment, keeping the flags set in the
     /// meantime.
     fn adopt_placement(&mut self) {
-        let early = std::mem::replace(&mut self.plan.now, self.place.now.clone());
+        let early = std::mem::replace(&mut self.plan.now, self.placement.now.clone());
         for (rsc, was) in early.rscs.enumerate() {
             let now = &mut self.plan.now.rscs[rsc];
             now.failed |= was.failed;
@@ -132,7 +132,7 @@ impl ActionScheduler<'_> {
 
     /// Records the current cause as the reason why the action just created is required.
     fn record_current_cause(&mut self, step: ActIdx) {
-        if let Some(cause) = self.why.clone() {
+        if let Some(cause) = self.cause.clone() {
             self.plan.record_required(step, || cause);
         }
     }

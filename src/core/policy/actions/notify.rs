@@ -67,13 +67,13 @@ fn create_post_pseudo_actions(
     done: ActIdx,
 ) -> (ActIdx, ActIdx) {
     let runnable = plan.get(done).runnable();
-    let told = plan.get(done).task;
+    let reported = plan.get(done).task;
     let post = create_pseudo_action(
         plan,
         facts,
         rsc,
         NotifyPhase::Post,
-        told,
+        reported,
         task,
         action,
         runnable,
@@ -83,7 +83,7 @@ fn create_post_pseudo_actions(
         facts,
         rsc,
         NotifyPhase::ConfirmedPost,
-        told,
+        reported,
         task,
         action,
         runnable,
@@ -126,41 +126,41 @@ fn create_pseudo_action(
     facts: &Facts,
     rsc: RscIdx,
     phase: NotifyPhase,
-    told: Task,
+    reported: Task,
     operation: Task,
-    like: ActIdx,
+    related: ActIdx,
     runnable: bool,
 ) -> ActIdx {
     let task = match phase {
         NotifyPhase::Pre | NotifyPhase::Post => Task::NOTIFY,
         NotifyPhase::ConfirmedPre | NotifyPhase::ConfirmedPost => Task::NOTIFIED,
     };
-    let optional = !plan.get(like).required();
+    let optional = !plan.get(related).required();
     let idx = request::pseudo_action(
         plan,
         facts,
         rsc,
-        ActionKey::Notify(phase, told),
+        ActionKey::Notify(phase, reported),
         task,
         optional,
         runnable,
     );
-    let (told, operation) = (
-        Arc::clone(plan.name(told)),
+    let (reported, operation) = (
+        Arc::clone(plan.name(reported)),
         Arc::clone(plan.name(operation)),
     );
-    let it = plan.get_mut(idx);
-    it.flags.put(ActionFlags::RUNNABLE, runnable);
+    let action = plan.get_mut(idx);
+    action.flags.put(ActionFlags::RUNNABLE, runnable);
     let plain = match phase {
         NotifyPhase::Pre | NotifyPhase::ConfirmedPre => NotifyPhase::Pre,
         NotifyPhase::Post | NotifyPhase::ConfirmedPost => NotifyPhase::Post,
     };
-    let [key_type, key_operation, kind, what] = &*NOTIFY_META_NAMES;
-    it.meta.set_all([
+    let [key_type, key_operation, kind, lists] = &*NOTIFY_META_NAMES;
+    action.meta.set_all([
         (Str::clone(key_type), phase_name(phase)),
-        (Str::clone(key_operation), told),
+        (Str::clone(key_operation), reported),
         (Str::clone(kind), phase_name(plain)),
-        (Str::clone(what), operation),
+        (Str::clone(lists), operation),
     ]);
     idx
 }
@@ -170,7 +170,7 @@ pub(super) fn order_notifications(plan: &mut Plan, rsc: RscIdx, before: Task, af
     let of = |task: Task| {
         plan.notify
             .iter()
-            .find(|(whose, points)| *whose == rsc && points.task == task)
+            .find(|(owner, pseudo_actions)| *owner == rsc && pseudo_actions.task == task)
     };
     let (Some((_, before)), Some((_, after))) = (of(before), of(after)) else {
         return;
@@ -194,14 +194,14 @@ impl ActionScheduler<'_> {
         let mut data = NvTable::new();
         data.set("notify_stop_resource", facts.rscs[rsc].id.as_str());
         data.set("notify_stop_uname", facts.nodes[target].name.as_str());
-        let points = NotifyPseudoActions {
+        let pseudo_actions = NotifyPseudoActions {
             task: Task::STOP,
             pre: None,
             post,
         };
-        let news = NotifyData::with_attributes(facts, data);
+        let notify_data = NotifyData::with_attributes(facts, data);
         for leaf in plan.now.leaves(facts.top_of(rsc)) {
-            create_notifications(plan, facts, leaf, &points, &news, true);
+            create_notifications(plan, facts, leaf, &pseudo_actions, &notify_data, true);
         }
     }
 }
@@ -214,18 +214,20 @@ pub(in super::super) fn create_clone_notifications(
     clone: RscIdx,
 ) {
     let leaves = plan.now.leaves(clone);
-    let news = collect_notify_data(plan, facts, allowed, clone, &leaves);
+    let notify_data = collect_notify_data(plan, facts, allowed, clone, &leaves);
     for task in NOTIFIED_TASKS {
         let found = plan
             .notify
             .iter()
-            .find(|(whose, points)| *whose == clone && points.task == task);
-        let Some((_, points)) = found.cloned() else {
+            .find(|(owner, pseudo_actions)| *owner == clone && pseudo_actions.task == task);
+        let Some((_, pseudo_actions)) = found.cloned() else {
             continue;
         };
-        let any = news.scheduled_tasks().any(|doing| doing == task);
+        let any = notify_data
+            .scheduled_tasks()
+            .any(|activity| activity == task);
         if any {
-            let (pre, post) = (points.pre, points.post);
+            let (pre, post) = (pseudo_actions.pre, pseudo_actions.post);
             for idx in pre
                 .into_iter()
                 .flat_map(|(one, two)| [one, two])
@@ -235,7 +237,7 @@ pub(in super::super) fn create_clone_notifications(
             }
         }
         for leaf in &leaves {
-            create_notifications(plan, facts, *leaf, &points, &news, any);
+            create_notifications(plan, facts, *leaf, &pseudo_actions, &notify_data, any);
         }
     }
 }
@@ -245,8 +247,8 @@ type InstanceNodes = Vec<(RscIdx, NodeIdx)>;
 /// Notification data, identical for all instances. Formatted lazily, when first needed.
 struct NotifyData<'a> {
     facts: &'a Facts,
-    what: NotifyLists,
-    words: OnceCell<NvTable>,
+    lists: NotifyLists,
+    attributes: OnceCell<NvTable>,
 }
 
 /// A clone's scheduled actions and current roles, by instance and node.
@@ -264,22 +266,22 @@ struct NotifyLists {
 const NOTIFIED_TASKS: [Task; 4] = [Task::START, Task::STOP, Task::PROMOTE, Task::DEMOTE];
 
 impl<'a> NotifyData<'a> {
-    fn with_attributes(facts: &'a Facts, words: NvTable) -> Self {
+    fn with_attributes(facts: &'a Facts, attributes: NvTable) -> Self {
         NotifyData {
             facts,
-            what: NotifyLists::default(),
-            words: OnceCell::from(words),
+            lists: NotifyLists::default(),
+            attributes: OnceCell::from(attributes),
         }
     }
 
     fn attributes(&self) -> &NvTable {
-        self.words
-            .get_or_init(|| self.what.format_attributes(self.facts))
+        self.attributes
+            .get_or_init(|| self.lists.format_attributes(self.facts))
     }
 
     /// Returns the tasks that have at least one scheduled action.
     fn scheduled_tasks(&self) -> impl Iterator<Item = Task> {
-        let with = NOTIFIED_TASKS.into_iter().zip(&self.what.tasks);
+        let with = NOTIFIED_TASKS.into_iter().zip(&self.lists.tasks);
         with.filter(|(_, entries)| !entries.is_empty())
             .map(|(task, _)| task)
     }
@@ -292,34 +294,34 @@ fn collect_notify_data<'a>(
     clone: RscIdx,
     leaves: &[RscIdx],
 ) -> NotifyData<'a> {
-    let mut what = NotifyLists {
+    let mut lists = NotifyLists {
         available: allowed.to_vec(),
         ..NotifyLists::default()
     };
     for leaf in leaves {
         let active = facts.rscs[*leaf].active.first();
         match (plan.now.rscs[*leaf].orig_role, active) {
-            (Role::Started, Some(node)) => what.active.push((*leaf, *node)),
+            (Role::Started, Some(node)) => lists.active.push((*leaf, *node)),
             (Role::Unpromoted, Some(node)) => {
-                what.unpromoted.push((*leaf, *node));
-                what.active.push((*leaf, *node));
+                lists.unpromoted.push((*leaf, *node));
+                lists.active.push((*leaf, *node));
             }
             (Role::Promoted, Some(node)) => {
-                what.promoted.push((*leaf, *node));
-                what.active.push((*leaf, *node));
+                lists.promoted.push((*leaf, *node));
+                lists.active.push((*leaf, *node));
             }
-            (Role::Stopped, _) => what.inactive.push(*leaf),
+            (Role::Stopped, _) => lists.inactive.push(*leaf),
             _ => {}
         }
         for idx in plan.of(*leaf) {
-            let it = plan.get(*idx);
-            let Some(node) = it.node else { continue };
-            let Some(at) = NOTIFIED_TASKS.iter().position(|task| *task == it.task) else {
+            let action = plan.get(*idx);
+            let Some(node) = action.node else { continue };
+            let Some(at) = NOTIFIED_TASKS.iter().position(|task| *task == action.task) else {
                 continue;
             };
-            let lost_stop = it.task == Task::STOP && plan.now.nodes[node].unclean;
-            if it.required() && (it.runnable() || lost_stop) {
-                what.tasks[at].push((*leaf, node));
+            let lost_stop = action.task == Task::STOP && plan.now.nodes[node].unclean;
+            if action.required() && (action.runnable() || lost_stop) {
+                lists.tasks[at].push((*leaf, node));
             }
         }
     }
@@ -334,12 +336,12 @@ fn collect_notify_data<'a>(
                 .and_then(|container| plan.now.current(facts, container))
                 .unwrap_or(*node)
         };
-        what.hosts = Some(facts.node_order.iter().map(host).collect());
+        lists.hosts = Some(facts.node_order.iter().map(host).collect());
     }
     NotifyData {
         facts,
-        what,
-        words: OnceCell::new(),
+        lists,
+        attributes: OnceCell::new(),
     }
 }
 
@@ -394,8 +396,8 @@ impl NotifyLists {
     }
 }
 
-fn join_names<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    let text = words.collect::<Vec<_>>().join(" ");
+fn join_names<'a>(attributes: impl Iterator<Item = &'a str>) -> String {
+    let text = attributes.collect::<Vec<_>>().join(" ");
     if text.is_empty() {
         " ".to_owned()
     } else {
@@ -408,22 +410,22 @@ fn create_notifications(
     plan: &mut Plan,
     facts: &Facts,
     rsc: RscIdx,
-    points: &NotifyPseudoActions,
-    news: &NotifyData<'_>,
+    pseudo_actions: &NotifyPseudoActions,
+    notify_data: &NotifyData<'_>,
     any: bool,
 ) {
     for at in 0..plan.of(rsc).len() {
         let idx = plan.of(rsc)[at];
-        let it = plan.get_mut(idx);
-        let told = matches!(
-            it.task,
+        let action = plan.get_mut(idx);
+        let is_notified_task = matches!(
+            action.task,
             Task::START | Task::STOP | Task::PROMOTE | Task::DEMOTE
         );
-        if told && it.required() && it.node.is_some() {
-            it.meta.overwrite(news.attributes());
+        if is_notified_task && action.required() && action.node.is_some() {
+            action.meta.overwrite(notify_data.attributes());
         }
     }
-    let task = points.task;
+    let task = pseudo_actions.task;
     if task != Task::STOP && !any {
         return;
     }
@@ -431,17 +433,26 @@ fn create_notifications(
     if matches!(task, Task::STOP | Task::DEMOTE) && orig != Role::Stopped {
         let stop = plan.newest(rsc, Task::STOP, None);
         for node in &facts.rscs[rsc].active {
-            let there = &plan.now.nodes[*node];
+            let node_state = &plan.now.nodes[*node];
             let implied = stop.is_some_and(|stop| plan.get(stop).pseudo())
-                && (there.unclean || there.remote_reset);
+                && (node_state.unclean || node_state.remote_reset);
             if implied {
                 continue;
             }
-            if let Some(pre) = points.pre {
-                create_notify_action(plan, facts, rsc, *node, NotifyPhase::Pre, task, pre, news);
+            if let Some(pre) = pseudo_actions.pre {
+                create_notify_action(
+                    plan,
+                    facts,
+                    rsc,
+                    *node,
+                    NotifyPhase::Pre,
+                    task,
+                    pre,
+                    notify_data,
+                );
             }
             if task == Task::DEMOTE || stop.is_none_or(|stop| !plan.get(stop).required()) {
-                create_post_notification(plan, facts, rsc, *node, points, news);
+                create_post_notification(plan, facts, rsc, *node, pseudo_actions, notify_data);
             }
         }
     }
@@ -461,11 +472,20 @@ fn create_notifications(
             return;
         };
         if (task == Task::PROMOTE || start.is_none_or(|start| !plan.get(start).required()))
-            && let Some(pre) = points.pre
+            && let Some(pre) = pseudo_actions.pre
         {
-            create_notify_action(plan, facts, rsc, node, NotifyPhase::Pre, task, pre, news);
+            create_notify_action(
+                plan,
+                facts,
+                rsc,
+                node,
+                NotifyPhase::Pre,
+                task,
+                pre,
+                notify_data,
+            );
         }
-        create_post_notification(plan, facts, rsc, node, points, news);
+        create_post_notification(plan, facts, rsc, node, pseudo_actions, notify_data);
     }
 }
 
@@ -474,8 +494,8 @@ fn create_post_notification(
     facts: &Facts,
     rsc: RscIdx,
     node: NodeIdx,
-    points: &NotifyPseudoActions,
-    news: &NotifyData<'_>,
+    pseudo_actions: &NotifyPseudoActions,
+    notify_data: &NotifyData<'_>,
 ) {
     create_notify_action(
         plan,
@@ -483,15 +503,15 @@ fn create_post_notification(
         rsc,
         node,
         NotifyPhase::Post,
-        points.task,
-        points.post,
-        news,
+        pseudo_actions.task,
+        pseudo_actions.post,
+        notify_data,
     );
     for at in 0..plan.of(rsc).len() {
         let idx = plan.of(rsc)[at];
-        let it = plan.get(idx);
-        if it.interval_ms() > 0 && it.task != Task::CANCEL {
-            plan.relate(points.post.1, idx, EdgeKinds::ORD);
+        let action = plan.get(idx);
+        if action.interval_ms() > 0 && action.task != Task::CANCEL {
+            plan.relate(pseudo_actions.post.1, idx, EdgeKinds::ORD);
         }
     }
 }
@@ -508,7 +528,7 @@ fn create_notify_action(
     phase: NotifyPhase,
     task: Task,
     (point, confirmed): (ActIdx, ActIdx),
-    news: &NotifyData<'_>,
+    notify_data: &NotifyData<'_>,
 ) {
     if !plan.now.nodes[node].online || !plan.get(point).runnable() {
         return;
@@ -517,14 +537,14 @@ fn create_notify_action(
     let key = ActionKey::Notify(phase, task);
     let idx = request::resource_action(plan, facts, rsc, key, Task::NOTIFY, Some(node), optional);
     let inherited = plan.get(point).meta.clone();
-    let it = plan.get_mut(idx);
-    it.meta.add_missing(&inherited);
-    let told = it.required() || it.flags.has(ActionFlags::SHOW_ALWAYS);
-    if told || news.words.get().is_some() {
-        it.meta.overwrite(news.attributes());
+    let action = plan.get_mut(idx);
+    action.meta.add_missing(&inherited);
+    let is_in_graph = action.required() || action.flags.has(ActionFlags::SHOW_ALWAYS);
+    if is_in_graph || notify_data.attributes.get().is_some() {
+        action.meta.overwrite(notify_data.attributes());
     }
     if phase == NotifyPhase::Post {
-        it.priority = 1_000_000;
+        action.priority = 1_000_000;
     }
     plan.relate(point, idx, EdgeKinds::ORD);
     plan.relate(idx, confirmed, EdgeKinds::ORD);

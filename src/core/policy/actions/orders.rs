@@ -64,9 +64,9 @@ fn add_load_orderings(plan: &mut Plan, facts: &Facts, rsc: RscIdx) {
     let stopped = |plan: &mut Plan, node| {
         let idx =
             request::named_pseudo_action(plan, &format!("load_stopped_{}", facts.nodes[node].name));
-        let it = plan.get_mut(idx);
-        it.node = Some(node);
-        it.flags.clear(ActionFlags::OPTIONAL);
+        let action = plan.get_mut(idx);
+        action.node = Some(node);
+        action.flags.clear(ActionFlags::OPTIONAL);
         idx
     };
     for node in &facts.rscs[rsc].active {
@@ -104,8 +104,8 @@ pub(super) fn add_ordering(
 ) {
     let filled = |side: OrderingSide| match side {
         OrderingSide::Action(idx) => {
-            let it = plan.get(idx);
-            (it.rsc, it.key)
+            let action = plan.get(idx);
+            (action.rsc, action.key)
         }
         OrderingSide::Of(rsc, key) => (Some(rsc), key),
     };
@@ -162,7 +162,7 @@ fn add_migration_orderings(
     } else {
         EdgeKinds::ORD
     };
-    let caught = facts.rscs[b].partial_target.is_some();
+    let partially_migrated = facts.rscs[b].partial_target.is_some();
     match (x, y) {
         (Task::START, Task::START) => {
             if a_moves {
@@ -172,14 +172,14 @@ fn add_migration_orderings(
         }
         (Task::STOP, Task::STOP) => {
             push(Task::STOP, Task::MIGRATE_TO, unmigratable);
-            if caught {
+            if partially_migrated {
                 push(Task::STOP, Task::MIGRATE_FROM, unmigratable);
             }
         }
         (Task::PROMOTE, Task::START) => push(Task::PROMOTE, Task::MIGRATE_TO, EdgeKinds::ORD),
         (Task::DEMOTE, Task::STOP) => {
             push(Task::DEMOTE, Task::MIGRATE_TO, EdgeKinds::ORD);
-            if caught {
+            if partially_migrated {
                 push(Task::DEMOTE, Task::MIGRATE_FROM, EdgeKinds::ORD);
             }
         }

@@ -152,7 +152,7 @@ pub struct ActionInput {
     pub first: ActIdx,
     /// The kinds that currently apply.
     pub kinds: EdgeKinds,
-    made: EdgeKinds,
+    original_kinds: EdgeKinds,
     /// The constraint that the relation came from.
     pub origin: OrderingOrigin,
 }
@@ -233,9 +233,9 @@ impl Action {
     /// Sets the expected non-zero exit code of the agent.
     pub fn expect(&mut self, code: ExpectedResult) {
         /// The attribute name and its values, shared because there are many probes.
-        static WORDS: LazyLock<[Str; 3]> =
+        static STRINGS: LazyLock<[Str; 3]> =
             LazyLock::new(|| ["op_target_rc", "7", "8"].map(Str::from));
-        let [name, not_running, promoted] = &*WORDS;
+        let [name, not_running, promoted] = &*STRINGS;
         let code = match code {
             ExpectedResult::NotRunning => not_running,
             ExpectedResult::Promoted => promoted,
@@ -320,7 +320,7 @@ pub struct Plan {
     /// A copy of the actions' immutable keys, stored contiguously for fast lookup.
     keys: IdxVec<ActIdx, ActionKey>,
     by_rsc: IdxVec<RscIdx, Vec<ActIdx>>,
-    loose: Vec<ActIdx>,
+    without_resource: Vec<ActIdx>,
     tasks: TaskTable,
     /// Orderings not yet expanded into relations, in creation order.
     pub orders: Vec<ActionOrdering>,
@@ -357,12 +357,12 @@ impl Plan {
     #[must_use]
     pub fn new(now: WorkingState, tasks: TaskTable) -> Plan {
         let by_rsc = IdxVec::from_fn(now.rscs.len(), |_| Vec::new());
-        let room = (ACTIONS_PER_RESOURCE + now.nodes.len().min(8)) * now.rscs.len();
+        let capacity = (ACTIONS_PER_RESOURCE + now.nodes.len().min(8)) * now.rscs.len();
         Plan {
-            actions: IdxVec::with_capacity(room),
-            keys: IdxVec::with_capacity(room),
+            actions: IdxVec::with_capacity(capacity),
+            keys: IdxVec::with_capacity(capacity),
             by_rsc,
-            loose: Vec::new(),
+            without_resource: Vec::new(),
             tasks,
             orders: Vec::new(),
             now,
@@ -437,7 +437,7 @@ impl Plan {
         self.keys.push(key);
         match rsc {
             Some(rsc) => self.by_rsc[rsc].push(idx),
-            None => self.loose.push(idx),
+            None => self.without_resource.push(idx),
         }
         idx
     }
@@ -486,7 +486,7 @@ impl Plan {
     /// Returns the actions without a resource, oldest first.
     #[must_use]
     pub fn loose(&self) -> &[ActIdx] {
-        &self.loose
+        &self.without_resource
     }
 
     /// Returns all of a resource's actions with this key, oldest first.
@@ -576,7 +576,7 @@ impl Plan {
     /// Finds an action without a resource by name.
     #[must_use]
     pub fn named(&self, name: Task) -> Option<ActIdx> {
-        self.loose
+        self.without_resource
             .iter()
             .copied()
             .find(|idx| self.keys[*idx].is(name))
@@ -603,10 +603,11 @@ impl Plan {
         }
         let (outs, ins) = (&self.get(first).outs, &self.get(then).ins);
         let known = if outs.len() <= ins.len() {
-            outs.iter().any(|(to, made)| *to == then && made.any(kinds))
+            outs.iter()
+                .any(|(to, existing)| *to == then && existing.any(kinds))
         } else {
             ins.iter()
-                .any(|input| input.first == first && input.made.any(kinds))
+                .any(|input| input.first == first && input.original_kinds.any(kinds))
         };
         if known {
             return false;
@@ -615,7 +616,7 @@ impl Plan {
         self.get_mut(then).ins.push(ActionInput {
             first,
             kinds,
-            made: kinds,
+            original_kinds: kinds,
             origin,
         });
         true

@@ -30,7 +30,7 @@ impl ActionScheduler<'_> {
         }
         let (assigned, next_role) = (now.assigned, now.next_role);
         let current = self.plan.now.current(facts, rsc);
-        self.why = Some(Cause::Interrupted);
+        self.cause = Some(Cause::Interrupted);
         for source in &facts.rscs[rsc].dangling_sources {
             let stop = self.schedule_stop_on(rsc, *source, false);
             self.plan
@@ -38,34 +38,34 @@ impl ActionScheduler<'_> {
                 .flags
                 .set(ActionFlags::MIGRATION_ABORT);
         }
-        let mut way = RequiredSteps::default();
+        let mut steps = RequiredSteps::default();
         if let (Some(from), Some(to)) = (current, assigned)
             && from != to
             && next_role >= Role::Started
         {
-            way.moving = true;
-            way.may_migrate = self.may_migrate(rsc, from, to);
-            way.need_stop = true;
-            self.why = Some(Cause::Placed {
+            steps.moving = true;
+            steps.may_migrate = self.may_migrate(rsc, from, to);
+            steps.need_stop = true;
+            self.cause = Some(Cause::Placed {
                 rsc,
                 from: current,
                 to: assigned,
             });
         }
-        self.handle_multiple_active(rsc, current, assigned, &mut way);
+        self.handle_multiple_active(rsc, current, assigned, &mut steps);
         if self.plan.now.rscs[rsc].start_pending
             && let Some(to) = assigned
         {
             let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
             self.plan.get_mut(start).flags.set(ActionFlags::SHOW_ALWAYS);
         }
-        if !way.moving {
-            self.check_restart_in_place(rsc, current, assigned, &mut way);
+        if !steps.moving {
+            self.check_restart_in_place(rsc, current, assigned, &mut steps);
         }
-        self.schedule_restart(rsc, way.need_stop, way.need_promote);
+        self.schedule_restart(rsc, steps.need_stop, steps.need_promote);
         let now = &self.plan.now.rscs[rsc];
         let (from, to) = (now.orig_role, now.next_role);
-        self.why = Some(
+        self.cause = Some(
             if assigned.is_none() || from == Role::Stopped || to == Role::Stopped {
                 Cause::Placed {
                     rsc,
@@ -77,9 +77,9 @@ impl ActionScheduler<'_> {
             },
         );
         self.schedule_role_transitions(rsc);
-        self.why = None;
+        self.cause = None;
         self.create_recurring(rsc);
-        if way.may_migrate
+        if steps.may_migrate
             && let (Some(from), Some(to)) = (current, assigned)
         {
             self.create_migration(rsc, from, to);
@@ -92,7 +92,7 @@ impl ActionScheduler<'_> {
         rsc: RscIdx,
         current: Option<NodeIdx>,
         assigned: Option<NodeIdx>,
-        way: &mut RequiredSteps,
+        steps: &mut RequiredSteps,
     ) {
         let facts = self.facts;
         let (all, clean) = self.plan.now.active_counts(facts, rsc);
@@ -101,17 +101,17 @@ impl ActionScheduler<'_> {
         let mut multiply = false;
         let continues = source.is_some()
             && target.is_some()
-            && way.may_migrate
+            && steps.may_migrate
             && all == 2
             && source == current
             && target == assigned;
         if continues {
         } else if source.is_some() || target.is_some() {
-            way.need_stop = true;
-            self.why = Some(Cause::Interrupted);
+            steps.need_stop = true;
+            self.cause = Some(Cause::Interrupted);
             now.migration_source = None;
             now.migration_target = None;
-            way.may_migrate = false;
+            steps.may_migrate = false;
         } else {
             multiply = if facts.rscs[rsc].needs_fencing() {
                 all
@@ -120,11 +120,11 @@ impl ActionScheduler<'_> {
             } > 1;
         }
         if multiply {
-            self.why = Some(Cause::MultiplyActive { rsc });
+            self.cause = Some(Cause::MultiplyActive { rsc });
             match facts.rscs[rsc].multiple_active {
-                MultipleActive::StopStart => way.need_stop = true,
+                MultipleActive::StopStart => steps.need_stop = true,
                 MultipleActive::StopUnexpected => {
-                    way.need_stop = true;
+                    steps.need_stop = true;
                     now.stop_unexpected = true;
                 }
                 MultipleActive::StopOnly | MultipleActive::Block => {}
@@ -140,27 +140,27 @@ impl ActionScheduler<'_> {
         rsc: RscIdx,
         current: Option<NodeIdx>,
         assigned: Option<NodeIdx>,
-        way: &mut RequiredSteps,
+        steps: &mut RequiredSteps,
     ) {
         let now = &self.plan.now.rscs[rsc];
         if now.failed {
-            self.why = Some(Cause::Recovery { rsc });
+            self.cause = Some(Cause::Recovery { rsc });
             if now.stop_if_failed {
-                way.need_stop = true;
+                steps.need_stop = true;
             } else if now.next_role == Role::Promoted {
-                way.need_promote = true;
+                steps.need_promote = true;
             }
         } else if now.blocked {
-            self.why = Some(Cause::Recovery { rsc });
-            way.need_stop = true;
+            self.cause = Some(Cause::Recovery { rsc });
+            steps.need_stop = true;
         } else if now.orig_role > Role::Started
             && current.is_some()
             && let Some(to) = assigned
         {
             let start = self.find_or_create_action(rsc, Task::START, Some(to), true);
             if self.plan.get(start).required() {
-                self.why = Some(Cause::Restart { rsc });
-                way.need_stop = true;
+                self.cause = Some(Cause::Restart { rsc });
+                steps.need_stop = true;
             }
         }
     }

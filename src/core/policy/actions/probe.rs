@@ -39,7 +39,7 @@ impl ActionScheduler<'_> {
         if !all && !facts.nodes.iter().any(|node| node.probe_all) {
             return;
         }
-        let order = self.place.order.iter();
+        let order = self.placement.order.iter();
         let probed: Vec<(RscIdx, NodeSet)> = order
             .map(|rsc| (*rsc, nodes_with_known_state(facts, *rsc)))
             .collect();
@@ -104,7 +104,7 @@ impl ActionScheduler<'_> {
     fn probe_clone(&mut self, clone: RscIdx, node: NodeIdx) -> bool {
         let facts = self.facts;
         if self.plan.now.rscs[clone].exclusive_discovery {
-            let listed = self.place.allowed[clone].get(node);
+            let listed = self.placement.allowed[clone].get(node);
             if listed.is_none_or(|entry| entry.discovery != Discovery::Exclusive) {
                 self.plan.unlisted.push((clone, node));
                 return false;
@@ -189,7 +189,7 @@ impl ActionScheduler<'_> {
             return None;
         }
         let top = facts.top_of(rsc);
-        let entry = self.place.allowed[rsc].get(node);
+        let entry = self.placement.allowed[rsc].get(node);
         let exclusive = self.plan.now.rscs[rsc].exclusive_discovery
             || self.plan.now.rscs[top].exclusive_discovery;
         if exclusive && entry.is_none_or(|entry| entry.discovery != Discovery::Exclusive) {
@@ -217,23 +217,23 @@ impl ActionScheduler<'_> {
         if let Some(expected) = expected {
             self.plan.get_mut(probe).expect(expected);
         }
-        let whole = if matches!(facts.rscs[top].kind, ResourceKind::Clone(_)) {
+        let start_target = if matches!(facts.rscs[top].kind, ResourceKind::Clone(_)) {
             top
         } else {
             rsc
         };
         let mut kinds = EdgeKinds::ORD;
-        if !self.plan.get(probe).runnable() && facts.rscs[whole].active.is_empty() {
+        if !self.plan.get(probe).runnable() && facts.rscs[start_target].active.is_empty() {
             kinds |= EdgeKinds::FIRST_GATES;
         }
         self.order(
             OrderingSide::action(probe),
-            OrderingSide::task(whole, Task::START),
+            OrderingSide::task(start_target, Task::START),
             kinds,
         );
         self.order(
             OrderingSide::action(probe),
-            OrderingSide::task(whole, Task::RELOAD),
+            OrderingSide::task(start_target, Task::RELOAD),
             EdgeKinds::ORD,
         );
         Some(probe)

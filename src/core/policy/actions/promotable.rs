@@ -14,9 +14,9 @@ impl ActionScheduler<'_> {
             self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {
-                    let it = self.plan.get(*idx);
-                    promotes |= it.required() && it.task == Task::PROMOTE;
-                    demotes |= it.required() && it.task == Task::DEMOTE;
+                    let action = self.plan.get(*idx);
+                    promotes |= action.required() && action.task == Task::PROMOTE;
+                    demotes |= action.required() && action.task == Task::DEMOTE;
                 }
             }
         }

@@ -220,8 +220,8 @@ impl ActionScheduler<'_> {
             ));
             return false;
         }
-        let mut unfence = |why: &str| {
-            fencing::require_unfencing(&mut self.plan, facts, Some(rsc), Some(node), why);
+        let mut unfence = |cause: &str| {
+            fencing::require_unfencing(&mut self.plan, facts, Some(rsc), Some(node), cause);
         };
         if verdict != DigestComparison::Restart && recurring {
             unfence("Device parameters changed (reschedule)");

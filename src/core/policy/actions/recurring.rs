@@ -17,9 +17,9 @@ impl ActionScheduler<'_> {
         if now.blocked || fact.flags.maintenance {
             return;
         }
-        let home = now.assigned.filter(|node| !facts.nodes[*node].maintenance);
+        let assigned_node = now.assigned.filter(|node| !facts.nodes[*node].maintenance);
         let runs = now.next_role != Role::Stopped || !now.managed;
-        let start = home.filter(|_| runs).map(|node| {
+        let start = assigned_node.filter(|_| runs).map(|node| {
             (
                 self.find_or_create_action(rsc, Task::START, Some(node), true),
                 node,
@@ -68,7 +68,7 @@ impl ActionScheduler<'_> {
         let task = self.plan.task(op.name.as_str());
         let key = ActionKey::Op(task, op.interval_ms);
         let existing = self.plan.with_key_on(rsc, key, node);
-        let already = !self.plan.get(start).required()
+        let already_active = !self.plan.get(start).required()
             && !existing.is_empty()
             && existing
                 .iter()
@@ -80,9 +80,9 @@ impl ActionScheduler<'_> {
             Some(role) => role == next,
         };
         if !matches {
-            if already {
-                let why = "it is configured for another role";
-                let cancel = self.cancel(rsc, node, task, op.interval_ms, None, why);
+            if already_active {
+                let cause = "it is configured for another role";
+                let cancel = self.cancel(rsc, node, task, op.interval_ms, None, cause);
                 let before = match (orig, next) {
                     (Role::Started | Role::Unpromoted, Role::Promoted) => Some(Task::PROMOTE),
                     (Role::Started | Role::Unpromoted, Role::Stopped) => Some(Task::STOP),
@@ -106,14 +106,14 @@ impl ActionScheduler<'_> {
             key,
             task,
             Some(node),
-            already,
+            already_active,
         );
-        if !already {
+        if !already_active {
             self.plan
                 .record_required(idx, || Cause::Operation { id: op.id.clone() });
         }
-        let there = &self.plan.now.nodes[node];
-        if !self.plan.get(start).runnable() || !there.online || there.unclean {
+        let node_state = &self.plan.now.nodes[node];
+        if !self.plan.get(start).runnable() || !node_state.online || node_state.unclean {
             self.plan.get_mut(idx).flags.clear(ActionFlags::RUNNABLE);
             self.plan.record_consequence(
                 idx,
@@ -165,8 +165,8 @@ impl ActionScheduler<'_> {
             let (assigned, next, managed) = (now.assigned, now.next_role, now.managed);
             if assigned == Some(node) {
                 if exists {
-                    let why = "it applies only to nodes where the resource is stopped";
-                    let cancel = self.cancel(rsc, node, task, op.interval_ms, None, why);
+                    let cause = "it applies only to nodes where the resource is stopped";
+                    let cancel = self.cancel(rsc, node, task, op.interval_ms, None, cause);
                     if matches!(next, Role::Started | Role::Unpromoted) {
                         self.order(
                             OrderingSide::action(cancel),
@@ -197,12 +197,12 @@ impl ActionScheduler<'_> {
                     self.plan.get(stop).required(),
                     self.plan.get(stop).runnable(),
                 );
-                let it = self.plan.get_mut(idx);
-                if required && it.required() && !managed {
-                    it.flags.set(ActionFlags::OPTIONAL);
+                let action = self.plan.get_mut(idx);
+                if required && action.required() && !managed {
+                    action.flags.set(ActionFlags::OPTIONAL);
                 }
                 if !runnable {
-                    it.flags.clear(ActionFlags::RUNNABLE);
+                    action.flags.clear(ActionFlags::RUNNABLE);
                 }
                 if managed {
                     self.plan

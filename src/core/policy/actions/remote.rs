@@ -68,9 +68,9 @@ impl ActionScheduler<'_> {
             return;
         }
         for idx in self.plan.newest_first() {
-            let it = self.plan.get(idx);
-            let Some(rsc) = it.rsc else { continue };
-            if facts.rscs[rsc].flags.connection && it.task == Task::CLEAR {
+            let action = self.plan.get(idx);
+            let Some(rsc) = action.rsc else { continue };
+            if facts.rscs[rsc].flags.connection && action.task == Task::CLEAR {
                 self.order(
                     OrderingSide::action(idx),
                     OrderingSide::task(rsc, Task::START),
@@ -78,17 +78,17 @@ impl ActionScheduler<'_> {
                 );
                 continue;
             }
-            let Some(node) = it.node else { continue };
+            let Some(node) = action.node else { continue };
             let Some(connection) = facts.nodes[node]
                 .connection
                 .filter(|_| facts.nodes[node].pacemaker_remote)
             else {
                 continue;
             };
-            if it.pseudo() {
+            if action.pseudo() {
                 continue;
             }
-            if it.task == Task::START {
+            if action.task == Task::START {
                 for stop in self.plan.with_key(rsc, ActionKey::of(Task::STOP)) {
                     if self.plan.get(stop).node.is_some_and(|from| from != node) {
                         self.order(
@@ -126,12 +126,12 @@ impl ActionScheduler<'_> {
     /// Returns the task to use for ordering (a migration is treated as a stop) and whether the
     /// action recurs.
     fn ordering_task(&self, idx: ActIdx) -> (Task, bool) {
-        let it = self.plan.get(idx);
-        let task = match it.task {
+        let action = self.plan.get(idx);
+        let task = match action.task {
             Task::MIGRATE_TO | Task::MIGRATE_FROM => Task::STOP,
             other => other,
         };
-        let recurring = it.meta.get("interval").is_some_and(|text| text != "0");
+        let recurring = action.meta.get("interval").is_some_and(|text| text != "0");
         (task, recurring)
     }
 

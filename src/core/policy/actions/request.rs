@@ -24,18 +24,18 @@ pub(in super::super) fn resource_action(
         .oldest(rsc, key, node)
         .unwrap_or_else(|| create_action(plan, facts, rsc, key, task, node, optional));
     let managed = plan.now.rscs[rsc].managed;
-    let it = plan.get_mut(idx);
-    let placed = it.node.is_some() && !it.pseudo();
-    if placed && !managed && !it.meta.contains("interval") {
-        it.flags.set(ActionFlags::OPTIONAL);
+    let action = plan.get_mut(idx);
+    let placed = action.node.is_some() && !action.pseudo();
+    if placed && !managed && !action.meta.contains("interval") {
+        action.flags.set(ActionFlags::OPTIONAL);
     } else if !optional {
-        it.flags.clear(ActionFlags::OPTIONAL);
+        action.flags.clear(ActionFlags::OPTIONAL);
     }
-    if !it.extra_read
-        && let (Some(node), Some(op)) = (it.node, it.op)
+    if !action.extra_read
+        && let (Some(node), Some(op)) = (action.node, action.op)
     {
-        it.extra_read = true;
-        it.extra = facts.op_params(rsc, op, Some(node));
+        action.extra_read = true;
+        action.extra = facts.op_params(rsc, op, Some(node));
     }
     if !plan.get(idx).pseudo() {
         decide_runnable(plan, facts, idx, rsc);
@@ -66,10 +66,10 @@ pub(in super::super) fn pseudo_action(
     runnable: bool,
 ) -> ActIdx {
     let idx = resource_action(plan, facts, rsc, key, task, None, optional);
-    let it = plan.get_mut(idx);
-    it.flags.set(ActionFlags::PSEUDO);
+    let action = plan.get_mut(idx);
+    action.flags.set(ActionFlags::PSEUDO);
     if runnable {
-        it.flags.set(ActionFlags::RUNNABLE);
+        action.flags.set(ActionFlags::RUNNABLE);
     }
     idx
 }
@@ -109,17 +109,17 @@ fn create_action(
     let named = plan.graph_task(task);
     let (op, meta) = facts.op_for_action(rsc, node, named, interval);
     let needs = facts.op_requirement(rsc, named);
-    let it = plan.get_mut(idx);
-    it.op = op;
-    it.meta = meta;
-    it.needs = needs;
+    let action = plan.get_mut(idx);
+    action.op = op;
+    action.meta = meta;
+    action.needs = needs;
     idx
 }
 
 /// Decides whether an action is runnable. rules/actions §3.4
 fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
-    let it = plan.get(idx);
-    let Some(node) = it.node else {
+    let action = plan.get(idx);
+    let Some(node) = action.node else {
         plan.get_mut(idx).flags.clear(ActionFlags::RUNNABLE);
         plan.record_blocked(idx, || Cause::Placed {
             rsc,
@@ -128,16 +128,16 @@ fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
         });
         return;
     };
-    let dc_side = it.flags.has(ActionFlags::DC_SIDE);
-    let (task, needs) = (it.task, it.needs);
-    let there = &plan.now.nodes[node];
-    if !dc_side && !there.online && (!facts.is_guest(node) || there.remote_reset) {
-        let fence = task == Task::STOP && plan.now.rscs[rsc].managed && !there.unclean;
+    let dc_side = action.flags.has(ActionFlags::DC_SIDE);
+    let (task, needs) = (action.task, action.needs);
+    let node_state = &plan.now.nodes[node];
+    if !dc_side && !node_state.online && (!facts.is_guest(node) || node_state.remote_reset) {
+        let fence = task == Task::STOP && plan.now.rscs[rsc].managed && !node_state.unclean;
         plan.get_mut(idx).flags.clear(ActionFlags::RUNNABLE);
         plan.record_blocked(idx, || Cause::NodeState("it is offline"));
         if fence {
-            let why = || Cause::Unreachable { rsc };
-            fencing::request_fencing(plan, facts, node, "stop is unrunnable", false, why);
+            let cause = || Cause::Unreachable { rsc };
+            fencing::request_fencing(plan, facts, node, "stop is unrunnable", false, cause);
         }
         return;
     }
@@ -148,9 +148,9 @@ fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
     }
     if needs == OpRequirement::Nothing {
         let runnable = !facts.is_guest(node) || fencing::can_fence(plan, facts, node);
-        let it = plan.get_mut(idx);
-        it.reason = None;
-        it.flags.put(ActionFlags::RUNNABLE, runnable);
+        let action = plan.get_mut(idx);
+        action.reason = None;
+        action.flags.put(ActionFlags::RUNNABLE, runnable);
         if !runnable {
             plan.record_blocked(idx, || Cause::NodeState("it can't be fenced"));
         }
@@ -170,9 +170,9 @@ fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
 }
 
 fn block_without_quorum(plan: &mut Plan, idx: ActIdx, reason: &str) {
-    let it = plan.get_mut(idx);
-    it.flags.clear(ActionFlags::RUNNABLE);
-    it.reason = Some(Arc::from(reason));
+    let action = plan.get_mut(idx);
+    action.flags.clear(ActionFlags::RUNNABLE);
+    action.reason = Some(Arc::from(reason));
     plan.record_blocked(idx, || Cause::Option("no-quorum-policy"));
 }
 

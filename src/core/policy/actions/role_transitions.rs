@@ -75,12 +75,12 @@ impl ActionScheduler<'_> {
             None
         };
         let managed = now.managed;
-        let it = self.plan.get_mut(stop);
+        let action = self.plan.get_mut(stop);
         if let Some(reason) = reason {
-            it.reason = Some(Arc::from(reason));
+            action.reason = Some(Arc::from(reason));
         }
         if !managed {
-            it.flags.clear(ActionFlags::RUNNABLE);
+            action.flags.clear(ActionFlags::RUNNABLE);
             self.plan.record_blocked(stop, || Cause::Unmanaged);
         }
         if self.facts.rscs[rsc].requires == Requires::Unfencing {
@@ -123,9 +123,9 @@ impl ActionScheduler<'_> {
     }
 
     fn schedule_promote(&mut self, rsc: RscIdx, node: Option<NodeIdx>, optional: bool) {
-        let on = |make: &mut Self, task: Task| match node {
-            Some(node) => make.plan.with_key_on(rsc, ActionKey::of(task), node),
-            None => make.plan.with_key(rsc, ActionKey::of(task)),
+        let on = |scheduler: &mut Self, task: Task| match node {
+            Some(node) => scheduler.plan.with_key_on(rsc, ActionKey::of(task), node),
+            None => scheduler.plan.with_key(rsc, ActionKey::of(task)),
         };
         let starts = on(self, Task::START);
         let blocked = starts

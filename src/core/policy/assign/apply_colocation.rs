@@ -26,12 +26,12 @@ impl Assigner<'_> {
         if let ResourceKind::Group(group) = &self.facts.rscs[dependent].kind {
             return self.apply_to_group(dependent, group.colocated, primary, col);
         }
-        let score = self.place.colocations[col].score;
+        let score = self.placement.colocations[col].score;
         match &self.facts.rscs[primary].kind {
             ResourceKind::Primitive => {
                 match colocation::colocation_effect(
                     self.facts,
-                    &self.place,
+                    &self.placement,
                     dependent,
                     primary,
                     col,
@@ -48,7 +48,7 @@ impl Assigner<'_> {
                 }
             }
             ResourceKind::Group(group) => {
-                if self.place.now.rscs[primary].unassigned {
+                if self.placement.now.rscs[primary].unassigned {
                     return 0;
                 }
                 let members = &self.facts.rscs[primary].children;
@@ -85,7 +85,7 @@ impl Assigner<'_> {
             members
                 .first()
                 .map_or(0, |member| self.apply_colocation(*member, primary, col))
-        } else if self.place.colocations[col].score >= Score::INFINITY {
+        } else if self.placement.colocations[col].score >= Score::INFINITY {
             0
         } else {
             members
@@ -93,36 +93,36 @@ impl Assigner<'_> {
                 .map(|member| self.apply_colocation(*member, primary, col))
                 .sum()
         };
-        let now = &mut self.place.now.rscs[group];
+        let now = &mut self.placement.now.rscs[group];
         now.priority += Score::new(added);
         added
     }
 
     /// Applies a colocation to the dependent's node scores. rules/placement §10.4
     fn apply_to_node_scores(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) {
-        let colocation = self.place.colocations[col].clone();
+        let colocation = self.placement.colocations[col].clone();
         let score = colocation.score;
-        let home = self.place.now.rscs[primary].assigned;
-        if home.is_none() && score < Score::ZERO {
+        let primary_node = self.placement.now.rscs[primary].assigned;
+        if primary_node.is_none() && score < Score::ZERO {
             return;
         }
-        let now = &self.place.now;
-        let wanted = home.map(|node| {
+        let now = &self.placement.now;
+        let wanted = primary_node.map(|node| {
             colocation_value(self.facts, now, &colocation.node_attribute, node, primary)
         });
-        let mut table = self.place.allowed[dependent].clone();
+        let mut table = self.placement.allowed[dependent].clone();
         for (node, entry) in table.iter_mut() {
             match wanted {
                 None => entry.score = -score + entry.score,
                 Some(wanted) => {
-                    let here = colocation_value(
+                    let dependent_value = colocation_value(
                         self.facts,
                         now,
                         &colocation.node_attribute,
                         node,
                         dependent,
                     );
-                    if here.matches(wanted) {
+                    if dependent_value.matches(wanted) {
                         if score < Score::INFINITY {
                             entry.score = score + entry.score;
                         }
@@ -144,7 +144,7 @@ impl Assigner<'_> {
                     },
                 );
             }
-            self.place.allowed[dependent] = table;
+            self.placement.allowed[dependent] = table;
         }
     }
 
@@ -157,7 +157,9 @@ impl Assigner<'_> {
     ) {
         let mut changes = Vec::new();
         for (node, entry) in table.iter() {
-            let was = self.place.allowed[rsc].score(node).unwrap_or(Score::ZERO);
+            let was = self.placement.allowed[rsc]
+                .score(node)
+                .unwrap_or(Score::ZERO);
             if entry.score != was {
                 let added = if entry.score.is_infinite() || entry.score.is_minus_infinite() {
                     entry.score
@@ -180,7 +182,7 @@ impl Assigner<'_> {
         merge: bool,
         col: ColIdx,
     ) {
-        let mut table = self.place.allowed[dependent].clone();
+        let mut table = self.placement.allowed[dependent].clone();
         for (node, entry) in table.iter_mut() {
             match nodes.iter().rev().find(|(at, _)| *at == node) {
                 None => entry.score = Score::MINUS_INFINITY,
@@ -189,7 +191,7 @@ impl Assigner<'_> {
             }
         }
         if self.record {
-            let colocation = &self.place.colocations[col];
+            let colocation = &self.placement.colocations[col];
             let cause = Cause::Colocation {
                 constraint: colocation.id.clone(),
                 with: colocation.primary,
@@ -197,17 +199,17 @@ impl Assigner<'_> {
             };
             self.record_score_changes(dependent, &table, &cause);
         }
-        self.place.allowed[dependent] = table;
+        self.placement.allowed[dependent] = table;
     }
 
     /// Applies a colocation whose primary is a clone. rules/placement §13.6
     fn colocate_with_clone(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) -> i64 {
-        if self.place.now.rscs[clone].unassigned {
+        if self.placement.now.rscs[clone].unassigned {
             return 0;
         }
-        let colocation = self.place.colocations[col].clone();
+        let colocation = self.placement.colocations[col].clone();
         if self.facts.rscs[clone].flags.promotable && colocation.primary_role != Role::Unknown {
-            if self.place.now.rscs[dependent].unassigned {
+            if self.placement.now.rscs[dependent].unassigned {
                 self.colocate_with_role(dependent, clone, col);
                 return 0;
             }
@@ -226,8 +228,8 @@ impl Assigner<'_> {
         {
             match instance::find_compatible_instance(
                 self.facts,
-                &self.place,
-                &self.place.now,
+                &self.placement,
+                &self.placement.now,
                 dependent,
                 clone,
                 None,
@@ -241,12 +243,12 @@ impl Assigner<'_> {
             }
             return 0;
         }
-        let instances = self.place.now.rscs[clone].children.clone();
+        let instances = self.placement.now.rscs[clone].children.clone();
         if colocation.score >= Score::INFINITY {
             let mut nodes = PrimaryNodeScores::new();
             for instance in instances {
-                if let Some(node) = self.place.now.single_assigned(instance)
-                    && !self.place.now.any_blocked(instance)
+                if let Some(node) = self.placement.now.single_assigned(instance)
+                    && !self.placement.now.any_blocked(instance)
                 {
                     nodes.push((node, self.assigned_score(instance)));
                 }
@@ -263,24 +265,24 @@ impl Assigner<'_> {
     /// Returns the score of an instance's node at assignment time. For a group, uses the first
     /// assigned member.
     fn assigned_score(&self, rsc: RscIdx) -> Score {
-        let leaves = self.place.now.leaves(rsc);
+        let leaves = self.placement.now.leaves(rsc);
         let with = leaves
             .iter()
-            .find(|leaf| self.place.now.rscs[**leaf].assigned.is_some());
+            .find(|leaf| self.placement.now.rscs[**leaf].assigned.is_some());
         with.map_or(Score::ZERO, |leaf| {
-            self.place.now.rscs[*leaf].assigned_score
+            self.placement.now.rscs[*leaf].assigned_score
         })
     }
 
     /// Applies a colocation whose primary is a bundle. rules/placement §15.6
     fn colocate_with_bundle(&mut self, dependent: RscIdx, primary: RscIdx, col: ColIdx) -> i64 {
-        if self.place.now.rscs[primary].unassigned {
+        if self.placement.now.rscs[primary].unassigned {
             return 0;
         }
         let Some(bundle) = self.facts.rscs[primary].bundle() else {
             return 0;
         };
-        let colocation = self.place.colocations[col].clone();
+        let colocation = self.placement.colocations[col].clone();
         if matches!(
             self.facts.rscs[colocation.dependent].kind,
             ResourceKind::Clone(_) | ResourceKind::Bundle(_)
@@ -301,20 +303,23 @@ impl Assigner<'_> {
                 added += self.apply_colocation(dependent, replica.container, col);
                 continue;
             }
-            let Some(node) = self.place.now.single_assigned(replica.container) else {
+            let Some(node) = self.placement.now.single_assigned(replica.container) else {
                 continue;
             };
-            if self.place.now.any_blocked(replica.container) {
+            if self.placement.now.any_blocked(replica.container) {
                 continue;
             }
             if colocation.primary_role == Role::Promoted
                 && replica
                     .child
-                    .is_none_or(|child| self.place.now.rscs[child].next_role < Role::Promoted)
+                    .is_none_or(|child| self.placement.now.rscs[child].next_role < Role::Promoted)
             {
                 continue;
             }
-            nodes.push((node, self.place.now.rscs[replica.container].assigned_score));
+            nodes.push((
+                node,
+                self.placement.now.rscs[replica.container].assigned_score,
+            ));
         }
         if colocation.score >= Score::INFINITY {
             self.intersect(dependent, &nodes, false, col);
@@ -325,14 +330,14 @@ impl Assigner<'_> {
     /// Returns the bundle's container on the dependent's assigned node or, if it is unassigned, its
     /// best node.
     fn compatible_container(&self, dependent: RscIdx, bundle: RscIdx) -> Option<RscIdx> {
-        let now = &self.place.now;
+        let now = &self.placement.now;
         let nodes = match now.rscs[dependent].assigned {
             Some(node) => vec![node],
             None => instance::nodes_by_score(
                 self.facts,
                 now,
-                &self.place.allowed[dependent],
-                &self.place.capacity,
+                &self.placement.allowed[dependent],
+                &self.placement.capacity,
                 None,
             ),
         };
@@ -364,25 +369,32 @@ impl Assigner<'_> {
         primary: RscIdx,
         col: ColIdx,
     ) -> i64 {
-        let colocation = self.place.colocations[col].clone();
-        let now = &self.place.now;
+        let colocation = self.placement.colocations[col].clone();
+        let now = &self.placement.now;
         let Some(node) = now.rscs[dependent].assigned else {
             return 0;
         };
-        let home = now.rscs[primary].assigned;
-        if home.is_some()
+        let primary_node = now.rscs[primary].assigned;
+        if primary_node.is_some()
             && colocation.primary_role != Role::Unknown
             && colocation.primary_role
                 != now.rscs[colocation::resource_for_role(self.facts, primary)].next_role
         {
             return 0;
         }
-        let here = colocation_value(self.facts, now, &colocation.node_attribute, node, dependent);
-        let there = home.map_or(ColocationValue::Unset, |home| {
-            colocation_value(self.facts, now, &colocation.node_attribute, home, primary)
+        let dependent_value =
+            colocation_value(self.facts, now, &colocation.node_attribute, node, dependent);
+        let primary_value = primary_node.map_or(ColocationValue::Unset, |primary_node| {
+            colocation_value(
+                self.facts,
+                now,
+                &colocation.node_attribute,
+                primary_node,
+                primary,
+            )
         });
         let score = i64::from(colocation.score.value());
-        let added = if here.matches(there) {
+        let added = if dependent_value.matches(primary_value) {
             if colocation.dependent_role == Role::Unpromoted {
                 -score
             } else {
@@ -395,7 +407,7 @@ impl Assigner<'_> {
             return 0;
         };
         let inner = colocation::resource_for_role(self.facts, dependent);
-        let now = &mut self.place.now.rscs[inner];
+        let now = &mut self.placement.now.rscs[inner];
         now.priority += Score::new(added);
         self.record_promotion_effect(inner, Score::new(added), &colocation.id, primary);
         added
@@ -409,7 +421,7 @@ impl Assigner<'_> {
         constraint: &Str,
         with: RscIdx,
     ) {
-        if let Some(node) = self.place.now.single_assigned(rsc) {
+        if let Some(node) = self.placement.now.single_assigned(rsc) {
             let cause = Cause::PromotedWith {
                 constraint: constraint.clone(),
                 with,
@@ -426,17 +438,17 @@ impl Assigner<'_> {
         clone: RscIdx,
         col: ColIdx,
     ) -> i64 {
-        let colocation = self.place.colocations[col].clone();
+        let colocation = self.placement.colocations[col].clone();
         let partner = instance::find_compatible_instance(
             self.facts,
-            &self.place,
-            &self.place.now,
+            &self.placement,
+            &self.placement.now,
             dependent,
             clone,
             Some(colocation.primary_role),
             Some(&colocation.node_attribute),
         );
-        let now = &mut self.place.now.rscs[dependent];
+        let now = &mut self.placement.now.rscs[dependent];
         let was = now.priority;
         match partner {
             Some(_) => now.priority += colocation.score,
@@ -453,23 +465,23 @@ impl Assigner<'_> {
     /// Colocates the dependent with the instances of a promotable clone that have (or will have)
     /// the given role. rules/placement §14.8
     fn colocate_with_role(&mut self, dependent: RscIdx, clone: RscIdx, col: ColIdx) {
-        let colocation = self.place.colocations[col].clone();
+        let colocation = self.placement.colocations[col].clone();
         let mut nodes = PrimaryNodeScores::new();
-        for instance in self.place.now.rscs[clone].children.clone() {
-            let Some(node) = self.place.now.single_assigned(instance) else {
+        for instance in self.placement.now.rscs[clone].children.clone() {
+            let Some(node) = self.placement.now.single_assigned(instance) else {
                 continue;
             };
-            if self.place.now.state(self.facts, instance, true) != colocation.primary_role {
+            if self.placement.now.state(self.facts, instance, true) != colocation.primary_role {
                 continue;
             }
             if colocation.score < Score::INFINITY {
-                let now = &self.place.now;
-                let there =
+                let now = &self.placement.now;
+                let primary_value =
                     colocation_value(self.facts, now, &colocation.node_attribute, node, clone);
-                let mut table = self.place.allowed[dependent].clone();
+                let mut table = self.placement.allowed[dependent].clone();
                 for (at, entry) in table.iter_mut() {
                     if colocation_value(self.facts, now, &colocation.node_attribute, at, dependent)
-                        .matches(there)
+                        .matches(primary_value)
                     {
                         entry.score += colocation.score;
                     }
@@ -485,7 +497,7 @@ impl Assigner<'_> {
                         },
                     );
                 }
-                self.place.allowed[dependent] = table;
+                self.placement.allowed[dependent] = table;
             }
             nodes.push((node, self.assigned_score(instance)));
         }

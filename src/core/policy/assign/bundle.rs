@@ -10,11 +10,11 @@ use crate::terms::{Role, Score};
 impl Assigner<'_> {
     /// Assigns a bundle. Deliberately not guarded against running twice: the recorded results
     /// repeat its score lines in that case. rules/placement §15.5
-    pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, last: bool) {
+    pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;
         };
-        self.place.now.rscs[rsc].assigning = true;
+        self.placement.now.rscs[rsc].assigning = true;
         self.print_scores("pcmk__bundle_assign", rsc);
         let mut containers: Vec<RscIdx> = bundle
             .replicas
@@ -26,24 +26,24 @@ impl Assigner<'_> {
         self.assign_instances(rsc, &containers, max, bundle.per_host);
         for replica in &bundle.replicas {
             if let Some(ip) = replica.ip {
-                self.assign(ip, prefer, last);
+                self.assign(ip, prefer, is_final);
             }
             if let Some(connection) = replica.connection {
                 self.colocate_with_host_connection(connection, replica.container);
-                self.assign(connection, prefer, last);
+                self.assign(connection, prefer, is_final);
             }
             if let (Some(child), Some(node), Some(clone)) =
                 (replica.child, replica.node, bundle.clone)
             {
                 self.restrict_to_replica_node(child, node);
-                let was = std::mem::replace(&mut self.place.now.rscs[clone].assigning, true);
-                self.assign(child, Some(node), last);
-                self.place.now.rscs[clone].assigning = was;
+                let was = std::mem::replace(&mut self.placement.now.rscs[clone].assigning, true);
+                self.assign(child, Some(node), is_final);
+                self.placement.now.rscs[clone].assigning = was;
             }
         }
         if let Some(clone) = bundle.clone {
             let mut banned = Vec::new();
-            for (node, entry) in self.place.allowed[clone].iter_mut() {
+            for (node, entry) in self.placement.allowed[clone].iter_mut() {
                 let own = bundle
                     .replicas
                     .iter()
@@ -59,22 +59,22 @@ impl Assigner<'_> {
                 let cause = Cause::Implied("it runs in the bundle's containers only");
                 self.record_contribution(clone, Some(node), Score::MINUS_INFINITY, &cause);
             }
-            self.assign(clone, prefer, last);
+            self.assign(clone, prefer, is_final);
         }
-        self.place.now.rscs[rsc].assigning = false;
-        self.place.now.rscs[rsc].unassigned = false;
+        self.placement.now.rscs[rsc].assigning = false;
+        self.placement.now.rscs[rsc].unassigned = false;
     }
 
     /// Colocates the connection to a container on a remote node with that node's own connection.
     /// rules/placement §15.2 step 3b
     fn colocate_with_host_connection(&mut self, connection: RscIdx, container: RscIdx) {
-        let Some(host) = self.place.now.rscs[container].assigned else {
+        let Some(host) = self.placement.now.rscs[container].assigned else {
             return;
         };
         let Some(primary) = self.facts.nodes[host].connection else {
             return;
         };
-        let col = self.place.colocations.push(Colocation {
+        let col = self.placement.colocations.push(Colocation {
             id: "#replica-remote-with-host-remote".into(),
             dependent: connection,
             primary,
@@ -85,18 +85,18 @@ impl Assigner<'_> {
             influence: true,
             explicit: false,
         });
-        self.place.this_with[connection].insert(0, col);
-        self.place.with_this[primary].insert(0, col);
+        self.placement.this_with[connection].insert(0, col);
+        self.placement.with_this[primary].insert(0, col);
     }
 
     fn restrict_to_replica_node(&mut self, child: RscIdx, own: NodeIdx) {
-        let too_often = self.threshold_reached(child, own);
+        let threshold_reached = self.threshold_reached(child, own);
         let mut banned = Vec::new();
-        for (node, entry) in self.place.allowed[child].iter_mut() {
+        for (node, entry) in self.placement.allowed[child].iter_mut() {
             if node != own {
                 entry.score = Score::MINUS_INFINITY;
                 banned.push(node);
-            } else if !too_often {
+            } else if !threshold_reached {
                 entry.score = Score::INFINITY;
             }
         }

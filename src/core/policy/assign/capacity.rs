@@ -112,7 +112,7 @@ impl Assigner<'_> {
     /// with the most free capacity. rules/placement §16.4
     pub(super) fn ban_insufficient_capacity(&mut self, rsc: RscIdx) -> Option<NodeIdx> {
         let mut set = Vec::new();
-        collect_colocated(self.facts, &self.place, rsc, rsc, &mut set);
+        collect_colocated(self.facts, &self.placement, rsc, rsc, &mut set);
         if !set.contains(&rsc) {
             set.push(rsc);
         }
@@ -120,7 +120,7 @@ impl Assigner<'_> {
         for member in &set {
             self.add_required_capacity(*member, &set, &mut need);
         }
-        let table = &self.place.allowed[rsc];
+        let table = &self.placement.allowed[rsc];
         let in_order = self.facts.node_order.iter().copied();
         let usable: Vec<NodeIdx> = in_order
             .filter(|node| {
@@ -129,14 +129,14 @@ impl Assigner<'_> {
                     .is_some_and(|score| self.is_usable(*node, score))
             })
             .collect();
-        let fits = |node: &NodeIdx| self.place.capacity[*node].covers(&need);
+        let fits = |node: &NodeIdx| self.placement.capacity[*node].covers(&need);
         if usable.iter().any(fits) {
             for node in usable
                 .into_iter()
                 .filter(|node| !fits(node))
                 .collect::<Vec<_>>()
             {
-                let cause = self.place.capacity[node].shortfall_cause(&need);
+                let cause = self.placement.capacity[node].shortfall_cause(&need);
                 self.add_score(rsc, node, Score::MINUS_INFINITY, &cause);
             }
             return None;
@@ -144,15 +144,16 @@ impl Assigner<'_> {
         let mut freest: Option<NodeIdx> = None;
         for node in &usable {
             if freest.is_none_or(|best| {
-                self.place.capacity[*node].compare(&self.place.capacity[best]) == Ordering::Less
+                self.placement.capacity[*node].compare(&self.placement.capacity[best])
+                    == Ordering::Less
             }) {
                 freest = Some(*node);
             }
         }
         let own = Capacity::read(&self.facts.rscs[rsc].utilization);
         for node in usable {
-            if !self.place.capacity[node].covers(&own) {
-                let cause = self.place.capacity[node].shortfall_cause(&own);
+            if !self.placement.capacity[node].covers(&own) {
+                let cause = self.placement.capacity[node].shortfall_cause(&own);
                 self.add_score(rsc, node, Score::MINUS_INFINITY, &cause);
             }
         }
@@ -160,7 +161,7 @@ impl Assigner<'_> {
     }
 
     fn add_required_capacity(&self, rsc: RscIdx, set: &[RscIdx], need: &mut Capacity) {
-        let now = &self.place.now;
+        let now = &self.placement.now;
         if !now.rscs[rsc].unassigned {
             return;
         }
@@ -211,11 +212,11 @@ impl Assigner<'_> {
         }
         for node in &self.facts.node_order {
             if self.facts.node_kind(*node) != super::super::facts::NodeKind::Bundle {
-                let left = self.place.capacity[*node]
+                let left = self.placement.capacity[*node]
                     .iter()
                     .map(|(name, amount)| (Str::from(name), amount))
                     .collect();
-                self.place.lines.push(ScoreLine::Capacity {
+                self.placement.lines.push(ScoreLine::Capacity {
                     stage,
                     node: *node,
                     left,
@@ -228,7 +229,7 @@ impl Assigner<'_> {
 /// Collects all resources that are transitively colocated with `start` by mandatory colocations.
 fn collect_colocated(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     start: RscIdx,
     rsc: RscIdx,
     set: &mut Vec<RscIdx>,
@@ -239,7 +240,7 @@ fn collect_colocated(
         if !set.contains(&rsc) {
             set.push(rsc);
             for member in &facts.rscs[rsc].children {
-                collect_colocated(facts, place, start, *member, set);
+                collect_colocated(facts, placement, start, *member, set);
             }
         }
         return;
@@ -248,31 +249,31 @@ fn collect_colocated(
         return;
     }
     set.push(rsc);
-    let mandatory = |col: &ColIdx| place.colocations[*col].score >= Score::INFINITY;
-    for col in this_with(facts, place, &place.now, rsc)
+    let mandatory = |col: &ColIdx| placement.colocations[*col].score >= Score::INFINITY;
+    for col in this_with(facts, placement, &placement.now, rsc)
         .into_iter()
         .filter(mandatory)
     {
-        let primary = place.colocations[col].primary;
+        let primary = placement.colocations[col].primary;
         if primary != start
-            && colocation_effect(facts, place, rsc, primary, col, true)
+            && colocation_effect(facts, placement, rsc, primary, col, true)
                 == ColocationEffect::Location
         {
-            collect_colocated(facts, place, start, primary, set);
+            collect_colocated(facts, placement, start, primary, set);
         }
     }
-    for col in with_this(facts, place, &place.now, rsc)
+    for col in with_this(facts, placement, &placement.now, rsc)
         .into_iter()
         .filter(mandatory)
     {
-        let dependent = place.colocations[col].dependent;
+        let dependent = placement.colocations[col].dependent;
         let clone = |rsc: RscIdx| matches!(facts.rscs[rsc].kind, ResourceKind::Clone(_));
         if dependent != start
             && (!clone(rsc) || clone(dependent))
-            && colocation_effect(facts, place, dependent, rsc, col, true)
+            && colocation_effect(facts, placement, dependent, rsc, col, true)
                 == ColocationEffect::Location
         {
-            collect_colocated(facts, place, start, dependent, set);
+            collect_colocated(facts, placement, start, dependent, set);
         }
     }
 }

@@ -7,21 +7,21 @@ use super::{Assigner, instance};
 use crate::terms::Score;
 
 impl Assigner<'_> {
-    pub(super) fn choose_node(&mut self, rsc: RscIdx, mut prefer: Option<NodeIdx>, last: bool) {
+    pub(super) fn choose_node(&mut self, rsc: RscIdx, mut prefer: Option<NodeIdx>, is_final: bool) {
         if self.considers_capacity() {
             let most_free = self.ban_insufficient_capacity(rsc);
             prefer = prefer.or(most_free);
         }
-        if !self.place.now.rscs[rsc].unassigned {
+        if !self.placement.now.rscs[rsc].unassigned {
             return;
         }
-        let current = self.place.now.current(self.facts, rsc);
-        let table = &self.place.allowed[rsc];
+        let current = self.placement.now.current(self.facts, rsc);
+        let table = &self.placement.allowed[rsc];
         let mut sorted = instance::nodes_by_score(
             self.facts,
-            &self.place.now,
+            &self.placement.now,
             table,
-            &self.place.capacity,
+            &self.placement.capacity,
             current,
         );
         if !self.facts.rscs[rsc].launched.is_empty() {
@@ -36,7 +36,7 @@ impl Assigner<'_> {
         });
         let chosen = preferred
             .or_else(|| best.map(|best| self.prefer_current_node(rsc, best, current, &sorted)));
-        self.assign_to_node(rsc, chosen, false, last);
+        self.assign_to_node(rsc, chosen, false, is_final);
     }
 
     /// Whether the node is the guest node of this container or of another replica of its bundle
@@ -62,9 +62,9 @@ impl Assigner<'_> {
             matches!(self.facts.rscs[parent].kind, ResourceKind::Clone(_))
                 && self.facts.rscs[parent].flags.unique
         });
-        let table = &self.place.allowed[rsc];
+        let table = &self.placement.allowed[rsc];
         let score = table.score(best).unwrap_or(Score::MINUS_INFINITY);
-        if unique_clone || score <= Score::ZERO || !self.place.now.available(self.facts, best) {
+        if unique_clone || score <= Score::ZERO || !self.placement.now.available(self.facts, best) {
             return best;
         }
         let stay = current.filter(|node| self.is_usable(*node, self.facts.nodes[*node].base_score));

@@ -20,34 +20,34 @@ enum ColocationSide {
 #[must_use]
 pub(in super::super) fn this_with(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     now: &WorkingState,
     rsc: RscIdx,
 ) -> Vec<ColIdx> {
-    collect_colocations(facts, place, now, rsc, ColocationSide::Dependent)
+    collect_colocations(facts, placement, now, rsc, ColocationSide::Dependent)
 }
 
 /// Returns the colocations in which `rsc` is (or represents) the primary.
 #[must_use]
 pub(in super::super) fn with_this(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     now: &WorkingState,
     rsc: RscIdx,
 ) -> Vec<ColIdx> {
-    collect_colocations(facts, place, now, rsc, ColocationSide::Primary)
+    collect_colocations(facts, placement, now, rsc, ColocationSide::Primary)
 }
 
 fn collect_colocations(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     now: &WorkingState,
     rsc: RscIdx,
     side: ColocationSide,
 ) -> Vec<ColIdx> {
     let lists = ColocationCollector {
         facts,
-        place,
+        placement,
         now,
         side,
     };
@@ -67,7 +67,7 @@ fn collect_colocations(
 
 struct ColocationCollector<'a> {
     facts: &'a Facts,
-    place: &'a Placement,
+    placement: &'a Placement,
     now: &'a WorkingState,
     side: ColocationSide,
 }
@@ -75,37 +75,37 @@ struct ColocationCollector<'a> {
 impl ColocationCollector<'_> {
     fn own(&self, rsc: RscIdx) -> &[ColIdx] {
         match self.side {
-            ColocationSide::Dependent => &self.place.this_with[rsc],
-            ColocationSide::Primary => &self.place.with_this[rsc],
+            ColocationSide::Dependent => &self.placement.this_with[rsc],
+            ColocationSide::Primary => &self.placement.with_this[rsc],
         }
     }
 
-    /// Adds the colocations that the collective `from` contributes for `whom`, which is the
+    /// Adds the colocations that the collective `from` contributes for `target`, which is the
     /// collective itself or a descendant.
-    fn contribute(&self, from: RscIdx, whom: RscIdx, out: &mut Vec<ColIdx>) {
+    fn contribute(&self, from: RscIdx, target: RscIdx, out: &mut Vec<ColIdx>) {
         match &self.facts.rscs[from].kind {
             ResourceKind::Primitive => {}
             ResourceKind::Clone(_) => {
                 self.merge_in(self.own(from), out);
                 if let Some(bundle) = self.facts.rscs[from].parent {
-                    self.contribute(bundle, whom, out);
+                    self.contribute(bundle, target, out);
                 }
             }
             ResourceKind::Group(group) => {
                 let members = &self.facts.rscs[from].children;
-                let end = match self.side {
+                let end_member = match self.side {
                     ColocationSide::Dependent => members.first(),
                     ColocationSide::Primary => members.last(),
                 };
-                if whom == from || end == Some(&whom) {
+                if target == from || end_member == Some(&target) {
                     self.merge_in(self.own(from), out);
                     if let Some(clone) = self.facts.rscs[from].parent {
-                        self.contribute(clone, whom, out);
+                        self.contribute(clone, target, out);
                     }
                     if group.colocated {
-                        for member in members.iter().filter(|member| **member != whom) {
+                        for member in members.iter().filter(|member| **member != target) {
                             for col in self.own(*member) {
-                                if self.place.colocations[*col].explicit {
+                                if self.placement.colocations[*col].explicit {
                                     self.insert(*col, out);
                                 }
                             }
@@ -113,10 +113,10 @@ impl ColocationCollector<'_> {
                     }
                 } else if self.side == ColocationSide::Dependent {
                     // An earlier unmanaged member does not propagate the group's colocations.
-                    let before = members.iter().take_while(|member| **member != whom);
+                    let before = members.iter().take_while(|member| **member != target);
                     if before.clone().any(|member| !self.now.rscs[*member].managed) {
                         for col in self.own(from) {
-                            if self.place.colocations[*col].score == Score::INFINITY {
+                            if self.placement.colocations[*col].score == Score::INFINITY {
                                 self.insert(*col, out);
                             }
                         }
@@ -127,14 +127,14 @@ impl ColocationCollector<'_> {
                 let container = bundle
                     .replicas
                     .iter()
-                    .any(|replica| replica.container == whom);
+                    .any(|replica| replica.container == target);
                 let bundled = bundle.clone.is_some_and(|clone| {
                     self.facts.rscs[clone].flags.promotable
-                        && ((whom == clone && self.now.rscs[clone].roles_sorted)
-                            || (self.facts.rscs[whom].parent == Some(clone)
-                                && !self.now.rscs[whom].unassigned))
+                        && ((target == clone && self.now.rscs[clone].roles_sorted)
+                            || (self.facts.rscs[target].parent == Some(clone)
+                                && !self.now.rscs[target].unassigned))
                 });
-                if whom == from || container || bundled {
+                if target == from || container || bundled {
                     self.merge_in(self.own(from), out);
                 }
             }
@@ -163,8 +163,8 @@ impl ColocationCollector<'_> {
 
     fn compare(&self, one: ColIdx, two: ColIdx) -> Ordering {
         let other = |col: ColIdx| match self.side {
-            ColocationSide::Dependent => self.place.colocations[col].primary,
-            ColocationSide::Primary => self.place.colocations[col].dependent,
+            ColocationSide::Dependent => self.placement.colocations[col].primary,
+            ColocationSide::Primary => self.placement.colocations[col].dependent,
         };
         let key = |rsc: RscIdx| {
             let fact = &self.facts.rscs[rsc];
@@ -198,14 +198,14 @@ pub(super) fn resource_for_role(facts: &Facts, rsc: RscIdx) -> RscIdx {
 /// rules/placement §10.2
 pub(super) fn colocation_effect(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     dependent: RscIdx,
     primary: RscIdx,
     col: ColIdx,
     preview: bool,
 ) -> ColocationEffect {
-    let col = &place.colocations[col];
-    let now = &place.now;
+    let col = &placement.colocations[col];
+    let now = &placement.now;
     if !preview && now.rscs[primary].unassigned {
         return ColocationEffect::Nothing;
     }
@@ -235,15 +235,15 @@ pub(super) fn colocation_effect(
 /// Whether the dependent's preferences influence the primary. rules/placement §10.5.2
 pub(super) fn has_influence(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     col: ColIdx,
     instance: Option<RscIdx>,
 ) -> bool {
-    let col = &place.colocations[col];
+    let col = &placement.colocations[col];
     let primary = instance.unwrap_or(col.primary);
     let active = &facts.rscs[primary].active;
     if facts.rscs[col.dependent].flags.nesting_allowed
-        && !place.now.rscs[primary].failed
+        && !placement.now.rscs[primary].failed
         && active.len() == 1
     {
         return false;

@@ -16,19 +16,19 @@ impl Assigner<'_> {
     /// Applies all criteria in the required order.
     pub(super) fn apply_criteria(&mut self) {
         self.apply_tickets();
-        for at in 0..self.place.order.len() {
-            self.apply_shutdown_lock(self.place.order[at]);
+        for at in 0..self.placement.order.len() {
+            self.apply_shutdown_lock(self.placement.order[at]);
         }
         for location in &self.constraints.locations {
             if location.discovery == Discovery::Exclusive {
-                self.place.now.rscs[location.rsc].exclusive_discovery = true;
+                self.placement.now.rscs[location.rsc].exclusive_discovery = true;
             }
         }
         for at in (0..self.constraints.locations.len()).rev() {
             self.apply_location(self.constraints.locations[at].rsc, at);
         }
-        for at in 0..self.place.order.len() {
-            self.apply_stickiness(self.place.order[at]);
+        for at in 0..self.placement.order.len() {
+            self.apply_stickiness(self.placement.order[at]);
         }
         self.apply_thresholds_and_discovery();
         self.apply_implicit_bans();
@@ -45,8 +45,8 @@ impl Assigner<'_> {
             match &effect.kind {
                 TicketEffectKind::Ban => self.add_score_everywhere(effect.rsc, BAN, &cause),
                 TicketEffectKind::Freeze => {
-                    self.place.now.rscs[effect.rsc].managed = false;
-                    self.place.now.rscs[effect.rsc].blocked = true;
+                    self.placement.now.rscs[effect.rsc].managed = false;
+                    self.placement.now.rscs[effect.rsc].blocked = true;
                 }
                 TicketEffectKind::Fence(nodes) => {
                     for node in nodes {
@@ -59,7 +59,7 @@ impl Assigner<'_> {
 
     /// Marks a node for fencing, in the same way as when reading the facts. rules/input §27.2
     fn mark_for_fencing(&mut self, node: NodeIdx, reason: &str, cause: &Cause) {
-        let now = &mut self.place.now;
+        let now = &mut self.placement.now;
         if self.facts.is_guest(node) {
             if let Some(host) = self.facts.host_container(node)
                 && !now.rscs[host].failed
@@ -80,7 +80,7 @@ impl Assigner<'_> {
             return;
         }
         now.nodes[node].unclean = true;
-        self.place
+        self.placement
             .fencing
             .push((node, reason.into(), cause.clone()));
     }
@@ -106,13 +106,13 @@ impl Assigner<'_> {
         }
         if let Some((node, _)) = fact.lock {
             if !fact.active.is_empty() {
-                self.place.now.rscs[rsc].lock = None;
-                self.place.dropped_locks.push((rsc, node));
+                self.placement.now.rscs[rsc].lock = None;
+                self.placement.dropped_locks.push((rsc, node));
                 return;
             }
         } else if let [node] = fact.active[..]
-            && self.place.now.nodes[node].shutdown
-            && !self.place.now.nodes[node].unclean
+            && self.placement.now.nodes[node].shutdown
+            && !self.placement.now.nodes[node].unclean
         {
             let since = self.facts.nodes[node]
                 .attributes
@@ -121,14 +121,14 @@ impl Assigner<'_> {
             let since = since
                 .filter(|since| *since != 0)
                 .unwrap_or(self.facts.now_s);
-            self.place.now.rscs[rsc].lock = Some((node, since));
+            self.placement.now.rscs[rsc].lock = Some((node, since));
         }
-        let Some((locked_to, since)) = self.place.now.rscs[rsc].lock else {
+        let Some((locked_to, since)) = self.placement.now.rscs[rsc].lock else {
             return;
         };
         let limit = self.facts.options.shutdown_lock_limit_s;
         if limit > 0 {
-            self.place.recheck_by.push(since + limit + 1);
+            self.placement.recheck_by.push(since + limit + 1);
         }
         let cause = Cause::ShutdownLock { node: locked_to };
         for node in &self.facts.node_order {
@@ -167,26 +167,26 @@ impl Assigner<'_> {
                     && self.constraints.locations[at].role == Some(RoleFilter::Promoted)
                 {
                     self.apply_location(clone, at);
-                    self.place.locations[clone].insert(0, at);
+                    self.placement.locations[clone].insert(0, at);
                 }
             }
         }
     }
 
-    fn apply_location_scores(&mut self, rsc: RscIdx, at: usize, only_mention: bool) {
+    fn apply_location_scores(&mut self, rsc: RscIdx, at: usize, zero_scores: bool) {
         let location = &self.constraints.locations[at];
         let wanted = match location.role {
             None => None,
             Some(RoleFilter::Promoted) => Some(Role::Promoted),
             Some(RoleFilter::Stopped) => Some(Role::Stopped),
         };
-        if wanted.is_some_and(|role| role != self.place.now.rscs[rsc].next_role) {
+        if wanted.is_some_and(|role| role != self.placement.now.rscs[rsc].next_role) {
             return;
         }
         for (node, score) in &location.nodes {
-            let score = if only_mention { Score::ZERO } else { *score };
+            let score = if zero_scores { Score::ZERO } else { *score };
             add_location_score(
-                &mut self.place.allowed[rsc],
+                &mut self.placement.allowed[rsc],
                 *node,
                 score,
                 location.discovery,
@@ -194,7 +194,7 @@ impl Assigner<'_> {
             self.record_contribution(rsc, Some(*node), score, &location.cause);
         }
         if location.discovery == Discovery::Exclusive && !location.nodes.is_empty() {
-            self.place.now.rscs[rsc].exclusive_discovery = true;
+            self.placement.now.rscs[rsc].exclusive_discovery = true;
         }
     }
 
@@ -208,10 +208,10 @@ impl Assigner<'_> {
         }
         let fact = &self.facts.rscs[rsc];
         let [node] = fact.active[..] else { return };
-        if !self.place.now.rscs[rsc].managed || fact.stickiness <= Score::ZERO {
+        if !self.placement.now.rscs[rsc].managed || fact.stickiness <= Score::ZERO {
             return;
         }
-        if self.facts.options.symmetric_cluster || self.place.allowed[rsc].contains(node) {
+        if self.facts.options.symmetric_cluster || self.placement.allowed[rsc].contains(node) {
             self.add_score(rsc, node, fact.stickiness, &Cause::Stickiness);
         }
     }
@@ -221,14 +221,14 @@ impl Assigner<'_> {
     fn apply_thresholds_and_discovery(&mut self) {
         let nodes = &self.facts.node_order;
         for node in nodes {
-            let counted = self.facts.nodes[*node]
+            let has_fail_counts = self.facts.nodes[*node]
                 .attributes
                 .with_prefix("fail-count-")
                 .next()
                 .is_some();
-            for at in 0..self.place.order.len() {
-                let rsc = self.place.order[at];
-                if counted {
+            for at in 0..self.placement.order.len() {
+                let rsc = self.placement.order[at];
+                if has_fail_counts {
                     for leaf in self.facts.leaves(rsc) {
                         self.apply_migration_threshold(leaf, *node);
                     }
@@ -250,12 +250,12 @@ impl Assigner<'_> {
             threshold: fact.threshold,
             last_failure_s,
         };
-        let whom = if fact.flags.unique {
+        let banned = if fact.flags.unique {
             rsc
         } else {
             self.facts.top_of(rsc)
         };
-        self.add_score(whom, node, BAN, &cause);
+        self.add_score(banned, node, BAN, &cause);
     }
 
     /// Whether the resource has reached its migration threshold on the node.
@@ -273,21 +273,21 @@ impl Assigner<'_> {
 
     fn is_clearing_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {
         self.facts.wishes.iter().any(
-            |wish| matches!(wish, ActionRequest::ClearFailcount { rsc: whose, node: on, .. } if *whose == rsc && *on == node),
+            |request| matches!(request, ActionRequest::ClearFailcount { rsc: owner, node: on, .. } if *owner == rsc && *on == node),
         )
     }
 
     fn apply_exclusive_discovery(&mut self, rsc: RscIdx, node: NodeIdx) {
         let top = self.facts.top_of(rsc);
-        if !self.place.now.rscs[rsc].exclusive_discovery
-            && !self.place.now.rscs[top].exclusive_discovery
+        if !self.placement.now.rscs[rsc].exclusive_discovery
+            && !self.placement.now.rscs[top].exclusive_discovery
         {
             return;
         }
         for child in &self.facts.rscs[rsc].children {
             self.apply_exclusive_discovery(*child, node);
         }
-        if let Some(entry) = self.place.allowed[rsc].get_mut(node)
+        if let Some(entry) = self.placement.allowed[rsc].get_mut(node)
             && entry.discovery != Discovery::Exclusive
         {
             entry.score = BAN;
@@ -303,7 +303,7 @@ impl Assigner<'_> {
                 ImplicitBan::OnlyOn { rsc, connection } => (*rsc, Some(*connection)),
             };
             let mut banned = Vec::new();
-            for (node, entry) in self.place.allowed[rsc].iter_mut() {
+            for (node, entry) in self.placement.allowed[rsc].iter_mut() {
                 let connection = self.facts.nodes[node].connection;
                 let ban = match only {
                     None => connection.is_some(),

@@ -10,30 +10,30 @@ impl Assigner<'_> {
         &mut self,
         group: RscIdx,
         prefer: Option<NodeIdx>,
-        last: bool,
+        is_final: bool,
     ) -> Option<NodeIdx> {
-        let now = &self.place.now.rscs[group];
+        let now = &self.placement.now.rscs[group];
         if !now.unassigned {
             return now.assigned;
         }
         if now.assigning {
             return None;
         }
-        self.place.now.rscs[group].assigning = true;
-        let members = self.place.now.rscs[group].children.clone();
+        self.placement.now.rscs[group].assigning = true;
+        let members = self.placement.now.rscs[group].children.clone();
         if let Some(first) = members.first() {
-            self.place.now.rscs[group].orig_role = self.place.now.rscs[*first].orig_role;
+            self.placement.now.rscs[group].orig_role = self.placement.now.rscs[*first].orig_role;
         }
         self.print_scores("pcmk__group_assign", group);
-        let mut home = None;
+        let mut first_node = None;
         for member in &members {
-            let node = self.assign_primitive(*member, prefer, last);
-            home = home.or(node);
+            let node = self.assign_primitive(*member, prefer, is_final);
+            first_node = first_node.or(node);
         }
         let next = members
             .first()
-            .map(|first| self.place.now.rscs[*first].next_role);
-        let now = &mut self.place.now.rscs[group];
+            .map(|first| self.placement.now.rscs[*first].next_role);
+        let now = &mut self.placement.now.rscs[group];
         if let Some(next) = next {
             now.next_role = next;
         }
@@ -41,6 +41,6 @@ impl Assigner<'_> {
         now.unassigned = false;
         let colocated =
             matches!(&self.facts.rscs[group].kind, ResourceKind::Group(group) if group.colocated);
-        home.filter(|_| colocated)
+        first_node.filter(|_| colocated)
     }
 }

@@ -25,8 +25,8 @@ pub(in super::super) fn nodes_by_score(
     prefer: Option<NodeIdx>,
 ) -> Vec<NodeIdx> {
     let strategy = facts.options.placement_strategy;
-    let mut offers: Vec<CandidateNode> = Vec::with_capacity(facts.nodes.len());
-    offers.extend(table.iter().map(|(node, entry)| CandidateNode {
+    let mut candidates: Vec<CandidateNode> = Vec::with_capacity(facts.nodes.len());
+    candidates.extend(table.iter().map(|(node, entry)| CandidateNode {
         node,
         score: if now.available(facts, node) {
             entry.score
@@ -37,7 +37,7 @@ pub(in super::super) fn nodes_by_score(
         preferred: prefer == Some(node),
         rank: now.nodes[node].rank,
     }));
-    offers.sort_by(|a, b| {
+    candidates.sort_by(|a, b| {
         let mut order = b.score.cmp(&a.score);
         if order == Ordering::Equal && strategy != PlacementStrategy::Minimal {
             if strategy == PlacementStrategy::Balanced {
@@ -49,7 +49,10 @@ pub(in super::super) fn nodes_by_score(
         }
         order.then_with(|| a.rank.cmp(&b.rank))
     });
-    offers.into_iter().map(|offer| offer.node).collect()
+    candidates
+        .into_iter()
+        .map(|candidate| candidate.node)
+        .collect()
 }
 
 /// A candidate node with its precomputed sort keys.
@@ -115,7 +118,7 @@ pub(in super::super) fn instance_on_node(
 #[must_use]
 pub(in super::super) fn find_compatible_instance(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     now: &WorkingState,
     own: RscIdx,
     collective: RscIdx,
@@ -124,7 +127,13 @@ pub(in super::super) fn find_compatible_instance(
 ) -> Option<RscIdx> {
     let nodes = match now.single_assigned(own) {
         Some(node) => vec![node],
-        None => nodes_by_score(facts, now, &place.allowed[own], &place.capacity, None),
+        None => nodes_by_score(
+            facts,
+            now,
+            &placement.allowed[own],
+            &placement.capacity,
+            None,
+        ),
     };
     nodes
         .into_iter()
@@ -152,43 +161,43 @@ impl Assigner<'_> {
 
     pub(super) fn instance_sort_key(&mut self, parent: RscIdx, rsc: RscIdx) -> InstanceSortKey {
         let active = &self.facts.rscs[rsc].active;
-        let current = self.place.now.current(self.facts, rsc);
-        let fine = current.is_none_or(|node| {
-            self.place.allowed[rsc]
+        let current = self.placement.now.current(self.facts, rsc);
+        let allowed_on_current = current.is_none_or(|node| {
+            self.placement.allowed[rsc]
                 .score(node)
                 .is_some_and(|score| score >= Score::ZERO)
         });
-        let node = current.filter(|_| fine);
-        let entry = node.and_then(|node| self.place.allowed[parent].get(node).copied());
-        let pull = match node {
+        let node = current.filter(|_| allowed_on_current);
+        let entry = node.and_then(|node| self.placement.allowed[parent].get(node).copied());
+        let colocation_score = match node {
             Some(node) => self.colocation_score(rsc, node),
             None => Score::ZERO,
         };
         InstanceSortKey {
             active: active.len(),
-            fine,
-            priority: self.place.now.rscs[rsc].priority,
+            allowed_on_current,
+            priority: self.placement.now.rscs[rsc].priority,
             node,
-            available: node.is_some_and(|node| self.place.now.available(self.facts, node)),
+            available: node.is_some_and(|node| self.placement.now.available(self.facts, node)),
             count: entry.map(|entry| entry.count),
-            failed: self.place.now.any_failed(rsc),
-            pull,
+            failed: self.placement.now.any_failed(rsc),
+            colocation_score,
             number: instance_number(self.facts, rsc),
         }
     }
 
     /// Returns an instance's colocation score on its current node. rules/placement §13.3 step 9
     fn colocation_score(&mut self, rsc: RscIdx, node: NodeIdx) -> Score {
-        let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
-        let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
+        let as_dependent = this_with(self.facts, &self.placement, &self.placement.now, rsc);
+        let as_primary = with_this(self.facts, &self.placement, &self.placement.now, rsc);
         let fact = &self.facts.nodes[node];
         let mut table = NodeTable::new();
         table.or_insert(node, fact.base_score, fact.discovery);
         let mut merged = MergedScores::new(table);
-        for col in follows {
+        for col in as_dependent {
             let (other, scale) = (
-                self.place.colocations[col].primary,
-                scaling_factor(self.place.colocations[col].score),
+                self.placement.colocations[col].primary,
+                scaling_factor(self.placement.colocations[col].score),
             );
             merged = self.merge(
                 other,
@@ -199,11 +208,11 @@ impl Assigner<'_> {
                 MergeMode::default(),
             );
         }
-        for col in followed {
-            if has_influence(self.facts, &self.place, col, Some(rsc)) {
+        for col in as_primary {
+            if has_influence(self.facts, &self.placement, col, Some(rsc)) {
                 let (other, scale) = (
-                    self.place.colocations[col].dependent,
-                    scaling_factor(self.place.colocations[col].score),
+                    self.placement.colocations[col].dependent,
+                    scaling_factor(self.placement.colocations[col].score),
                 );
                 let mode = MergeMode {
                     nonneg: true,
@@ -225,8 +234,8 @@ impl Assigner<'_> {
         per_node: u32,
     ) {
         let mut available = 0;
-        let now = &self.place.now;
-        for (node, entry) in self.place.allowed[collective].iter_mut() {
+        let now = &self.placement.now;
+        for (node, entry) in self.placement.allowed[collective].iter_mut() {
             entry.count = 0;
             available += u32::from(now.available(self.facts, node));
         }
@@ -243,7 +252,7 @@ impl Assigner<'_> {
             }
         }
         for rsc in list {
-            if !self.place.now.rscs[*rsc].unassigned {
+            if !self.placement.now.rscs[*rsc].unassigned {
                 continue;
             }
             if assigned >= max {
@@ -271,18 +280,19 @@ impl Assigner<'_> {
     }
 
     fn may_stay(&self, collective: RscIdx, rsc: RscIdx, optimal: u32) -> bool {
-        let now = &self.place.now;
+        let now = &self.placement.now;
         if !now.rscs[rsc].unassigned || now.rscs[rsc].failed {
             return false;
         }
         let Some(node) = now.current(self.facts, rsc) else {
             return false;
         };
-        let room = self.place.allowed[collective]
+        let has_room = self.placement.allowed[collective]
             .get(node)
             .is_none_or(|entry| entry.count < optimal);
-        room && self.is_usable(node, self.facts.nodes[node].base_score)
-            && self.place.allowed[rsc]
+        has_room
+            && self.is_usable(node, self.facts.nodes[node].base_score)
+            && self.placement.allowed[rsc]
                 .score(node)
                 .is_some_and(|score| self.is_usable(node, score))
     }
@@ -296,35 +306,35 @@ impl Assigner<'_> {
         free: u32,
         per_node: u32,
     ) -> bool {
-        let Some(node) = self.place.now.current(self.facts, rsc) else {
+        let Some(node) = self.placement.now.current(self.facts, rsc) else {
             return false;
         };
-        let counts = self.place.allowed[collective].clone();
-        let whole = self.facts.descend(rsc);
-        let tables: Vec<(RscIdx, NodeTable)> = whole
+        let counts = self.placement.allowed[collective].clone();
+        let subtree = self.facts.descend(rsc);
+        let tables: Vec<(RscIdx, NodeTable)> = subtree
             .iter()
-            .map(|at| (*at, self.place.allowed[*at].clone()))
+            .map(|at| (*at, self.placement.allowed[*at].clone()))
             .collect();
         let mut reserved = 0;
         let mut stays = false;
         while reserved < free {
-            let got = self.assign_instance(collective, rsc, Some(node), false, per_node);
-            if got == Some(node) {
+            let chosen = self.assign_instance(collective, rsc, Some(node), false, per_node);
+            if chosen == Some(node) {
                 stays = true;
                 break;
             }
             for (at, table) in &tables {
-                self.place.allowed[*at].clone_from(table);
+                self.placement.allowed[*at].clone_from(table);
             }
-            if got.is_none() {
-                self.place.now.rscs[rsc].unassigned = true;
+            if chosen.is_none() {
+                self.placement.now.rscs[rsc].unassigned = true;
                 break;
             }
             reserved += 1;
             self.unassign(rsc);
         }
-        self.place.allowed[collective] = counts;
-        if stays && let Some(entry) = self.place.allowed[collective].get_mut(node) {
+        self.placement.allowed[collective] = counts;
+        if stays && let Some(entry) = self.placement.allowed[collective].get_mut(node) {
             entry.count += 1;
         }
         stays
@@ -335,26 +345,26 @@ impl Assigner<'_> {
         collective: RscIdx,
         rsc: RscIdx,
         prefer: Option<NodeIdx>,
-        last: bool,
+        is_final: bool,
         per_node: u32,
     ) -> Option<NodeIdx> {
-        if self.place.now.rscs[rsc].assigning {
+        if self.placement.now.rscs[rsc].assigning {
             return None;
         }
         let removed = self.facts.rscs[rsc].flags.removed;
-        let barred: Vec<NodeIdx> = self.place.allowed[rsc]
+        let excluded: Vec<NodeIdx> = self.placement.allowed[rsc]
             .iter()
             .map(|(node, _)| node)
             .filter(|node| {
-                let room = self.place.allowed[collective]
+                let has_room = self.placement.allowed[collective]
                     .get(*node)
                     .is_some_and(|entry| entry.score >= Score::ZERO && entry.count < per_node);
-                removed || !room || !self.place.now.available(self.facts, *node)
+                removed || !has_room || !self.placement.now.available(self.facts, *node)
             })
             .collect();
-        for node in barred {
+        for node in excluded {
             if self.record {
-                let entry = self.place.allowed[collective].get(node);
+                let entry = self.placement.allowed[collective].get(node);
                 let full = entry.is_some_and(|it| it.score >= Score::ZERO && it.count >= per_node);
                 if full {
                     let cause = Cause::Meta {
@@ -365,14 +375,14 @@ impl Assigner<'_> {
                 }
             }
             for at in std::iter::once(rsc).chain(self.facts.rscs[rsc].children.iter().copied()) {
-                if let Some(entry) = self.place.allowed[at].get_mut(node) {
+                if let Some(entry) = self.placement.allowed[at].get_mut(node) {
                     entry.score = Score::MINUS_INFINITY;
                 }
             }
         }
-        let node = self.assign(rsc, prefer, last);
+        let node = self.assign(rsc, prefer, is_final);
         if let Some(node) = node
-            && let Some(entry) = self.place.allowed[collective].get_mut(node)
+            && let Some(entry) = self.placement.allowed[collective].get_mut(node)
         {
             entry.count += 1;
         }
@@ -384,13 +394,13 @@ impl Assigner<'_> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InstanceSortKey {
     active: usize,
-    fine: bool,
+    allowed_on_current: bool,
     priority: Score,
     node: Option<NodeIdx>,
     available: bool,
     count: Option<u32>,
     failed: bool,
-    pull: Score,
+    colocation_score: Score,
     number: u64,
 }
 
@@ -403,7 +413,7 @@ impl InstanceSortKey {
             Ordering::Equal
         };
         let order = many
-            .then((!self.fine).cmp(&!other.fine))
+            .then((!self.allowed_on_current).cmp(&!other.allowed_on_current))
             .then(Reverse(self.priority).cmp(&Reverse(other.priority)));
         if order != Ordering::Equal {
             return order;
@@ -426,7 +436,7 @@ impl InstanceSortKey {
         }
         self.failed
             .cmp(&other.failed)
-            .then(Reverse(self.pull).cmp(&Reverse(other.pull)))
+            .then(Reverse(self.colocation_score).cmp(&Reverse(other.colocation_score)))
             .then(self.number.cmp(&other.number))
     }
 }

@@ -52,8 +52,8 @@ impl<'a> BestScores<'a> {
         }
     }
 
-    fn add(&mut self, place: ColocationValue<'a>, score: Score) {
-        let best = match place {
+    fn add(&mut self, location: ColocationValue<'a>, score: Score) {
+        let best = match location {
             ColocationValue::Unset => &mut self.unset,
             ColocationValue::Node(node) => &mut self.nodes[node],
             ColocationValue::Value(value) => {
@@ -68,8 +68,8 @@ impl<'a> BestScores<'a> {
         *best = (*best).max(Some(score));
     }
 
-    fn best(&self, place: ColocationValue<'_>) -> Option<Score> {
-        match place {
+    fn best(&self, location: ColocationValue<'_>) -> Option<Score> {
+        match location {
             ColocationValue::Unset => self.unset,
             ColocationValue::Node(node) => self.nodes[node],
             ColocationValue::Value(value) => {
@@ -92,17 +92,17 @@ impl Assigner<'_> {
     pub(super) fn merge(
         &mut self,
         from: RscIdx,
-        on_behalf: RscIdx,
+        target: RscIdx,
         merged: Option<MergedScores>,
         col: Option<ColIdx>,
         scale: f32,
         mode: MergeMode,
     ) -> MergedScores {
         let none = || MergedScores::new(NodeTable::new());
-        if self.place.now.rscs[from].merging {
+        if self.placement.now.rscs[from].merging {
             return merged.unwrap_or_else(none);
         }
-        self.place.now.rscs[from].merging = true;
+        self.placement.now.rscs[from].merging = true;
         let members = &self.facts.rscs[from].children;
         let result = if let ResourceKind::Group(_) = self.facts.rscs[from].kind {
             let member = if merged.is_some() {
@@ -111,56 +111,59 @@ impl Assigner<'_> {
                 members.last()
             };
             match member {
-                Some(member) => self.merge(*member, on_behalf, merged, col, scale, mode),
+                Some(member) => self.merge(*member, target, merged, col, scale, mode),
                 None => merged.unwrap_or_else(none),
             }
         } else {
-            self.merge_one(from, on_behalf, merged, col, scale, mode)
+            self.merge_one(from, target, merged, col, scale, mode)
         };
-        self.place.now.rscs[from].merging = false;
+        self.placement.now.rscs[from].merging = false;
         result
     }
 
     fn merge_one(
         &mut self,
         from: RscIdx,
-        on_behalf: RscIdx,
+        target: RscIdx,
         merged: Option<MergedScores>,
         col: Option<ColIdx>,
         scale: f32,
         mode: MergeMode,
     ) -> MergedScores {
-        let (mut result, on_behalf) = match &merged {
-            None => (MergedScores::new(self.place.allowed[from].clone()), from),
+        let (mut result, target) = match &merged {
+            None => (
+                MergedScores::new(self.placement.allowed[from].clone()),
+                from,
+            ),
             Some(before) => (
-                self.add_scaled_scores(from, on_behalf, before.clone(), col, scale, mode),
-                on_behalf,
+                self.add_scaled_scores(from, target, before.clone(), col, scale, mode),
+                target,
             ),
         };
         if self.any_usable(&result.table) {
             let next = if mode.this_with {
-                this_with(self.facts, &self.place, &self.place.now, from)
+                this_with(self.facts, &self.placement, &self.placement.now, from)
             } else {
-                with_this(self.facts, &self.place, &self.place.now, from)
+                with_this(self.facts, &self.placement, &self.placement.now, from)
             };
             for link in next {
-                if !mode.this_with && !has_influence(self.facts, &self.place, link, None) {
+                if !mode.this_with && !has_influence(self.facts, &self.placement, link, None) {
                     continue;
                 }
-                let colocation = &self.place.colocations[link];
+                let colocation = &self.placement.colocations[link];
                 let other = if mode.this_with {
                     colocation.primary
                 } else {
                     colocation.dependent
                 };
                 #[expect(clippy::cast_precision_loss, reason = "scores are below 2^24")]
-                let further = scale * colocation.score.value() as f32 / 1_000_000.0;
+                let next_scale = scale * colocation.score.value() as f32 / 1_000_000.0;
                 result = self.merge(
                     other,
-                    on_behalf,
+                    target,
                     Some(result),
                     Some(link),
-                    further,
+                    next_scale,
                     MergeMode {
                         active: true,
                         ..mode
@@ -186,13 +189,13 @@ impl Assigner<'_> {
     fn add_scaled_scores(
         &self,
         from: RscIdx,
-        on_behalf: RscIdx,
+        target: RscIdx,
         mut merged: MergedScores,
         col: Option<ColIdx>,
         scale: f32,
         mode: MergeMode,
     ) -> MergedScores {
-        let colocation = col.map(|col| &self.place.colocations[col]);
+        let colocation = col.map(|col| &self.placement.colocations[col]);
         let extended = colocation.and_then(|colocation| {
             let group = self.facts.rscs[from].parent?;
             let later = matches!(self.facts.rscs[group].kind, ResourceKind::Group(_))
@@ -200,30 +203,32 @@ impl Assigner<'_> {
             (colocation.dependent == from && colocation.explicit && later)
                 .then(|| self.with_group_locations(from, group))
         });
-        let source = extended.as_ref().unwrap_or(&self.place.allowed[from]);
+        let source = extended.as_ref().unwrap_or(&self.placement.allowed[from]);
         let attribute = colocation.map_or("#uname", |colocation| &*colocation.node_attribute);
-        let now = &self.place.now;
-        let mut offers = BestScores::new(self.facts.nodes.len());
+        let now = &self.placement.now;
+        let mut best_scores = BestScores::new(self.facts.nodes.len());
         for (node, entry) in source.iter() {
             if now.available(self.facts, node) {
-                let there = colocation_value(self.facts, now, attribute, node, from);
-                offers.add(there, entry.score);
+                let source_value = colocation_value(self.facts, now, attribute, node, from);
+                best_scores.add(source_value, entry.score);
             }
         }
         for (node, entry) in merged.table.iter_mut() {
-            let here = colocation_value(self.facts, now, attribute, node, on_behalf);
-            let score = offers.best(here).unwrap_or(Score::MINUS_INFINITY);
+            let target_value = colocation_value(self.facts, now, attribute, node, target);
+            let score = best_scores
+                .best(target_value)
+                .unwrap_or(Score::MINUS_INFINITY);
             if scale < 0.0 && score < Score::ZERO {
                 // Two negatives yield a positive only if the dependent has no other node.
-                let right = col.zip(colocation).is_some_and(|(col, colocation)| {
-                    let usable = self.place.allowed[colocation.dependent]
+                let is_forced = col.zip(colocation).is_some_and(|(col, colocation)| {
+                    let usable = self.placement.allowed[colocation.dependent]
                         .iter()
                         .filter(|(_, entry)| entry.score >= Score::ZERO);
                     self.facts.rscs[colocation.primary].stickiness < -score
-                        && has_influence(self.facts, &self.place, col, None)
+                        && has_influence(self.facts, &self.placement, col, None)
                         && usable.count() == 1
                 });
-                if !right {
+                if !is_forced {
                     continue;
                 }
             }
@@ -248,8 +253,8 @@ impl Assigner<'_> {
     }
 
     fn with_group_locations(&self, member: RscIdx, group: RscIdx) -> NodeTable {
-        let mut table = self.place.allowed[member].clone();
-        for at in &self.place.locations[group] {
+        let mut table = self.placement.allowed[member].clone();
+        for at in &self.placement.locations[group] {
             let location = &self.constraints.locations[*at];
             if location.role.is_some() {
                 continue;
@@ -264,13 +269,13 @@ impl Assigner<'_> {
     /// Merges a dependent's preferences into those of the primary about to be assigned.
     /// rules/placement §10.5.3
     pub(super) fn merge_dependent_preferences(&mut self, primary: RscIdx, col: ColIdx) {
-        if !has_influence(self.facts, &self.place, col, None) {
+        if !has_influence(self.facts, &self.placement, col, None) {
             return;
         }
-        let colocation = self.place.colocations[col].clone();
-        let table = std::mem::take(&mut self.place.allowed[primary]);
+        let colocation = self.placement.colocations[col].clone();
+        let table = std::mem::take(&mut self.placement.allowed[primary]);
         // Colocation loops may read the table during the merge, so it stays in place.
-        self.place.allowed[primary] = table.clone();
+        self.placement.allowed[primary] = table.clone();
         let clone = matches!(self.facts.rscs[primary].kind, ResourceKind::Clone(_));
         let mode = MergeMode {
             this_with: false,
@@ -293,7 +298,7 @@ impl Assigner<'_> {
             };
             self.record_score_changes(primary, &result.table, &cause);
         }
-        self.place.allowed[primary] = result.table;
+        self.placement.allowed[primary] = result.table;
     }
 }
 

@@ -68,23 +68,23 @@ pub(super) struct Assigner<'a> {
     facts: &'a Facts,
     constraints: &'a Constraints,
     promotion_scores: PromotionScores<'a>,
-    place: Placement,
+    placement: Placement,
     record: bool,
 }
 
 /// Step 3: assigns resources to nodes. With `record`, the source of each score is recorded.
 #[must_use]
 pub fn assign(facts: &Facts, constraints: &Constraints, record: bool) -> Placement {
-    let mut run = Assigner {
+    let mut assigner = Assigner {
         facts,
         constraints,
         promotion_scores: PromotionScores::read(facts),
-        place: Placement::new(facts, constraints),
+        placement: Placement::new(facts, constraints),
         record,
     };
-    run.apply_criteria();
-    run.assign_all();
-    run.place
+    assigner.apply_criteria();
+    assigner.assign_all();
+    assigner.placement
 }
 
 impl Placement {
@@ -128,7 +128,7 @@ impl Assigner<'_> {
             self.sort_by_preference();
         }
         self.print_capacities("Original");
-        let order = self.place.order.clone();
+        let order = self.placement.order.clone();
         let connection = |rsc: RscIdx| self.facts.rscs[rsc].flags.connection;
         let (first, rest): (Vec<RscIdx>, Vec<RscIdx>) =
             order.into_iter().partition(|rsc| connection(*rsc));
@@ -146,16 +146,16 @@ impl Assigner<'_> {
     }
 
     /// Assigns a resource of any kind.
-    fn assign(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, last: bool) -> Option<NodeIdx> {
+    fn assign(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) -> Option<NodeIdx> {
         match self.facts.rscs[rsc].kind {
-            ResourceKind::Primitive => self.assign_primitive(rsc, prefer, last),
-            ResourceKind::Group(_) => self.assign_group(rsc, prefer, last),
+            ResourceKind::Primitive => self.assign_primitive(rsc, prefer, is_final),
+            ResourceKind::Group(_) => self.assign_group(rsc, prefer, is_final),
             ResourceKind::Clone(_) => {
-                self.assign_clone(rsc, prefer, last);
+                self.assign_clone(rsc, prefer, is_final);
                 None
             }
             ResourceKind::Bundle(_) => {
-                self.assign_bundle(rsc, prefer, last);
+                self.assign_bundle(rsc, prefer, is_final);
                 None
             }
         }

@@ -14,62 +14,62 @@ impl Assigner<'_> {
         &mut self,
         rsc: RscIdx,
         prefer: Option<NodeIdx>,
-        last: bool,
+        is_final: bool,
     ) -> Option<NodeIdx> {
         if let Some(parent) = self.facts.rscs[rsc].parent
-            && !self.place.now.rscs[parent].assigning
+            && !self.placement.now.rscs[parent].assigning
         {
-            self.assign(parent, prefer, last);
+            self.assign(parent, prefer, is_final);
         }
-        if !self.place.now.rscs[rsc].unassigned {
-            return self.place.now.rscs[rsc].assigned;
+        if !self.placement.now.rscs[rsc].unassigned {
+            return self.placement.now.rscs[rsc].assigned;
         }
-        if self.place.now.rscs[rsc].assigning {
+        if self.placement.now.rscs[rsc].assigning {
             return None;
         }
-        self.place.now.rscs[rsc].assigning = true;
+        self.placement.now.rscs[rsc].assigning = true;
         self.apply_colocations(rsc);
         self.apply_target_role(rsc);
         self.print_scores("pcmk__primitive_assign", rsc);
         if self.facts.options.fencing_enabled && !self.facts.fence_device_known {
-            self.place.now.rscs[rsc].managed = false;
+            self.placement.now.rscs[rsc].managed = false;
         }
-        if !self.place.now.rscs[rsc].managed {
-            let now = &mut self.place.now.rscs[rsc];
+        if !self.placement.now.rscs[rsc].managed {
+            let now = &mut self.placement.now.rscs[rsc];
             now.next_role = now.orig_role;
-            let current = self.place.now.current(self.facts, rsc);
-            self.assign_to_node(rsc, current, true, last);
+            let current = self.placement.now.current(self.facts, rsc);
+            self.assign_to_node(rsc, current, true, is_final);
         } else if self.facts.options.stop_all_resources {
-            self.assign_to_node(rsc, None, true, last);
+            self.assign_to_node(rsc, None, true, is_final);
         } else {
-            self.choose_node(rsc, prefer, last);
+            self.choose_node(rsc, prefer, is_final);
         }
-        self.place.now.rscs[rsc].assigning = false;
+        self.placement.now.rscs[rsc].assigning = false;
         self.update_remote_node_state(rsc);
-        self.place.now.rscs[rsc].assigned
+        self.placement.now.rscs[rsc].assigned
     }
 
     /// Applies colocations: mandatory before optional, and within each, primaries before
     /// dependents.
     fn apply_colocations(&mut self, rsc: RscIdx) {
-        let follows = this_with(self.facts, &self.place, &self.place.now, rsc);
-        let followed = with_this(self.facts, &self.place, &self.place.now, rsc);
+        let as_dependent = this_with(self.facts, &self.placement, &self.placement.now, rsc);
+        let as_primary = with_this(self.facts, &self.placement, &self.placement.now, rsc);
         for mandatory in [true, false] {
-            let counts = |run: &Self, col: &ColIdx| {
-                let score = run.place.colocations[*col].score;
+            let in_this_pass = |assigner: &Self, col: &ColIdx| {
+                let score = assigner.placement.colocations[*col].score;
                 (score.is_infinite() || score.is_minus_infinite()) == mandatory
             };
-            for col in follows
+            for col in as_dependent
                 .iter()
-                .filter(|col| counts(self, col))
+                .filter(|col| in_this_pass(self, col))
                 .copied()
                 .collect::<Vec<_>>()
             {
                 self.apply_as_dependent(rsc, col);
             }
-            for col in followed
+            for col in as_primary
                 .iter()
-                .filter(|col| counts(self, col))
+                .filter(|col| in_this_pass(self, col))
                 .copied()
                 .collect::<Vec<_>>()
             {
@@ -81,26 +81,26 @@ impl Assigner<'_> {
     /// Applies a colocation in which `rsc` is the dependent, assigning the primary first if needed.
     /// rules/placement §11.2
     fn apply_as_dependent(&mut self, rsc: RscIdx, col: ColIdx) {
-        let colocation = &self.place.colocations[col];
+        let colocation = &self.placement.colocations[col];
         let primary = colocation.primary;
-        let optional_distance =
+        let optional_anti_colocation =
             colocation.score < Score::ZERO && !colocation.score.is_minus_infinite();
-        let kept: Option<NodeTable> = (colocation.dependent_role == Role::Promoted
-            || optional_distance)
-            .then(|| self.place.allowed[rsc].clone());
-        if self.place.now.rscs[primary].unassigned {
+        let saved_table: Option<NodeTable> = (colocation.dependent_role == Role::Promoted
+            || optional_anti_colocation)
+            .then(|| self.placement.allowed[rsc].clone());
+        if self.placement.now.rscs[primary].unassigned {
             self.assign(primary, None, true);
         }
         self.apply_colocation(rsc, primary, col);
-        if let Some(kept) = kept
-            && !self.any_usable(&self.place.allowed[rsc])
+        if let Some(saved_table) = saved_table
+            && !self.any_usable(&self.placement.allowed[rsc])
         {
-            self.place.allowed[rsc] = kept;
+            self.placement.allowed[rsc] = saved_table;
         }
     }
 
     fn apply_target_role(&mut self, rsc: RscIdx) {
-        let now = &self.place.now.rscs[rsc];
+        let now = &self.placement.now.rscs[rsc];
         if now.next_role == Role::Stopped {
             let cause = self.stop_cause(rsc);
             self.add_score_everywhere(rsc, Score::MINUS_INFINITY, &cause);
@@ -108,7 +108,7 @@ impl Assigner<'_> {
             && !self.facts.quorate
             && self.facts.options.no_quorum_policy == QuorumPolicy::Freeze
         {
-            self.place.now.rscs[rsc].next_role = now.orig_role;
+            self.placement.now.rscs[rsc].next_role = now.orig_role;
         }
     }
 
@@ -117,13 +117,13 @@ impl Assigner<'_> {
     fn stop_cause(&self, rsc: RscIdx) -> Cause {
         let fact = &self.facts.rscs[rsc];
         let mut failures = self.facts.handled.iter().rev();
-        let failure = failures.find(|(whose, ..)| *whose == rsc);
+        let failure = failures.find(|(owner, ..)| *owner == rsc);
         match failure {
             _ if fact.target_role == Some(Role::Stopped) => Cause::Meta {
                 rsc,
                 name: "target-role",
             },
-            Some((.., how)) if fact.next_role == Role::Stopped => how.clone(),
+            Some((.., cause)) if fact.next_role == Role::Stopped => cause.clone(),
             _ => Cause::Implied(NO_PLACE),
         }
     }
@@ -134,12 +134,12 @@ impl Assigner<'_> {
         rsc: RscIdx,
         node: Option<NodeIdx>,
         forced: bool,
-        last: bool,
+        is_final: bool,
     ) {
-        let children = self.place.now.rscs[rsc].children.clone();
+        let children = self.placement.now.rscs[rsc].children.clone();
         if !children.is_empty() {
             for child in children {
-                self.assign_to_node(child, node, forced, last);
+                self.assign_to_node(child, node, forced, is_final);
             }
             return;
         }
@@ -147,7 +147,9 @@ impl Assigner<'_> {
         // A forced assignment does not take its score from the table.
         let score = match node {
             Some(node) if forced => self.facts.nodes[node].base_score,
-            Some(node) => self.place.allowed[rsc].score(node).unwrap_or(Score::ZERO),
+            Some(node) => self.placement.allowed[rsc]
+                .score(node)
+                .unwrap_or(Score::ZERO),
             None => Score::ZERO,
         };
         if let Some(to) = node
@@ -155,15 +157,15 @@ impl Assigner<'_> {
             && (score < Score::ZERO || (!self.is_usable(to, score) && !self.facts.is_guest(to)))
         {
             node = None;
-            if last {
-                self.place.now.rscs[rsc].next_role = Role::Stopped;
+            if is_final {
+                self.placement.now.rscs[rsc].next_role = Role::Stopped;
             }
         }
         self.unassign(rsc);
-        let now = &mut self.place.now.rscs[rsc];
+        let now = &mut self.placement.now.rscs[rsc];
         now.unassigned = false;
         let Some(to) = node else {
-            if last {
+            if is_final {
                 now.next_role = Role::Stopped;
                 now.dropped = true;
             }
@@ -172,11 +174,11 @@ impl Assigner<'_> {
         now.assigned = Some(to);
         now.assigned_score = score;
         now.dropped = false;
-        self.place.now.nodes[to].load += 1;
+        self.placement.now.nodes[to].load += 1;
         let taken = &self.facts.rscs[rsc].utilization;
-        self.place.capacity[to].consume(taken);
+        self.placement.capacity[to].consume(taken);
         if self.facts.context.scores {
-            self.place
+            self.placement
                 .lines
                 .push(ScoreLine::Utilization { rsc, node: to });
         }
@@ -184,14 +186,14 @@ impl Assigner<'_> {
 
     /// *Unassign(r)*. rules/placement §11.4
     pub(super) fn unassign(&mut self, rsc: RscIdx) {
-        for child in self.place.now.rscs[rsc].children.clone() {
+        for child in self.placement.now.rscs[rsc].children.clone() {
             self.unassign(child);
         }
-        let now = &mut self.place.now.rscs[rsc];
+        let now = &mut self.placement.now.rscs[rsc];
         now.unassigned = true;
         if let Some(node) = now.assigned.take() {
-            self.place.now.nodes[node].load -= 1;
-            self.place.capacity[node].add_amounts(&self.facts.rscs[rsc].utilization);
+            self.placement.now.nodes[node].load -= 1;
+            self.placement.capacity[node].add_amounts(&self.facts.rscs[rsc].utilization);
         }
     }
 
@@ -204,9 +206,9 @@ impl Assigner<'_> {
         let Some(node) = self.facts.node_by_name(self.facts.rscs[rsc].id.as_str()) else {
             return;
         };
-        let runs = self.place.now.rscs[rsc].assigned.is_some()
-            && self.place.now.rscs[rsc].next_role != Role::Stopped;
-        let now = &mut self.place.now.nodes[node];
+        let runs = self.placement.now.rscs[rsc].assigned.is_some()
+            && self.placement.now.rscs[rsc].next_role != Role::Stopped;
+        let now = &mut self.placement.now.nodes[node];
         if runs {
             now.online = true;
             if !self.facts.nodes[node].seen {

@@ -12,22 +12,26 @@ impl Assigner<'_> {
     pub(super) fn sort_by_preference(&mut self) {
         let nodes = self.nodes_by_base_score();
         let mut keyed = Vec::new();
-        for rsc in self.place.order.clone() {
+        for rsc in self.placement.order.clone() {
             let mode = MergeMode {
                 this_with: true,
                 ..MergeMode::default()
             };
             let table: MergedScores = self.merge(rsc, rsc, None, None, 1.0, mode);
             let score = |node: NodeIdx| table.table.score(node).unwrap_or(Score::MINUS_INFINITY);
-            let active = self.place.now.active_anywhere(self.facts, rsc);
-            let current = self.place.now.current(self.facts, rsc).filter(|_| active);
-            let here = current.map_or(Score::MINUS_INFINITY, score);
-            let there: Vec<Reverse<Score>> =
+            let active = self.placement.now.active_anywhere(self.facts, rsc);
+            let current = self
+                .placement
+                .now
+                .current(self.facts, rsc)
+                .filter(|_| active);
+            let current_score = current.map_or(Score::MINUS_INFINITY, score);
+            let node_scores: Vec<Reverse<Score>> =
                 nodes.iter().map(|node| Reverse(score(*node))).collect();
             keyed.push((
                 Reverse(self.facts.rscs[rsc].priority),
-                Reverse(here),
-                there,
+                Reverse(current_score),
+                node_scores,
                 rsc,
             ));
         }
@@ -35,7 +39,7 @@ impl Assigner<'_> {
             let order: Ordering = (&one.0, &one.1, &one.2).cmp(&(&two.0, &two.1, &two.2));
             order
         });
-        self.place.order = keyed
+        self.placement.order = keyed
             .into_iter()
             .map(|(.., rsc): (_, _, _, RscIdx)| rsc)
             .collect();
@@ -52,9 +56,9 @@ impl Assigner<'_> {
         }
         instance::nodes_by_score(
             self.facts,
-            &self.place.now,
+            &self.placement.now,
             &table,
-            &self.place.capacity,
+            &self.placement.capacity,
             None,
         )
     }

@@ -46,16 +46,16 @@ impl Assigner<'_> {
     /// Before assignment, adds promotion scores to node scores so that instances prefer nodes where
     /// they would be promoted. rules/placement §14.2
     pub(super) fn add_promotion_scores(&mut self, clone: RscIdx) {
-        if std::mem::replace(&mut self.place.now.rscs[clone].promotion_added, true) {
+        if std::mem::replace(&mut self.placement.now.rscs[clone].promotion_added, true) {
             return;
         }
-        for rsc in self.place.now.rscs[clone].children.clone() {
-            let nodes: Vec<NodeIdx> = self.place.allowed[rsc]
+        for rsc in self.placement.now.rscs[clone].children.clone() {
+            let nodes: Vec<NodeIdx> = self.placement.allowed[rsc]
                 .iter()
                 .map(|(node, _)| node)
                 .collect();
             for node in nodes {
-                if !self.place.now.available(self.facts, node) {
+                if !self.placement.now.available(self.facts, node) {
                     continue;
                 }
                 let Some(score) = self
@@ -64,7 +64,7 @@ impl Assigner<'_> {
                 else {
                     continue;
                 };
-                if let Some(entry) = self.place.allowed[rsc].get_mut(node) {
+                if let Some(entry) = self.placement.allowed[rsc].get_mut(node) {
                     entry.score += score;
                 }
                 self.record_contribution(
@@ -73,7 +73,7 @@ impl Assigner<'_> {
                     score,
                     &Cause::Implied("promotion score of the agent"),
                 );
-                let now = &mut self.place.now.rscs[rsc];
+                let now = &mut self.placement.now.rscs[rsc];
                 now.priority = now.priority.max(score);
             }
         }
@@ -91,7 +91,7 @@ impl Assigner<'_> {
             let sum: i64 = scores.iter().map(|score| i64::from(score.value())).sum();
             return (!scores.is_empty()).then(|| Score::new(sum));
         }
-        if self.place.allowed[rsc]
+        if self.placement.allowed[rsc]
             .score(node)
             .is_none_or(|score| score < Score::ZERO)
         {
@@ -110,8 +110,8 @@ impl Assigner<'_> {
                 attribute(fact.xml_id.as_str())
             }
         })?;
-        let counts = self.promotion_score_applies(clone, rsc, node);
-        counts.then(|| Score::parse(text).unwrap_or(Score::ZERO))
+        let applies = self.promotion_score_applies(clone, rsc, node);
+        applies.then(|| Score::parse(text).unwrap_or(Score::ZERO))
     }
 
     /// Returns the node that holds the resource's attributes: `node` itself or, for a guest node,
@@ -126,29 +126,29 @@ impl Assigner<'_> {
             return Some(node);
         }
         let container = self.facts.host_container(node)?;
-        if self.place.now.rscs[rsc].unassigned {
+        if self.placement.now.rscs[rsc].unassigned {
             self.facts.rscs[container].active.first().copied()
         } else {
-            self.place.now.rscs[container].assigned
+            self.placement.now.rscs[container].assigned
         }
     }
 
     fn promotion_score_applies(&self, clone: RscIdx, rsc: RscIdx, node: NodeIdx) -> bool {
         let fact = &self.facts.rscs[rsc];
         if !fact.flags.unique {
-            let like: Vec<RscIdx> = self
-                .place
+            let same_primitive: Vec<RscIdx> = self
+                .placement
                 .now
                 .leaves(clone)
                 .into_iter()
                 .filter(|leaf| self.facts.rscs[*leaf].xml_id == fact.xml_id)
                 .collect();
-            match like
+            match same_primitive
                 .iter()
                 .find(|leaf| self.facts.rscs[**leaf].active.contains(&node))
             {
                 Some(active) if *active == rsc => return true,
-                None if like
+                None if same_primitive
                     .iter()
                     .any(|leaf| self.facts.known[*leaf].contains(node)) =>
                 {
@@ -165,47 +165,47 @@ impl Assigner<'_> {
 
     /// Chooses the instances' roles after assignment. rules/placement §14.3 to §14.5
     pub(super) fn choose_promoted(&mut self, clone: RscIdx) {
-        for (_, entry) in self.place.allowed[clone].iter_mut() {
+        for (_, entry) in self.placement.allowed[clone].iter_mut() {
             entry.count = 0;
         }
-        for rsc in self.place.now.rscs[clone].children.clone() {
+        for rsc in self.placement.now.rscs[clone].children.clone() {
             self.set_promotion_priority(clone, rsc);
         }
-        if !self.place.now.rscs[clone].roles_sorted {
+        if !self.placement.now.rscs[clone].roles_sorted {
             self.sort_by_promotion(clone);
         }
         self.choose_roles(clone);
     }
 
     fn set_promotion_priority(&mut self, clone: RscIdx, rsc: RscIdx) {
-        if self.place.now.state(self.facts, rsc, false) == Role::Started {
+        if self.placement.now.state(self.facts, rsc, false) == Role::Started {
             for at in self.facts.descend(rsc) {
-                let now = &mut self.place.now.rscs[at];
+                let now = &mut self.placement.now.rscs[at];
                 if now.orig_role == Role::Started {
                     now.orig_role = Role::Unpromoted;
                 }
             }
         }
-        let Some(node) = self.place.now.single_assigned(rsc) else {
-            self.place.now.rscs[rsc].promotion_priority = self.place.now.rscs[rsc].priority;
+        let Some(node) = self.placement.now.single_assigned(rsc) else {
+            self.placement.now.rscs[rsc].promotion_priority = self.placement.now.rscs[rsc].priority;
             return;
         };
-        let next = self.place.now.state(self.facts, rsc, true);
+        let next = self.placement.now.state(self.facts, rsc, true);
         match next {
             Role::Unknown | Role::Started => {
                 let score = self
                     .promotion_score(clone, rsc, node)
                     .unwrap_or(Score::new(-1));
-                self.place.now.rscs[rsc].priority = score;
+                self.placement.now.rscs[rsc].priority = score;
             }
             Role::Stopped | Role::Unpromoted => {
-                self.place.now.rscs[rsc].priority = Score::MINUS_INFINITY
+                self.placement.now.rscs[rsc].priority = Score::MINUS_INFINITY
             }
             Role::Promoted => {}
         }
         let of_both = [rsc, clone]
             .into_iter()
-            .flat_map(|whose| self.place.locations[whose].clone());
+            .flat_map(|owner| self.placement.locations[owner].clone());
         for at in of_both.collect::<Vec<_>>() {
             let location = &self.constraints.locations[at];
             if location.role != Some(RoleFilter::Promoted) {
@@ -213,17 +213,17 @@ impl Assigner<'_> {
             }
             for (at_node, score) in &location.nodes {
                 if *at_node == node {
-                    let now = &mut self.place.now.rscs[rsc];
+                    let now = &mut self.placement.now.rscs[rsc];
                     now.priority += *score;
                     break;
                 }
             }
         }
-        for col in this_with(self.facts, &self.place, &self.place.now, rsc) {
-            let primary = self.place.colocations[col].primary;
+        for col in this_with(self.facts, &self.placement, &self.placement.now, rsc) {
+            let primary = self.placement.colocations[col].primary;
             self.apply_colocation(rsc, primary, col);
         }
-        let now = &mut self.place.now.rscs[rsc];
+        let now = &mut self.placement.now.rscs[rsc];
         now.promotion_priority = if next == Role::Promoted {
             Score::INFINITY
         } else {
@@ -233,28 +233,28 @@ impl Assigner<'_> {
 
     /// Sorts the clone's instances by promotion priority. rules/placement §14.4
     fn sort_by_promotion(&mut self, clone: RscIdx) {
-        self.place.now.rscs[clone].roles_sorted = true;
-        self.place.now.rscs[clone].merging = true;
-        let instances = self.place.now.rscs[clone].children.clone();
+        self.placement.now.rscs[clone].roles_sorted = true;
+        self.placement.now.rscs[clone].merging = true;
+        let instances = self.placement.now.rscs[clone].children.clone();
         for rsc in &instances {
-            let score = self.place.now.rscs[*rsc].promotion_priority;
+            let score = self.placement.now.rscs[*rsc].promotion_priority;
             if score < Score::ZERO {
                 continue;
             }
-            if let Some(node) = self.place.now.single_assigned(*rsc)
-                && let Some(entry) = self.place.allowed[clone].get_mut(node)
+            if let Some(node) = self.placement.now.single_assigned(*rsc)
+                && let Some(entry) = self.placement.allowed[clone].get_mut(node)
             {
                 entry.score += score;
             }
         }
-        for col in with_this(self.facts, &self.place, &self.place.now, clone) {
-            let colocation = self.place.colocations[col].clone();
+        for col in with_this(self.facts, &self.placement, &self.placement.now, clone) {
+            let colocation = self.placement.colocations[col].clone();
             if colocation.primary_role != Role::Promoted
-                || !has_influence(self.facts, &self.place, col, None)
+                || !has_influence(self.facts, &self.placement, col, None)
             {
                 continue;
             }
-            let table = self.place.allowed[clone].clone();
+            let table = self.placement.allowed[clone].clone();
             let mode = MergeMode {
                 this_with: false,
                 nonneg: true,
@@ -269,7 +269,7 @@ impl Assigner<'_> {
                 scale,
                 mode,
             );
-            self.place.allowed[clone] = merged.table;
+            self.placement.allowed[clone] = merged.table;
         }
         for ticket in &self.constraints.tickets {
             if ticket.rsc == clone
@@ -284,37 +284,41 @@ impl Assigner<'_> {
             }
         }
         for rsc in &instances {
-            let now = &self.place.now.rscs[*rsc];
-            let node = self.place.now.single_assigned(*rsc);
-            let score =
-                if !now.managed && self.place.now.state(self.facts, *rsc, true) == Role::Promoted {
-                    Score::INFINITY
-                } else if let Some(node) = node {
-                    if now.promotion_priority < Score::ZERO {
-                        now.promotion_priority
-                    } else {
-                        self.place.allowed[clone].score(node).unwrap_or(Score::ZERO)
-                    }
+            let now = &self.placement.now.rscs[*rsc];
+            let node = self.placement.now.single_assigned(*rsc);
+            let score = if !now.managed
+                && self.placement.now.state(self.facts, *rsc, true) == Role::Promoted
+            {
+                Score::INFINITY
+            } else if let Some(node) = node {
+                if now.promotion_priority < Score::ZERO {
+                    now.promotion_priority
                 } else {
-                    Score::MINUS_INFINITY
-                };
-            self.place.now.rscs[*rsc].promotion_priority = score;
+                    self.placement.allowed[clone]
+                        .score(node)
+                        .unwrap_or(Score::ZERO)
+                }
+            } else {
+                Score::MINUS_INFINITY
+            };
+            self.placement.now.rscs[*rsc].promotion_priority = score;
         }
-        self.place.now.rscs[clone].merging = false;
+        self.placement.now.rscs[clone].merging = false;
         let mut keyed: Vec<_> = instances
             .iter()
             .map(|rsc| {
-                let first = Reverse(self.place.now.rscs[*rsc].promotion_priority);
-                let role = Reverse(self.place.now.state(self.facts, *rsc, false));
+                let first = Reverse(self.placement.now.rscs[*rsc].promotion_priority);
+                let role = Reverse(self.placement.now.state(self.facts, *rsc, false));
                 ((first, role), self.instance_sort_key(clone, *rsc), *rsc)
             })
             .collect();
-        keyed.sort_by(|(key_a, standing_a, _), (key_b, standing_b, _)| {
+        keyed.sort_by(|(key_a, sort_key_a, _), (key_b, sort_key_b, _)| {
             key_a
                 .cmp(key_b)
-                .then_with(|| standing_a.compare(standing_b))
+                .then_with(|| sort_key_a.compare(sort_key_b))
         });
-        self.place.now.rscs[clone].children = keyed.into_iter().map(|(_, _, rsc)| rsc).collect();
+        self.placement.now.rscs[clone].children =
+            keyed.into_iter().map(|(_, _, rsc)| rsc).collect();
     }
 
     /// Sets the next role of each instance, in promotion order. rules/placement §14.5
@@ -325,27 +329,27 @@ impl Assigner<'_> {
         let mut promoted = 0;
         let frozen =
             !self.facts.quorate && self.facts.options.no_quorum_policy == QuorumPolicy::Freeze;
-        for rsc in self.place.now.rscs[clone].children.clone() {
-            let score = self.place.now.rscs[rsc].promotion_priority;
-            let node = self.place.now.single_assigned(rsc);
+        for rsc in self.placement.now.rscs[clone].children.clone() {
+            let score = self.placement.now.rscs[rsc].promotion_priority;
+            let node = self.placement.now.single_assigned(rsc);
             if self.facts.context.scores {
-                self.place
+                self.placement
                     .lines
                     .push(ScoreLine::Promotion { rsc, node, score });
             }
-            let room = promoted < fact.promoted_max || !self.place.now.rscs[clone].managed;
-            let to = if score >= Score::ZERO && room {
+            let has_room = promoted < fact.promoted_max || !self.placement.now.rscs[clone].managed;
+            let to = if score >= Score::ZERO && has_room {
                 self.can_promote(clone, rsc, fact.promoted_node_max)
             } else {
                 None
             };
-            let orig = self.place.now.state(self.facts, rsc, false);
+            let orig = self.placement.now.state(self.facts, rsc, false);
             let to = to.filter(|_| !(frozen && orig < Role::Promoted));
             match to {
                 None => {
                     for at in self.facts.descend(rsc) {
-                        let placed = self.place.now.single_assigned(at).is_some();
-                        self.place.now.rscs[at].next_role = if placed {
+                        let placed = self.placement.now.single_assigned(at).is_some();
+                        self.placement.now.rscs[at].next_role = if placed {
                             Role::Unpromoted
                         } else {
                             Role::Stopped
@@ -353,11 +357,11 @@ impl Assigner<'_> {
                     }
                 }
                 Some(node) => {
-                    if let Some(entry) = self.place.allowed[clone].get_mut(node) {
+                    if let Some(entry) = self.placement.allowed[clone].get_mut(node) {
                         entry.count += 1;
                     }
                     for at in self.facts.descend(rsc) {
-                        let now = &mut self.place.now.rscs[at];
+                        let now = &mut self.placement.now.rscs[at];
                         if now.next_role == Role::Unknown {
                             now.next_role = Role::Promoted;
                         }
@@ -369,7 +373,7 @@ impl Assigner<'_> {
     }
 
     fn can_promote(&self, clone: RscIdx, rsc: RscIdx, per_node: u32) -> Option<NodeIdx> {
-        let now = &self.place.now;
+        let now = &self.placement.now;
         if let ResourceKind::Group(_) = self.facts.rscs[rsc].kind {
             let members = &now.rscs[rsc].children;
             if !members
@@ -380,7 +384,7 @@ impl Assigner<'_> {
             }
         }
         let node = now.single_assigned(rsc)?;
-        let entry = self.place.allowed[clone].get(node)?;
+        let entry = self.placement.allowed[clone].get(node)?;
         if !now.rscs[rsc].managed {
             return (now.state(self.facts, rsc, false) == Role::Promoted).then_some(node);
         }
@@ -389,10 +393,10 @@ impl Assigner<'_> {
                 .facts
                 .host_container(node)
                 .is_some_and(|container| now.rscs[container].assigned.is_some());
-        let fit = now.rscs[rsc].priority >= Score::ZERO
+        let is_eligible = now.rscs[rsc].priority >= Score::ZERO
             && now.available(self.facts, node)
             && host_runs
             && entry.count < per_node;
-        fit.then_some(node)
+        is_eligible.then_some(node)
     }
 }

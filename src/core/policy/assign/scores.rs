@@ -9,12 +9,12 @@ impl Assigner<'_> {
     /// *add(r, node, s)*: adds to the children first, then to the resource. A new entry starts with
     /// the node's base score. rules/placement §2.4
     pub(super) fn add_score(&mut self, rsc: RscIdx, node: NodeIdx, score: Score, cause: &Cause) {
-        for at in 0..self.place.now.rscs[rsc].children.len() {
-            let child = self.place.now.rscs[rsc].children[at];
+        for at in 0..self.placement.now.rscs[rsc].children.len() {
+            let child = self.placement.now.rscs[rsc].children[at];
             self.add_score(child, node, score, cause);
         }
         let fact = &self.facts.nodes[node];
-        let entry = self.place.allowed[rsc].or_insert(node, fact.base_score, fact.discovery);
+        let entry = self.placement.allowed[rsc].or_insert(node, fact.base_score, fact.discovery);
         entry.score += score;
         self.record_contribution(rsc, Some(node), score, cause);
     }
@@ -25,19 +25,19 @@ impl Assigner<'_> {
         self.record_contribution(rsc, None, score, cause);
         if score.is_minus_infinite()
             && self.facts.rscs[rsc].is_primitive()
-            && self.place.now.rscs[rsc].assigned.is_some()
+            && self.placement.now.rscs[rsc].assigned.is_some()
         {
             self.unassign(rsc);
-            self.place.now.rscs[rsc].unassigned = false;
+            self.placement.now.rscs[rsc].unassigned = false;
         }
     }
 
     fn add_score_recursively(&mut self, rsc: RscIdx, score: Score) {
-        for at in 0..self.place.now.rscs[rsc].children.len() {
-            let child = self.place.now.rscs[rsc].children[at];
+        for at in 0..self.placement.now.rscs[rsc].children.len() {
+            let child = self.placement.now.rscs[rsc].children[at];
             self.add_score_recursively(child, score);
         }
-        let table = &mut self.place.allowed[rsc];
+        let table = &mut self.placement.allowed[rsc];
         for node in &self.facts.node_order {
             let fact = &self.facts.nodes[*node];
             let entry = table.or_insert(*node, fact.base_score, fact.discovery);
@@ -54,7 +54,7 @@ impl Assigner<'_> {
         cause: &Cause,
     ) {
         if self.record {
-            self.place.contributions.push(Contribution {
+            self.placement.contributions.push(Contribution {
                 rsc,
                 node,
                 score,
@@ -72,7 +72,7 @@ impl Assigner<'_> {
 
     /// *available0*: whether the node is available and the score is 0 or more. rules/placement §4.1
     pub(super) fn is_usable(&self, node: NodeIdx, score: Score) -> bool {
-        score >= Score::ZERO && self.place.now.available(self.facts, node)
+        score >= Score::ZERO && self.placement.now.available(self.facts, node)
     }
 
     /// Adds the score lines of a resource and its descendants. rules/placement §20.1
@@ -80,10 +80,10 @@ impl Assigner<'_> {
         if self.facts.rscs[rsc].flags.removed || !self.facts.context.scores {
             return;
         }
-        let table = &self.place.allowed[rsc];
+        let table = &self.placement.allowed[rsc];
         for node in &self.facts.node_order {
             if let Some(score) = table.score(*node) {
-                self.place.lines.push(ScoreLine::Assignment {
+                self.placement.lines.push(ScoreLine::Assignment {
                     stage,
                     rsc,
                     node: *node,
@@ -91,8 +91,8 @@ impl Assigner<'_> {
                 });
             }
         }
-        for at in 0..self.place.now.rscs[rsc].children.len() {
-            let child = self.place.now.rscs[rsc].children[at];
+        for at in 0..self.placement.now.rscs[rsc].children.len() {
+            let child = self.placement.now.rscs[rsc].children[at];
             self.print_scores(stage, child);
         }
     }

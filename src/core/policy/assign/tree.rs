@@ -48,5 +48,5 @@ impl Facts {
 pub(in super::super) fn is_true(text: &str) -> bool {
     ["true", "on", "yes", "y", "1"]
         .iter()
-        .any(|word| text.eq_ignore_ascii_case(word))
+        .any(|keyword| text.eq_ignore_ascii_case(keyword))
 }

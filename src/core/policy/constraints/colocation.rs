@@ -298,19 +298,19 @@ impl ConstraintReader<'_> {
         (then, then_role): (RscIdx, Role),
         id: &Str,
     ) {
-        let leaves: &[Task] = match first_role {
+        let leaving_tasks: &[Task] = match first_role {
             Role::Promoted => &[Task::DEMOTE],
             Role::Unpromoted => &[Task::PROMOTE, Task::STOP],
             _ => &[Task::STOP],
         };
-        let comes: &[Task] = match then_role {
+        let arriving_tasks: &[Task] = match then_role {
             Role::Promoted => &[Task::PROMOTE],
             Role::Unpromoted => &[Task::DEMOTE, Task::START],
             _ => &[Task::START],
         };
-        for leave in leaves {
-            for come in comes {
-                let ends = ((first, *leave), (then, *come));
+        for leaving in leaving_tasks {
+            for arriving in arriving_tasks {
+                let ends = ((first, *leaving), (then, *arriving));
                 self.order(Some(id), ends.0, ends.1, EdgeKinds::REQ_SAME_NODE);
             }
         }

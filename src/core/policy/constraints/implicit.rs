@@ -43,8 +43,8 @@ impl ConstraintReader<'_> {
 // rules/actions §8.1, rules/placement §8
 fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
-    let it = &facts.rscs[rsc];
-    if !it.flags.managed || reader.frozen.contains(&rsc) {
+    let resource = &facts.rscs[rsc];
+    if !resource.flags.managed || reader.frozen.contains(&rsc) {
         return;
     }
     reader.order_pair(
@@ -55,7 +55,7 @@ fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
         ORD | PULLS | EdgeKinds::RESTART_STOP,
     );
     let top = facts.top_of(rsc);
-    if facts.rscs[top].flags.promotable || it.role == Role::Promoted {
+    if facts.rscs[top].flags.promotable || resource.role == Role::Promoted {
         reader.order_pair(
             rsc,
             Task::DEMOTE,
@@ -72,17 +72,17 @@ fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
         Task::MONITOR,
         EdgeKinds::SAME_NODE | EdgeKinds::THEN_CANCELS,
     );
-    if it.requires == Requires::Unfencing && !it.flags.fence_device && facts.unfencing {
+    if resource.requires == Requires::Unfencing && !resource.flags.fence_device && facts.unfencing {
         reader.out.orderings.push(OrderItem::Unfencing(rsc));
     }
     let strategy = facts.options.placement_strategy;
-    if !it.utilization.is_empty() && strategy != PlacementStrategy::Default {
+    if !resource.utilization.is_empty() && strategy != PlacementStrategy::Default {
         reader.out.orderings.push(OrderItem::Load(rsc));
     }
-    if let Some(launcher) = it.launcher {
+    if let Some(launcher) = resource.launcher {
         add_for_launched(reader, rsc, launcher);
     }
-    if it.flags.connection || it.flags.fence_device {
+    if resource.flags.connection || resource.flags.fence_device {
         reader.out.implicit_bans.push(ImplicitBan::NotOnRemote(rsc));
     }
 }
@@ -90,10 +90,10 @@ fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
 // rules/actions §8.1 rule 6, rules/placement §8 point 1
 fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: RscIdx) {
     let facts = reader.facts;
-    let it = &facts.rscs[rsc];
-    if it.flags.connection {
+    let resource = &facts.rscs[rsc];
+    if resource.flags.connection {
         reader.order_pair(launcher, Task::MONITOR, rsc, Task::STOP, ORD);
-        if !it.flags.nesting_allowed {
+        if !resource.flags.nesting_allowed {
             reader
                 .out
                 .implicit_bans
@@ -101,14 +101,14 @@ fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: Rs
         }
     } else {
         let is_connection = |at: &RscIdx| facts.rscs[*at].flags.connection;
-        let lives_in = Some(launcher).filter(is_connection).or_else(|| {
+        let host_connection = Some(launcher).filter(is_connection).or_else(|| {
             facts.rscs[launcher]
                 .launched
                 .iter()
                 .copied()
                 .find(is_connection)
         });
-        if let Some(connection) = lives_in {
+        if let Some(connection) = host_connection {
             reader
                 .out
                 .implicit_bans
@@ -118,7 +118,7 @@ fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: Rs
     }
     reader.order_pair(launcher, Task::START, rsc, Task::START, PULLS | GATES);
     reader.order_pair(rsc, Task::STOP, launcher, Task::STOP, EdgeKinds::THEN_PULLS);
-    let score = if it.flags.nesting_allowed {
+    let score = if resource.flags.nesting_allowed {
         Score::new(10_000)
     } else {
         Score::INFINITY
@@ -138,9 +138,9 @@ fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let mut last_active: Option<RscIdx> = None;
     for &member in &facts.rscs[rsc].children {
         add_for_resource(reader, member);
-        let it = &facts.rscs[member];
+        let resource = &facts.rscs[member];
         if let Some(previous) = previous.filter(|_| group.colocated) {
-            let (id, critical) = (internal::GROUP_MEMBERS, it.flags.critical);
+            let (id, critical) = (internal::GROUP_MEMBERS, resource.flags.critical);
             reader.implied_colocation(id, member, previous, Score::INFINITY, critical);
         }
         let first = previous.is_none();
@@ -189,7 +189,7 @@ fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
                     Task::STOP,
                     ORD | EdgeKinds::RESTART_STOP,
                 );
-                if !it.active.is_empty() && facts.rscs[previous].active.is_empty() {
+                if !resource.active.is_empty() && facts.rscs[previous].active.is_empty() {
                     reader.order_pair(
                         member,
                         Task::STOP,
@@ -210,7 +210,7 @@ fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
                 }
             }
         }
-        if !it.active.is_empty() {
+        if !resource.active.is_empty() {
             if let (true, Some(previous), Some(last)) = (group.ordered, previous, last_active)
                 && facts.rscs[previous].active.is_empty()
             {
@@ -285,8 +285,8 @@ fn add_promotion_orderings(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
 fn add_for_bundle(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let bundle = facts.rscs[rsc].bundle().expect("called for bundles");
-    for made in &bundle.replicas {
-        add_for_replica(reader, rsc, made);
+    for replica in &bundle.replicas {
+        add_for_replica(reader, rsc, replica);
     }
     let Some(inner) = bundle.clone else { return };
     reader.order_pair(rsc, Task::START, inner, Task::START, SHOWS_FIRST);
@@ -303,8 +303,8 @@ fn add_for_bundle(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     }
 }
 
-fn add_for_replica(reader: &mut ConstraintReader<'_>, rsc: RscIdx, made: &Replica) {
-    let container = made.container;
+fn add_for_replica(reader: &mut ConstraintReader<'_>, rsc: RscIdx, replica: &Replica) {
+    let container = replica.container;
     add_for_resource(reader, container);
     reader.order_pair(
         rsc,
@@ -313,13 +313,13 @@ fn add_for_replica(reader: &mut ConstraintReader<'_>, rsc: RscIdx, made: &Replic
         Task::START,
         GATES | SHOWS_FIRST,
     );
-    if let Some(child) = made.child {
+    if let Some(child) = replica.child {
         reader.order_pair(rsc, Task::STOP, child, Task::STOP, SHOWS_FIRST);
     }
     reader.order_pair(rsc, Task::STOP, container, Task::STOP, SHOWS_FIRST);
     reader.order_pair(container, Task::START, rsc, Task::RUNNING, SHOWS_THEN);
     reader.order_pair(container, Task::STOP, rsc, Task::STOPPED, SHOWS_THEN);
-    if let Some(ip) = made.ip {
+    if let Some(ip) = replica.ip {
         add_for_resource(reader, ip);
         reader.order_pair(
             ip,
@@ -338,7 +338,7 @@ fn add_for_replica(reader: &mut ConstraintReader<'_>, rsc: RscIdx, made: &Replic
         let (id, score) = (internal::IP_WITH_CONTAINER, Score::INFINITY);
         reader.implied_colocation(id, ip, container, score, true);
     }
-    if let Some(connection) = made.connection {
+    if let Some(connection) = replica.connection {
         add_for_resource(reader, connection);
     }
 }

@@ -86,12 +86,12 @@ pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
                     reader.warn_unknown_resource(element, id);
                     return;
                 };
-                let given = LocationOverrides {
+                let overrides = LocationOverrides {
                     role: set.role.as_deref(),
                     score: set.score.as_deref(),
                     submatches: None,
                 };
-                add_location(reader, element, rsc, &given);
+                add_location(reader, element, rsc, &overrides);
             }
         }
         return;
@@ -128,11 +128,11 @@ fn read_pattern(reader: &mut ConstraintReader<'_>, element: &Element, pattern: &
                     .iter()
                     .map(|part| part.map_or(String::new(), |part| part.as_str().to_owned()))
                     .collect();
-                let given = LocationOverrides {
+                let overrides = LocationOverrides {
                     submatches: Some(&texts),
                     ..LocationOverrides::default()
                 };
-                add_location(reader, element, rsc, &given);
+                add_location(reader, element, rsc, &overrides);
             }
             (None, true) => add_location(reader, element, rsc, &LocationOverrides::default()),
             _ => {}
@@ -152,7 +152,7 @@ fn add_location(
     reader: &mut ConstraintReader<'_>,
     element: &Element,
     rsc: RscIdx,
-    given: &LocationOverrides<'_>,
+    overrides: &LocationOverrides<'_>,
 ) {
     let facts = reader.facts;
     let id: Str = element.get("id").unwrap_or_default().into();
@@ -165,14 +165,14 @@ fn add_location(
         Some("exclusive") => Discovery::Exclusive,
         _ => Discovery::Always,
     };
-    let score = given.score.or_else(|| element.get("score"));
+    let score = overrides.score.or_else(|| element.get("score"));
     let (role, nodes, rule) = match (element.get("node"), score) {
         (Some(node), Some(score)) => {
             // An unknown node is not an error: it may be added later.
             let Some(node) = facts.node_by_name(node) else {
                 return;
             };
-            let role = given.role.or_else(|| element.get("role"));
+            let role = overrides.role.or_else(|| element.get("role"));
             (
                 role,
                 vec![(node, facts.score(score).unwrap_or(Score::ZERO))],
@@ -180,8 +180,9 @@ fn add_location(
             )
         }
         _ => {
-            let written = element.children_named("rule").next();
-            let Some(rule) = written.and_then(|rule| facts.context.document.resolve(rule)) else {
+            let configured = element.children_named("rule").next();
+            let Some(rule) = configured.and_then(|rule| facts.context.document.resolve(rule))
+            else {
                 reader.warn(format!(
                     "location `{id}` has neither a node with a score nor a rule"
                 ));
@@ -189,11 +190,11 @@ fn add_location(
             };
             let role = rule
                 .get("role")
-                .or(given.role)
+                .or(overrides.role)
                 .or_else(|| element.get("role"));
             (
                 role,
-                rule_node_scores(facts, rsc, rule, given.submatches),
+                rule_node_scores(facts, rsc, rule, overrides.submatches),
                 rule.get("id").map(Str::from),
             )
         }
@@ -235,15 +236,15 @@ fn rule_node_scores(
         .get("score")
         .and_then(|score| facts.score(score))
         .unwrap_or(Score::ZERO);
-    let it = &facts.rscs[rsc];
-    let target = it.meta.get("container-attribute-target");
+    let resource = &facts.rscs[rsc];
+    let target = resource.meta.get("container-attribute-target");
     let mut out = Vec::new();
     for &node in &facts.node_order {
         let params = facts.params(rsc, Some(node));
         let input = RuleInput {
             node: Some(&facts.nodes[node].attributes),
             params: Some(&params),
-            meta: Some(&it.meta),
+            meta: Some(&resource.meta),
             submatches,
             ..RuleInput::at(facts.context.now)
         };

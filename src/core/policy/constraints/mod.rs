@@ -89,8 +89,11 @@ pub fn read(facts: &Facts, cib: &Element) -> Constraints {
         frozen: BTreeSet::new(),
     };
     location::add_health_locations(&mut reader);
-    let written = cib.descend(&["configuration", "constraints"]);
-    for element in written.into_iter().flat_map(|written| written.children()) {
+    let configured = cib.descend(&["configuration", "constraints"]);
+    for element in configured
+        .into_iter()
+        .flat_map(|configured| configured.children())
+    {
         if element.get("id").is_none() {
             reader.warn(format!(
                 "a {} has no id: add an id attribute",

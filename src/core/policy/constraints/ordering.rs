@@ -210,12 +210,12 @@ fn parse_order_kind(kind: Option<&str>, facts: &Facts, score: Option<&str>) -> O
     }
 }
 
-fn is_symmetrical(given: Option<bool>, inherited: Option<bool>, binding: OrderKind) -> bool {
-    binding != OrderKind::Serialize && given.or(inherited).unwrap_or(true)
+fn is_symmetrical(given: Option<bool>, inherited: Option<bool>, order_kind: OrderKind) -> bool {
+    order_kind != OrderKind::Serialize && given.or(inherited).unwrap_or(true)
 }
 
-fn edge_kinds(binding: OrderKind, way: OrderDirection, first: Task) -> EdgeKinds {
-    match (binding, way) {
+fn edge_kinds(order_kind: OrderKind, direction: OrderDirection, first: Task) -> EdgeKinds {
+    match (order_kind, direction) {
         (OrderKind::Optional, _) => EdgeKinds::ORD,
         (OrderKind::Serialize, _) => EdgeKinds::SERIAL,
         (OrderKind::Mandatory, OrderDirection::Asymmetric) => EdgeKinds::ORD | EdgeKinds::ONE_WAY,
@@ -278,22 +278,22 @@ pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
 fn read_simple(reader: &mut ConstraintReader<'_>, element: &Element, first: RscIdx, then: RscIdx) {
     let facts = reader.facts;
     let id: Str = element.get("id").unwrap_or_default().into();
-    let binding = parse_order_kind(element.get("kind"), facts, element.get("score"));
+    let order_kind = parse_order_kind(element.get("kind"), facts, element.get("score"));
     let given = element
         .get("symmetrical")
         .map(|value| text::is_true(Some(value)));
-    let symmetric = is_symmetrical(given, None, binding);
+    let symmetric = is_symmetrical(given, None, order_kind);
     let first_task = reader.task(element.get("first-action"));
     let then_task = match element.get("then-action") {
         None => first_task,
         given => reader.task(given),
     };
-    let way = if symmetric {
+    let direction = if symmetric {
         OrderDirection::Normal
     } else {
         OrderDirection::Asymmetric
     };
-    let kinds = edge_kinds(binding, way, first_task);
+    let kinds = edge_kinds(order_kind, direction, first_task);
     let minimum = match facts.rscs[first].clone_facts() {
         None => 0,
         Some(clone) => clone.min.unwrap_or_else(|| {
@@ -320,7 +320,7 @@ fn read_simple(reader: &mut ConstraintReader<'_>, element: &Element, first: RscI
     if symmetric
         && let (Some(first_undo), Some(then_undo)) = (first_task.inverse(), then_task.inverse())
     {
-        let kinds = edge_kinds(binding, OrderDirection::Inverse, first_undo);
+        let kinds = edge_kinds(order_kind, OrderDirection::Inverse, first_undo);
         reader.order(Some(&id), (then, then_undo), (first, first_undo), kinds);
     }
 }
@@ -333,8 +333,8 @@ fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[Resou
     let given = element
         .get("symmetrical")
         .map(|value| text::is_true(Some(value)));
-    let whole = parse_order_kind(kind, facts, score);
-    let whole_symmetric = is_symmetrical(given, None, whole);
+    let constraint_kind = parse_order_kind(kind, facts, score);
+    let constraint_symmetric = is_symmetrical(given, None, constraint_kind);
     let mut previous: Option<(&ResourceSet, Vec<RscIdx>)> = None;
     for set in sets {
         let members = match set.resources(facts) {
@@ -342,7 +342,7 @@ fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[Resou
             Err(id) => return reader.warn_unknown_resource(element, &id),
         };
         let own = match set.kind.as_deref() {
-            None => whole,
+            None => constraint_kind,
             given => parse_order_kind(given, facts, None),
         };
         order_within_set(
@@ -353,7 +353,7 @@ fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[Resou
             is_symmetrical(set.symmetrical, given, own),
         );
         if let Some((before, before_members)) = &previous {
-            let way = if whole_symmetric {
+            let direction = if constraint_symmetric {
                 OrderDirection::Normal
             } else {
                 OrderDirection::Asymmetric
@@ -363,17 +363,17 @@ fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[Resou
                 element,
                 (before, before_members),
                 (set, &members),
-                whole,
-                way,
+                constraint_kind,
+                direction,
             );
-            if whole_symmetric {
+            if constraint_symmetric {
                 let inverse = OrderDirection::Inverse;
                 order_between_sets(
                     reader,
                     element,
                     (set, &members),
                     (before, before_members),
-                    whole,
+                    constraint_kind,
                     inverse,
                 );
             }
@@ -386,7 +386,7 @@ fn order_within_set(
     reader: &mut ConstraintReader<'_>,
     set: &ResourceSet,
     members: &[RscIdx],
-    binding: OrderKind,
+    order_kind: OrderKind,
     symmetric: bool,
 ) {
     if members.len() == 1 {
@@ -395,13 +395,13 @@ fn order_within_set(
     let task = reader.task(set.action.as_deref());
     let sequential = set.sequential != Some(false);
     let id = Some(&set.id);
-    let way = if symmetric {
+    let direction = if symmetric {
         OrderDirection::Normal
     } else {
         OrderDirection::Asymmetric
     };
-    let kinds = edge_kinds(binding, way, task);
-    if binding == OrderKind::Serialize {
+    let kinds = edge_kinds(order_kind, direction, task);
+    if order_kind == OrderKind::Serialize {
         for (at, &first) in members.iter().enumerate() {
             for &then in &members[at + 1..] {
                 reader.order(id, (first, task), (then, task), kinds);
@@ -413,7 +413,7 @@ fn order_within_set(
         }
     }
     if let Some(undo) = task.inverse().filter(|_| symmetric && sequential) {
-        let kinds = edge_kinds(binding, OrderDirection::Inverse, undo);
+        let kinds = edge_kinds(order_kind, OrderDirection::Inverse, undo);
         for pair in members.windows(2) {
             reader.order(id, (pair[1], undo), (pair[0], undo), kinds);
         }
@@ -425,13 +425,16 @@ fn order_between_sets(
     element: &Element,
     (set1, members1): (&ResourceSet, &[RscIdx]),
     (set2, members2): (&ResourceSet, &[RscIdx]),
-    binding: OrderKind,
-    way: OrderDirection,
+    order_kind: OrderKind,
+    direction: OrderDirection,
 ) {
-    let (Some(first), Some(then)) = (reader.set_task(set1, way), reader.set_task(set2, way)) else {
+    let (Some(first), Some(then)) = (
+        reader.set_task(set1, direction),
+        reader.set_task(set2, direction),
+    ) else {
         return;
     };
-    let kinds = edge_kinds(binding, way, first);
+    let kinds = edge_kinds(order_kind, direction, first);
     let all_required =
         set1.require_all.unwrap_or(true) || matches!(first, Task::STOP | Task::DEMOTE);
     if !all_required {
@@ -461,7 +464,7 @@ fn order_between_sets(
             members.to_vec()
         }
     };
-    let backwards = way == OrderDirection::Inverse;
+    let backwards = direction == OrderDirection::Inverse;
     let id: Str = element.get("id").unwrap_or_default().into();
     for &a in &end(set1, members1, !backwards) {
         for &b in &end(set2, members2, backwards) {
@@ -472,17 +475,17 @@ fn order_between_sets(
 
 impl ConstraintReader<'_> {
     /// Returns the task with this name; defaults to start.
-    fn task(&mut self, word: Option<&str>) -> Task {
-        word.map_or(Task::START, |word| {
-            self.out.tasks.named(ActionKind::Resource, word)
+    fn task(&mut self, name: Option<&str>) -> Task {
+        name.map_or(Task::START, |name| {
+            self.out.tasks.named(ActionKind::Resource, name)
         })
     }
 
     /// Returns the task of a set's members: the configured one or, for the inverse ordering, its
     /// inverse.
-    fn set_task(&mut self, set: &ResourceSet, way: OrderDirection) -> Option<Task> {
+    fn set_task(&mut self, set: &ResourceSet, direction: OrderDirection) -> Option<Task> {
         let task = self.task(set.action.as_deref());
-        match way {
+        match direction {
             OrderDirection::Inverse => task.inverse(),
             OrderDirection::Normal | OrderDirection::Asymmetric => Some(task),
         }
@@ -542,7 +545,7 @@ fn migration_equivalents(
     } else {
         plain
     };
-    let caught = facts.rscs[then].partial_target.is_some();
+    let partially_migrated = facts.rscs[then].partial_target.is_some();
     let mut out = Vec::new();
     match (first_task, then_task) {
         (Task::START, Task::START) => {
@@ -553,14 +556,14 @@ fn migration_equivalents(
         }
         (Task::STOP, Task::STOP) => {
             out.push((Task::STOP, Task::MIGRATE_TO, unless_moved));
-            if caught {
+            if partially_migrated {
                 out.push((Task::STOP, Task::MIGRATE_FROM, unless_moved));
             }
         }
         (Task::PROMOTE, Task::START) => out.push((Task::PROMOTE, Task::MIGRATE_TO, plain)),
         (Task::DEMOTE, Task::STOP) => {
             out.push((Task::DEMOTE, Task::MIGRATE_TO, plain));
-            if caught {
+            if partially_migrated {
                 out.push((Task::DEMOTE, Task::MIGRATE_FROM, plain));
             }
         }

@@ -29,9 +29,9 @@ fn four() -> String {
 }
 
 fn colocations(resources: &str, constraints: &str) -> String {
-    let (facts, wanted) = read_all(resources, constraints);
+    let (facts, parsed) = read_all(resources, constraints);
     let mut out = String::new();
-    for it in &wanted.colocations {
+    for it in &parsed.colocations {
         let name = |rsc| &facts.rscs[rsc].id;
         let _ = write!(
             out,
@@ -45,14 +45,14 @@ fn colocations(resources: &str, constraints: &str) -> String {
 }
 
 fn orderings(resources: &str, constraints: &str) -> Vec<String> {
-    let (facts, wanted) = read_all(resources, constraints);
+    let (facts, parsed) = read_all(resources, constraints);
     let end = |end: &OrderEnd| match end {
         OrderEnd::Task(rsc, task) => {
-            format!("{}.{}", facts.rscs[*rsc].id, wanted.tasks.name(*task))
+            format!("{}.{}", facts.rscs[*rsc].id, parsed.tasks.name(*task))
         }
-        OrderEnd::Gate(gate) => wanted.gates[*gate].name.clone(),
+        OrderEnd::Gate(gate) => parsed.gates[*gate].name.clone(),
     };
-    wanted
+    parsed
         .orderings
         .iter()
         .filter_map(|item| match item {
@@ -145,8 +145,8 @@ fn require_all_false_creates_a_one_or_more_gate() {
 fn location_rule_selects_matching_nodes() {
     let rule = r##"<rsc_location id="x" rsc-pattern="^(a)$|d"><rule id="r" score="-INFINITY">
         <expression id="e" attribute="#uname" operation="ne" value="N1"/></rule></rsc_location>"##;
-    let (facts, wanted) = read_all(&four(), rule);
-    let lines: Vec<String> = wanted
+    let (facts, parsed) = read_all(&four(), rule);
+    let lines: Vec<String> = parsed
         .locations
         .iter()
         .map(|it| {
@@ -162,13 +162,13 @@ fn location_rule_selects_matching_nodes() {
 
 #[test]
 fn constraint_on_unknown_resource_is_skipped_with_a_warning() {
-    let (_, wanted) = read_all(
+    let (_, parsed) = read_all(
         &four(),
         r#"<rsc_location id="x" rsc="nobody" node="n1" score="1"/>"#,
     );
-    assert!(wanted.locations.is_empty());
+    assert!(parsed.locations.is_empty());
     assert_eq!(
-        wanted.warnings[0].text,
+        parsed.warnings[0].text,
         "rsc_location `x` names `nobody`, which is not a resource, tag or template"
     );
 }

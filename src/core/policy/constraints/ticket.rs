@@ -138,17 +138,17 @@ fn add_ticket_constraint(
 
 fn apply_loss_policy(reader: &mut ConstraintReader<'_>, at: usize, rsc: RscIdx) {
     let constraint = &reader.out.tickets[at];
-    let it = &reader.facts.rscs[rsc];
+    let resource = &reader.facts.rscs[rsc];
     let promoted_only = constraint.role == Role::Promoted;
-    let role_matches = constraint.role == Role::Unknown || constraint.role == it.role;
+    let role_matches = constraint.role == Role::Unknown || constraint.role == resource.role;
     let mut effects = Vec::new();
-    if !constraint.granted && !it.active.is_empty() {
+    if !constraint.granted && !resource.active.is_empty() {
         match constraint.policy {
             LossPolicy::Stop => effects.push(TicketEffectKind::Ban),
             LossPolicy::Demote if !promoted_only => effects.push(TicketEffectKind::Ban),
             LossPolicy::Fence if role_matches => {
                 effects.push(TicketEffectKind::Ban);
-                effects.push(TicketEffectKind::Fence(it.active.clone()));
+                effects.push(TicketEffectKind::Fence(resource.active.clone()));
             }
             LossPolicy::Freeze if role_matches => effects.push(TicketEffectKind::Freeze),
             _ => {}

@@ -18,13 +18,13 @@ use crate::terms::{RscId, Score, Str, span};
 /// Builds the graph of a plan after propagation. Notify actions are created here, as the last
 /// actions.
 #[must_use]
-pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
+pub fn graph(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Graph {
     let options = &facts.options;
     let delay = |text: &str| Delay {
         text: text.to_owned(),
         ms: delay_ms(text),
     };
-    let recheck = place
+    let recheck = placement
         .recheck_by
         .iter()
         .copied()
@@ -33,15 +33,15 @@ pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
     // Preallocate generously: actions are large, unused capacity is free, and notifications are yet
     // to be added.
     let required = plan.required();
-    let room = required + required / 2 + 64;
+    let capacity = required + required / 2 + 64;
     let mut build = Build {
         facts,
-        place,
+        placement,
         plan,
-        synapses: Vec::with_capacity(room),
+        synapses: Vec::with_capacity(capacity),
         names: InternedNames::default(),
         rscs: IdxVec::from_fn(facts.rscs.len(), |_| None),
-        seen: Seen::default(),
+        visited: VisitedSet::default(),
     };
     build.all();
     let mut synapses = build.synapses;
@@ -67,24 +67,24 @@ pub fn graph(facts: &Facts, place: &Placement, plan: &mut Plan) -> Graph {
 
 struct Build<'a> {
     facts: &'a Facts,
-    place: &'a Placement,
+    placement: &'a Placement,
     plan: &'a mut Plan,
     synapses: Vec<Synapse>,
     names: InternedNames,
     /// Cache of the resource references used in actions.
     rscs: IdxVec<RscIdx, Option<Arc<RscRef>>>,
-    seen: Seen,
+    visited: VisitedSet,
 }
 
 /// A set of actions that is cleared for each action of the graph.
 #[derive(Default)]
-struct Seen {
+struct VisitedSet {
     /// The round in which each action was last inserted.
     rounds: Vec<u32>,
     round: u32,
 }
 
-impl Seen {
+impl VisitedSet {
     /// Clears the set and sizes it for `actions` entries. The counter cannot overflow: there is one
     /// round per action, and fewer than 2^32 actions.
     fn begin(&mut self, actions: usize) {
@@ -100,7 +100,7 @@ impl Seen {
 
 impl Build<'_> {
     fn all(&mut self) {
-        for rsc in &self.place.order {
+        for rsc in &self.placement.order {
             self.resource(*rsc);
         }
         self.maintenance_update();
@@ -159,7 +159,7 @@ impl Build<'_> {
     /// scheduling.
     fn allowed(&self, clone: RscIdx) -> Vec<NodeIdx> {
         let listed = |node: &NodeIdx| {
-            self.place.allowed[clone].contains(*node)
+            self.placement.allowed[clone].contains(*node)
                 && !self.plan.unlisted.contains(&(clone, *node))
         };
         self.facts
@@ -193,21 +193,21 @@ impl Build<'_> {
     /// Returns the action's inputs in ascending order.
     fn inputs(&mut self, idx: ActIdx) -> Vec<ActionId> {
         let mut inputs = Vec::new();
-        self.seen.begin(self.plan.len());
-        self.seen.insert(idx);
-        let mut open = vec![idx];
-        while let Some(then) = open.pop() {
+        self.visited.begin(self.plan.len());
+        self.visited.insert(idx);
+        let mut stack = vec![idx];
+        while let Some(then) = stack.pop() {
             self.plan.merge_inputs(then);
             for at in 0..self.plan.get(then).ins.len() {
                 if !prune::must_wait_for_input(self.plan, self.facts, then, at) {
                     continue;
                 }
                 let first = self.plan.get(then).ins[at].first;
-                if !self.seen.insert(first) {
+                if !self.visited.insert(first) {
                     continue;
                 }
                 if prune::forwards_inputs(self.plan, first) {
-                    open.push(first);
+                    stack.push(first);
                 } else {
                     inputs.push(id(first));
                 }
@@ -227,11 +227,11 @@ impl Build<'_> {
         }
         self.plan.get_mut(idx).flags.set(ActionFlags::GRAPHED);
         let inputs = self.inputs(idx);
-        let it = self.plan.get(idx);
-        let of_rsc = it
+        let planned = self.plan.get(idx);
+        let of_rsc = planned
             .rsc
             .map_or(0, |rsc| self.plan.now.rscs[rsc].priority.value());
-        let priority = of_rsc.max(it.priority);
+        let priority = of_rsc.max(planned.priority);
         let action = self.with_details(idx);
         self.synapses.push(Synapse {
             priority,
@@ -243,15 +243,16 @@ impl Build<'_> {
     fn with_details(&mut self, idx: ActIdx) -> Action {
         let (facts, plan) = (self.facts, &*self.plan);
         let mut action = identity(facts, plan, idx);
-        let it = plan.get(idx);
-        if let (Some(rsc), false) = (it.rsc, it.pseudo()) {
+        let planned = plan.get(idx);
+        if let (Some(rsc), false) = (planned.rsc, planned.pseudo()) {
             let known = &mut self.rscs[rsc];
             let known = known.get_or_insert_with(|| Arc::new(rsc_ref(facts, rsc)));
             action.rsc = Some(Arc::clone(known));
             if action.kind == ActionKind::Resource
-                && let (Some((lock_node, since)), Some(node)) = (plan.now.rscs[rsc].lock, it.node)
+                && let (Some((lock_node, since)), Some(node)) =
+                    (plan.now.rscs[rsc].lock, planned.node)
                 && lock_node == node
-                && (!plan.now.nodes[node].shutdown || it.task == Task::STOP)
+                && (!plan.now.nodes[node].shutdown || planned.task == Task::STOP)
             {
                 action.shutdown_lock = Some(since);
             }
@@ -260,7 +261,7 @@ impl Build<'_> {
         (action.attributes, action.params) =
             params::action_attributes(facts, plan, idx, at, &mut self.names);
         action.downed = downed(facts, plan, idx);
-        if it.task == Task::MAINTENANCE {
+        if planned.task == Task::MAINTENANCE {
             let nodes = facts.node_order.iter().map(|node| &facts.nodes[*node]);
             action.maintenance = nodes
                 .filter(|node| {
@@ -318,7 +319,9 @@ pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: ActionKey) -> String
     };
     let parts: &[&str] = match key {
         ActionKey::Op(task, _) => &[plan.name(task), "_", number],
-        ActionKey::Notify(phase, told) => &[phase.text(), "_notify_", plan.name(told), "_", number],
+        ActionKey::Notify(phase, reported) => {
+            &[phase.text(), "_notify_", plan.name(reported), "_", number]
+        }
     };
     let prefix: &[&str] = match rsc {
         Some(rsc) => &[rsc, "_"],
@@ -329,41 +332,53 @@ pub(super) fn key_text(plan: &Plan, rsc: Option<&str>, key: ActionKey) -> String
 
 /// Builds an action with only the identifying fields that a trigger shows. rules/actions §18.3
 fn identity(facts: &Facts, plan: &Plan, idx: ActIdx) -> Action {
-    let it = plan.get(idx);
-    let kind = match it.task {
-        Task::FENCE if it.pseudo() => ActionKind::Pseudo,
+    let planned = plan.get(idx);
+    let kind = match planned.task {
+        Task::FENCE if planned.pseudo() => ActionKind::Pseudo,
         Task::FENCE | Task::SHUTDOWN | Task::CLEAR | Task::LRM_DELETE => ActionKind::Cluster,
-        _ if it.pseudo() => ActionKind::Pseudo,
+        _ if planned.pseudo() => ActionKind::Pseudo,
         _ => ActionKind::Resource,
     };
-    let own_key = key_text(plan, it.rsc.map(|rsc| facts.rscs[rsc].id.as_str()), it.key);
-    let history = it.rsc.and_then(|rsc| facts.rscs[rsc].history_id.as_ref());
+    let own_key = key_text(
+        plan,
+        planned.rsc.map(|rsc| facts.rscs[rsc].id.as_str()),
+        planned.key,
+    );
+    let history = planned
+        .rsc
+        .and_then(|rsc| facts.rscs[rsc].history_id.as_ref());
     let history_key = history.map(|name| {
-        if it.task == Task::NOTIFY {
-            let (kind, told) = (it.meta.get("notify_type"), it.meta.get("notify_operation"));
+        if planned.task == Task::NOTIFY {
+            let (kind, reported) = (
+                planned.meta.get("notify_type"),
+                planned.meta.get("notify_operation"),
+            );
             format!(
                 "{name}_{}_notify_{}_0",
                 kind.unwrap_or_default(),
-                told.unwrap_or_default()
+                reported.unwrap_or_default()
             )
         } else {
             format!(
                 "{name}_{}_{}",
-                plan.name(it.cancels.unwrap_or(it.task)),
-                it.interval_ms()
+                plan.name(planned.cancels.unwrap_or(planned.task)),
+                planned.interval_ms()
             )
         }
     });
     let mut action = Action::new(
         id(idx),
         kind,
-        plan.graph_task(it.task).clone(),
+        plan.graph_task(planned.task).clone(),
         history_key.as_deref().unwrap_or(&own_key),
     );
     action.internal_key = history_key.map(|_| own_key);
-    action.by_cib = it.task == Task::LRM_DELETE;
+    action.by_cib = planned.task == Task::LRM_DELETE;
     // Other pseudo-actions print no node.
-    if let Some(node) = it.node.filter(|_| !it.pseudo() || it.task == Task::FENCE) {
+    if let Some(node) = planned
+        .node
+        .filter(|_| !planned.pseudo() || planned.task == Task::FENCE)
+    {
         let fact = &facts.nodes[node];
         action.node = Some(NodeRef {
             name: fact.name.clone(),
@@ -377,23 +392,27 @@ fn identity(facts: &Facts, plan: &Plan, idx: ActIdx) -> Action {
 
 /// Returns the cluster node that routes the action to a remote node. rules/actions §11.3
 fn router(facts: &Facts, plan: &Plan, idx: ActIdx, node: NodeIdx) -> Option<NodeIdx> {
-    let it = plan.get(idx);
-    if it.task == Task::FENCE || !facts.nodes[node].pacemaker_remote {
+    let action = plan.get(idx);
+    if action.task == Task::FENCE || !facts.nodes[node].pacemaker_remote {
         return None;
     }
     let connection = facts.nodes[node].connection?;
     let now = &plan.now.rscs[connection];
     let current = plan.now.current(facts, connection);
-    let (Some(began), Some(ended)) = (current, now.assigned) else {
+    let (Some(current_host), Some(next_host)) = (current, now.assigned) else {
         return current.or(now.assigned);
     };
-    let told = params::reported_task(plan, idx);
+    let reported = params::reported_task(plan, idx);
     let leaving = matches!(
-        told,
+        reported,
         Task::CANCEL | Task::STOP | Task::DEMOTE | Task::MIGRATE_FROM | Task::MIGRATE_TO
     );
     let moving = now.migration_target.is_some() && !facts.is_guest(node);
-    Some(if leaving && !moving { began } else { ended })
+    Some(if leaving && !moving {
+        current_host
+    } else {
+        next_host
+    })
 }
 
 /// Builds the resource reference for an action. rules/actions §18.4
@@ -421,20 +440,20 @@ fn rsc_ref(facts: &Facts, rsc: RscIdx) -> RscRef {
 
 /// Returns the nodes that are down once the action completes. rules/actions §18.4
 fn downed(facts: &Facts, plan: &Plan, idx: ActIdx) -> Vec<String> {
-    let it = plan.get(idx);
-    match (it.task, it.node, it.rsc) {
+    let action = plan.get(idx);
+    match (action.task, action.node, action.rsc) {
         (Task::SHUTDOWN, Some(node), _) => vec![facts.nodes[node].id.to_string()],
-        (Task::FENCE, Some(node), _) if !it.unfences() => {
+        (Task::FENCE, Some(node), _) if !action.unfences() => {
             let guests = facts.nodes[node]
                 .running
                 .iter()
                 .filter(|rsc| facts.rscs[**rsc].flags.connection);
             let nodes = guests.filter_map(|rsc| facts.node_by_name(facts.rscs[*rsc].id.as_str()));
-            let gone = std::iter::once(node).chain(nodes.filter(|node| facts.is_guest(*node)));
-            gone.map(|node| facts.nodes[node].id.to_string()).collect()
+            let down = std::iter::once(node).chain(nodes.filter(|node| facts.is_guest(*node)));
+            down.map(|node| facts.nodes[node].id.to_string()).collect()
         }
-        (Task::STOP, _, Some(rsc)) if facts.rscs[rsc].flags.connection && !it.pseudo() => {
-            let migrates = it.ins.iter().any(|input| {
+        (Task::STOP, _, Some(rsc)) if facts.rscs[rsc].flags.connection && !action.pseudo() => {
+            let migrates = action.ins.iter().any(|input| {
                 let first = plan.get(input.first);
                 first.rsc == Some(rsc) && first.task == Task::MIGRATE_FROM
             });

@@ -10,8 +10,8 @@ use crate::graph::{Action, Graph};
 
 /// Returns a warning that describes a dependency cycle, if there is one.
 pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<String> {
-    let circle = find_cycle(graph)?;
-    let names: Vec<String> = circle
+    let cycle = find_cycle(graph)?;
+    let names: Vec<String> = cycle
         .iter()
         .map(|action| match &action.node {
             Some(node) => format!("{} on {}", action.key, node.name),
@@ -19,8 +19,8 @@ pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<Str
         })
         .collect();
     let mut origins: Vec<&str> = Vec::new();
-    for (at, then) in circle.iter().enumerate() {
-        let first = circle[(at + 1) % circle.len()];
+    for (at, then) in cycle.iter().enumerate() {
+        let first = cycle[(at + 1) % cycle.len()];
         let inputs = &plan.get(ActIdx(then.id.0 - 1)).ins;
         let between = inputs
             .iter()
@@ -31,7 +31,7 @@ pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<Str
             origins.extend(id.filter(|id| !origins.contains(id)));
         }
     }
-    let cure = match origins[..] {
+    let remedy = match origins[..] {
         [] => "change the configuration that causes this order".to_owned(),
         [one] => format!("remove or change the ordering `{one}`"),
         _ => format!("remove one of the orderings `{}`", origins.join("`, `")),
@@ -39,7 +39,7 @@ pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<Str
     let names = names.join(", which waits for ");
     Some(format!(
         "{names}, which waits for the first of these, so none of them can run (dependency cycle); \
-         {cure}"
+         {remedy}"
     ))
 }
 
@@ -47,48 +47,53 @@ pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<Str
 fn find_cycle(graph: &Graph) -> Option<Vec<&Action>> {
     /// Depth-first search state of an action.
     #[derive(Clone, Copy, PartialEq, Eq)]
-    enum Seen {
-        Not,
+    enum VisitState {
+        Unvisited,
         /// On the current path, at this position.
-        OnTheWay(usize),
-        ToTheEnd,
+        OnPath(usize),
+        Finished,
     }
     let synapses = &graph.synapses;
     let ids = synapses.iter().map(|synapse| synapse.action.id.0 as usize);
-    let mut place: Vec<Option<usize>> = vec![None; ids.clone().max()? + 1];
+    let mut index_by_id: Vec<Option<usize>> = vec![None; ids.clone().max()? + 1];
     for (at, id) in ids.enumerate() {
-        place[id] = Some(at);
+        index_by_id[id] = Some(at);
     }
     let first = |at: usize, nth: usize| {
         let inputs = synapses[at].inputs.get(nth)?;
-        Some(place.get(inputs.0 as usize).copied().flatten())
+        Some(index_by_id.get(inputs.0 as usize).copied().flatten())
     };
-    let mut seen = vec![Seen::Not; synapses.len()];
+    let mut states = vec![VisitState::Unvisited; synapses.len()];
     // The current path: each action and the index of its next input.
-    let mut way: Vec<(usize, usize)> = Vec::new();
+    let mut path: Vec<(usize, usize)> = Vec::new();
     for start in 0..synapses.len() {
-        if seen[start] != Seen::Not {
+        if states[start] != VisitState::Unvisited {
             continue;
         }
-        seen[start] = Seen::OnTheWay(0);
-        way.push((start, 0));
-        while let Some((at, nth)) = way.last_mut() {
+        states[start] = VisitState::OnPath(0);
+        path.push((start, 0));
+        while let Some((at, nth)) = path.last_mut() {
             let Some(next) = first(*at, *nth) else {
-                seen[*at] = Seen::ToTheEnd;
-                way.pop();
+                states[*at] = VisitState::Finished;
+                path.pop();
                 continue;
             };
             *nth += 1;
             let Some(next) = next else { continue };
-            match seen[next] {
-                Seen::ToTheEnd => {}
-                Seen::Not => {
-                    seen[next] = Seen::OnTheWay(way.len());
-                    way.push((next, 0));
+            match states[next] {
+                VisitState::Finished => {}
+                VisitState::Unvisited => {
+                    states[next] = VisitState::OnPath(path.len());
+                    path.push((next, 0));
                 }
-                Seen::OnTheWay(from) => {
-                    let round = &way[from..];
-                    return Some(round.iter().map(|(at, _)| &synapses[*at].action).collect());
+                VisitState::OnPath(from) => {
+                    let members = &path[from..];
+                    return Some(
+                        members
+                            .iter()
+                            .map(|(at, _)| &synapses[*at].action)
+                            .collect(),
+                    );
                 }
             }
         }

@@ -23,15 +23,15 @@ pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bo
     let mut drawing = DotGraph::default();
     let mut shown = BTreeSet::new();
     for idx in plan.newest_first() {
-        let it = plan.get(idx);
-        let unmanaged = it.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed);
-        let mut font = if it.pseudo() { "orange" } else { "black" };
-        let (style, color, always) = if it.flags.has(ActionFlags::GRAPHED) {
+        let action = plan.get(idx);
+        let unmanaged = action.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed);
+        let mut font = if action.pseudo() { "orange" } else { "black" };
+        let (style, color, always) = if action.flags.has(ActionFlags::GRAPHED) {
             ("bold", "green", true)
         } else if unmanaged {
             font = "purple";
             ("dashed", "red", false)
-        } else if !it.required() {
+        } else if !action.required() {
             ("dashed", "blue", false)
         } else {
             ("dashed", "red", true)
@@ -76,40 +76,44 @@ pub fn drawing(facts: &Facts, plan: &Plan, graph: &Graph, all: bool, numbers: bo
 
 /// Returns the label of an action. rules/actions §19.1
 fn action_label(facts: &Facts, plan: &Plan, idx: ActIdx) -> String {
-    let it = plan.get(idx);
-    let host = match it.node {
+    let action = plan.get(idx);
+    let host = match action.node {
         Some(node) => Some(facts.nodes[node].name.as_str()),
-        None if it.pseudo() => None,
+        None if action.pseudo() => None,
         None => Some("<none>"),
     };
     let with_host = |text: String| match host {
         Some(host) => format!("{text} {host}"),
         None => text,
     };
-    let prefix = if it.cancels.is_some() { "Cancel " } else { "" };
-    let task = it.cancels.unwrap_or(it.task);
-    if let Some(rsc) = it.rsc {
+    let prefix = if action.cancels.is_some() {
+        "Cancel "
+    } else {
+        ""
+    };
+    let task = action.cancels.unwrap_or(action.task);
+    if let Some(rsc) = action.rsc {
         let fact = &facts.rscs[rsc];
         let key = match &fact.history_id {
-            Some(history) if matches!(it.task, Task::NOTIFY | Task::NOTIFIED) => {
-                let part = |name: &str| it.meta.get(name).unwrap_or_default();
+            Some(history) if matches!(action.task, Task::NOTIFY | Task::NOTIFIED) => {
+                let part = |name: &str| action.meta.get(name).unwrap_or_default();
                 format!(
                     "{history}_{}_notify_{}_0",
                     part("notify_key_type"),
                     part("notify_key_operation")
                 )
             }
-            Some(history) => format!("{history}_{}_{}", plan.name(task), it.interval_ms()),
-            None => key_text(plan, Some(fact.id.as_str()), it.key),
+            Some(history) => format!("{history}_{}_{}", plan.name(task), action.interval_ms()),
+            None => key_text(plan, Some(fact.id.as_str()), action.key),
         };
         return with_host(format!("{prefix}{key}"));
     }
-    if it.task == Task::FENCE {
-        let operation = it.meta.get("stonith_action").unwrap_or_default();
+    if action.task == Task::FENCE {
+        let operation = action.meta.get("stonith_action").unwrap_or_default();
         return with_host(format!("stonith '{operation}'"));
     }
-    match it.node {
+    match action.node {
         Some(_) => with_host(format!("{prefix}{}", plan.name(task))),
-        None => key_text(plan, None, it.key),
+        None => key_text(plan, None, action.key),
     }
 }

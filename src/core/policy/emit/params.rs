@@ -19,7 +19,7 @@ pub(super) struct InternedNames {
     meta: ByName<Str, Str>,
     feature_set: Option<(Str, Str)>,
     /// Scratch buffer for the attributes of one action.
-    room: Pairs,
+    scratch: Pairs,
 }
 
 impl InternedNames {
@@ -49,10 +49,10 @@ pub(super) fn action_attributes(
     at: Option<&NodeRef>,
     names: &mut InternedNames,
 ) -> (Pairs, Pairs) {
-    let it = plan.get(idx);
-    let mut all = std::mem::take(&mut names.room);
-    let mut apart = Pairs::new();
-    if let Some(rsc) = it.rsc {
+    let action = plan.get(idx);
+    let mut all = std::mem::take(&mut names.scratch);
+    let mut non_xml_names = Pairs::new();
+    if let Some(rsc) = action.rsc {
         add_resource_attributes(facts, rsc, names, &mut all);
         // Enclosing resources take precedence.
         all.reverse();
@@ -61,13 +61,13 @@ pub(super) fn action_attributes(
     let mut add = |table: &NvTable| {
         for (name, value) in table.shared() {
             let digit = name.starts_with(|first: char| first.is_ascii_digit());
-            let into = if digit { &mut apart } else { &mut all };
+            let into = if digit { &mut non_xml_names } else { &mut all };
             into.push((Str::clone(name), Str::clone(value)));
         }
     };
-    add(&it.extra);
-    if let Some(rsc) = it.rsc
-        && (it.node.is_some() || facts.rscs[rsc].is_primitive())
+    add(&action.extra);
+    if let Some(rsc) = action.rsc
+        && (action.node.is_some() || facts.rscs[rsc].is_primitive())
     {
         if facts.address_is_deferred(rsc)
             && let Some(address) = reconfigure::container_host_name(plan, facts, rsc)
@@ -76,26 +76,26 @@ pub(super) fn action_attributes(
             own.set("addr", address);
             add(&own);
         }
-        add(&facts.params(rsc, it.node));
+        add(&facts.params(rsc, action.node));
     }
     if let Some(node) = at {
         all.push((names.meta("on_node"), node.name.as_str().into()));
         all.push((names.meta("on_node_uuid"), Str::clone(&node.uuid)));
     }
-    for (name, value) in it.meta.shared() {
+    for (name, value) in action.meta.shared() {
         if !name.contains(['#', ':']) {
             all.push((names.meta(name), Str::clone(value)));
         }
     }
-    if let (Some(rsc), Some(node)) = (it.rsc, it.node) {
+    if let (Some(rsc), Some(node)) = (action.rsc, action.node) {
         add_guest_attributes(facts, plan, idx, rsc, node, names, &mut all);
     }
     sort_and_dedup(&mut all);
-    sort_and_dedup(&mut apart);
+    sort_and_dedup(&mut non_xml_names);
     let mut exact = Pairs::with_capacity(all.len());
     exact.append(&mut all);
-    names.room = all;
-    (exact, apart)
+    names.scratch = all;
+    (exact, non_xml_names)
 }
 
 /// Sorts by name and keeps the first pair for each name.
@@ -106,15 +106,15 @@ fn sort_and_dedup(pairs: &mut Pairs) {
 
 /// Returns the action's task or, for a notification, the task it reports.
 pub(super) fn reported_task(plan: &Plan, idx: ActIdx) -> Task {
-    let it = plan.get(idx);
-    let operation = if it.task == Task::NOTIFY {
-        it.meta.get("notify_operation")
+    let action = plan.get(idx);
+    let operation = if action.task == Task::NOTIFY {
+        action.meta.get("notify_operation")
     } else {
         None
     };
     operation
         .and_then(|name| plan.find_task(name))
-        .unwrap_or(it.task)
+        .unwrap_or(action.task)
 }
 
 /// Adds the attributes of the resource and its ancestors. rules/actions §18.5 step 5

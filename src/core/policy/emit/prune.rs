@@ -7,33 +7,35 @@ use super::super::facts::{Facts, ResourceKind};
 /// Whether the action belongs in the graph.
 #[must_use]
 pub(in super::super) fn in_graph(plan: &Plan, facts: &Facts, idx: ActIdx) -> bool {
-    let it = plan.get(idx);
-    if !it.runnable() || (!it.required() && !it.flags.has(ActionFlags::SHOW_ALWAYS)) {
+    let action = plan.get(idx);
+    if !action.runnable() || (!action.required() && !action.flags.has(ActionFlags::SHOW_ALWAYS)) {
         return false;
     }
     if is_skipped_unmanaged(plan, idx) {
         return false;
     }
-    if it.pseudo() || it.task == Task::FENCE || it.task == Task::SHUTDOWN {
+    if action.pseudo() || action.task == Task::FENCE || action.task == Task::SHUTDOWN {
         return true;
     }
-    let Some(node) = it.node else { return false };
-    if it.flags.has(ActionFlags::DC_SIDE) {
+    let Some(node) = action.node else {
+        return false;
+    };
+    if action.flags.has(ActionFlags::DC_SIDE) {
         return true;
     }
-    let there = &plan.now.nodes[node];
-    if facts.is_guest(node) && !there.remote_reset {
+    let node_state = &plan.now.nodes[node];
+    if facts.is_guest(node) && !node_state.remote_reset {
         return true;
     }
-    there.online && !there.unclean
+    node_state.online && !node_state.unclean
 }
 
 /// Whether the action is for an unmanaged resource and is neither a monitor nor recurring.
 fn is_skipped_unmanaged(plan: &Plan, idx: ActIdx) -> bool {
-    let it = plan.get(idx);
-    it.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed)
-        && it.task != Task::MONITOR
-        && it.meta.get("interval").is_none_or(|text| text == "0")
+    let action = plan.get(idx);
+    action.rsc.is_some_and(|rsc| !plan.now.rscs[rsc].managed)
+        && action.task != Task::MONITOR
+        && action.meta.get("interval").is_none_or(|text| text == "0")
 }
 
 /// Whether the action is skipped and its dependents inherit its inputs. The plan may require the
@@ -41,12 +43,12 @@ fn is_skipped_unmanaged(plan: &Plan, idx: ActIdx) -> bool {
 /// start as an input, its dependents would never run.
 #[must_use]
 pub(in super::super) fn forwards_inputs(plan: &Plan, idx: ActIdx) -> bool {
-    let it = plan.get(idx);
+    let action = plan.get(idx);
     let starts = matches!(
-        it.task,
+        action.task,
         Task::START | Task::RUNNING | Task::PROMOTE | Task::PROMOTED
     );
-    starts && it.runnable() && is_skipped_unmanaged(plan, idx)
+    starts && action.runnable() && is_skipped_unmanaged(plan, idx)
 }
 
 const ORDER_ONLY_KINDS: EdgeKinds = EdgeKinds::ORD
@@ -75,8 +77,8 @@ pub(in super::super) fn must_wait_for_input(
         return false;
     }
     // Fencing clears a lost node's history, so no delete or clear action is sent to that node.
-    let forgets = matches!(first.task, Task::DELETE | Task::CLEAR);
-    if first.runnable() && forgets && !in_graph(plan, facts, input.first) {
+    let clears_history = matches!(first.task, Task::DELETE | Task::CLEAR);
+    if first.runnable() && clears_history && !in_graph(plan, facts, input.first) {
         return false;
     }
     if first.migratable()
@@ -85,15 +87,15 @@ pub(in super::super) fn must_wait_for_input(
         return false;
     }
     if kinds == EdgeKinds::LOAD {
-        let useless = if after.task == Task::MIGRATE_TO {
+        let is_irrelevant = if after.task == Task::MIGRATE_TO {
             first.node != after.rsc.and_then(|rsc| plan.now.rscs[rsc].assigned)
         } else {
             first.node != after.node || !first.required()
         };
-        if useless {
+        if is_irrelevant {
             plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
         }
-        return !useless;
+        return !is_irrelevant;
     }
     if kinds == EdgeKinds::REQ_SAME_NODE {
         let apart = first.node.is_some() && after.node.is_some() && first.node != after.node;

@@ -21,56 +21,56 @@ pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [
     let mut demotes: BTreeMap<&str, Vec<ActionId>> = BTreeMap::new();
     let mut starts: BTreeMap<RscIdx, Vec<ActionId>> = BTreeMap::new();
     for synapse in resource_synapses(synapses) {
-        let it = planned_action(plan, synapse.action.id);
-        let Some(rsc) = it.rsc else { continue };
-        match it.task {
+        let action = planned_action(plan, synapse.action.id);
+        let Some(rsc) = action.rsc else { continue };
+        match action.task {
             Task::DEMOTE => {
-                let family = demotes.entry(base_id(facts, rsc)).or_default();
-                family.push(synapse.action.id);
+                let ids = demotes.entry(base_id(facts, rsc)).or_default();
+                ids.push(synapse.action.id);
             }
             Task::START => starts.entry(rsc).or_default().push(synapse.action.id),
             _ => {}
         }
     }
-    let mut wanted: Vec<(ActionId, ActionId)> = Vec::new();
+    let mut missing: Vec<(ActionId, ActionId)> = Vec::new();
     for synapse in resource_synapses(synapses) {
         let then = synapse.action.id;
-        let it = planned_action(plan, then);
-        let Some(rsc) = it.rsc else { continue };
-        let firsts = match it.task {
+        let action = planned_action(plan, then);
+        let Some(rsc) = action.rsc else { continue };
+        let firsts = match action.task {
             Task::PROMOTE => demotes.get(base_id(facts, rsc)),
-            Task::MONITOR if it.interval_ms() > 0 => starts.get(&rsc),
+            Task::MONITOR if action.interval_ms() > 0 => starts.get(&rsc),
             _ => None,
         };
         let firsts = firsts.into_iter().flatten().copied();
         let firsts = firsts
             .filter(|first| {
-                it.task == Task::PROMOTE || planned_action(plan, *first).node == it.node
+                action.task == Task::PROMOTE || planned_action(plan, *first).node == action.node
             })
             .filter(|first| !synapse.inputs.contains(first));
-        wanted.extend(firsts.map(|first| (first, then)));
+        missing.extend(firsts.map(|first| (first, then)));
     }
-    if wanted.is_empty() {
+    if missing.is_empty() {
         return;
     }
-    let place: BTreeMap<ActionId, usize> = synapses
+    let index_by_id: BTreeMap<ActionId, usize> = synapses
         .iter()
         .enumerate()
         .map(|(at, synapse)| (synapse.action.id, at))
         .collect();
     // Group by action, so that its predecessors are computed once.
-    wanted.sort_by_key(|(_, then)| *then);
-    for of_one in wanted.chunk_by(|one, two| one.1 == two.1) {
-        let then = of_one[0].1;
-        let before = transitive_inputs(synapses, &place, then);
-        for (first, _) in of_one {
-            let is_there = before.contains(first);
+    missing.sort_by_key(|(_, then)| *then);
+    for for_action in missing.chunk_by(|one, two| one.1 == two.1) {
+        let then = for_action[0].1;
+        let before = transitive_inputs(synapses, &index_by_id, then);
+        for (first, _) in for_action {
+            let exists = before.contains(first);
             // If the reverse ordering exists, the orderings conflict and adding this one would not
             // help.
-            if is_there || self::transitive_inputs(synapses, &place, *first).contains(&then) {
+            if exists || self::transitive_inputs(synapses, &index_by_id, *first).contains(&then) {
                 continue;
             }
-            let inputs = &mut synapses[place[&then]].inputs;
+            let inputs = &mut synapses[index_by_id[&then]].inputs;
             inputs.push(*first);
             inputs.sort();
         }
@@ -97,20 +97,22 @@ fn base_id(facts: &Facts, rsc: RscIdx) -> &str {
 /// Returns all direct and transitive inputs of an action.
 fn transitive_inputs(
     synapses: &[Synapse],
-    place: &BTreeMap<ActionId, usize>,
+    index_by_id: &BTreeMap<ActionId, usize>,
     then: ActionId,
 ) -> BTreeSet<ActionId> {
-    let mut seen = BTreeSet::new();
-    let mut open = vec![then];
-    while let Some(next) = open.pop() {
-        let Some(at) = place.get(&next) else { continue };
+    let mut visited = BTreeSet::new();
+    let mut stack = vec![then];
+    while let Some(next) = stack.pop() {
+        let Some(at) = index_by_id.get(&next) else {
+            continue;
+        };
         for input in &synapses[*at].inputs {
-            if seen.insert(*input) {
-                open.push(*input);
+            if visited.insert(*input) {
+                stack.push(*input);
             }
         }
     }
-    seen
+    visited
 }
 
 #[cfg(test)]
@@ -121,7 +123,7 @@ mod tests {
 
     /// Schedules a clone on two nodes and returns the rule violations. `rows` is the second node's
     /// history.
-    fn broken(clone: &str, scores: &str, rows: &str) -> Vec<String> {
+    fn violations(clone: &str, scores: &str, rows: &str) -> Vec<String> {
         let state = |id: &str, inside: &str| {
             format!(
                 r#"<node_state id="{id}" uname="{id}" in_ccm="true" crmd="online" join="member" expected="member">{inside}</node_state>"#
@@ -175,7 +177,7 @@ mod tests {
         let score = r#"<nvpair id="a1" name="master-db" value="INFINITY"/>"#;
         let stuck = history("fs", &[("start", 0, 0), ("stop", 1, 2)]);
         let promoted = history("db:0", &[("start", 0, 0), ("promote", 0, 0)]);
-        assert_eq!(broken(&clone, score, &(stuck + &promoted)), [""; 0]);
+        assert_eq!(violations(&clone, score, &(stuck + &promoted)), [""; 0]);
     }
 
     #[test]
@@ -186,6 +188,6 @@ mod tests {
         );
         let score = r#"<nvpair id="a1" name="master-db:0" value="10"/>"#;
         let removed = history("db:2", &[("start", 0, 0), ("promote", 0, 0)]);
-        assert_eq!(broken(&clone, score, &removed), [""; 0]);
+        assert_eq!(violations(&clone, score, &removed), [""; 0]);
     }
 }

@@ -75,26 +75,26 @@ impl SummaryLine {
 /// Builds the summary of a plan after propagation. As in Pacemaker, the lookups modify the plan:
 /// actions without a node are assigned one. rules/actions §19.4
 #[must_use]
-pub fn summary(facts: &Facts, place: &Placement, plan: &mut Plan) -> Vec<SummaryLine> {
+pub fn summary(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Vec<SummaryLine> {
     let mut lines = Vec::new();
     for idx in plan.loose().iter().rev() {
         lines.extend(node_line(facts, plan, *idx));
     }
-    for rsc in &place.order {
+    for rsc in &placement.order {
         summarize_resource(facts, plan, *rsc, &mut lines);
     }
     lines
 }
 
 fn node_line(facts: &Facts, plan: &Plan, idx: ActIdx) -> Option<SummaryLine> {
-    let it = plan.get(idx);
-    let (node, reason) = (it.node?, it.reason.clone()?);
-    let word = match it.task {
-        _ if !it.required() => return None,
+    let action = plan.get(idx);
+    let (node, reason) = (action.node?, action.reason.clone()?);
+    let word = match action.task {
+        _ if !action.required() => return None,
         Task::SHUTDOWN => "Shutdown".to_owned(),
         Task::FENCE => format!(
             "Fence ({})",
-            it.meta.get("stonith_action").unwrap_or_default()
+            action.meta.get("stonith_action").unwrap_or_default()
         ),
         _ => return None,
     };
@@ -209,8 +209,8 @@ fn draft_same_role(plan: &mut Plan, rsc: RscIdx, found: &PrimitiveActions) -> Op
             source: source.or(action),
         })
     };
-    let arrives = plan.oldest(rsc, ActionKey::of(Task::MIGRATE_FROM), Some(next));
-    if current.is_some() && arrives.is_some_and(|idx| plan.get(idx).runnable()) {
+    let migrate_from = plan.oldest(rsc, ActionKey::of(Task::MIGRATE_FROM), Some(next));
+    if current.is_some() && migrate_from.is_some_and(|idx| plan.get(idx).runnable()) {
         return draft("Migrate", Some(next), start, None);
     }
     let now = &plan.now.rscs[rsc];
@@ -264,9 +264,9 @@ fn draft_role_change(
     if stop.is_some() && (now.next_role == Role::Stopped || start_blocked) {
         let mut drafts = Vec::new();
         for node in &facts.rscs[rsc].active {
-            let there = plan.oldest(rsc, ActionKey::of(Task::STOP), Some(*node));
-            let source = if has_reason(plan, there) {
-                there
+            let stop_on_node = plan.oldest(rsc, ActionKey::of(Task::STOP), Some(*node));
+            let source = if has_reason(plan, stop_on_node) {
+                stop_on_node
             } else {
                 start
             };
@@ -274,8 +274,8 @@ fn draft_role_change(
                 word: "Stop",
                 from: Some(*node),
                 to: None,
-                action: there,
-                source: source.or(there),
+                action: stop_on_node,
+                source: source.or(stop_on_node),
             });
         }
         return drafts;

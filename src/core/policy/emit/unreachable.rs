@@ -20,23 +20,26 @@ pub(in super::super) fn remove_unreachable(
     if graph.absent.is_empty() {
         return None;
     }
-    let mut followers: BTreeMap<ActionId, Vec<ActionId>> = BTreeMap::new();
+    let mut dependents: BTreeMap<ActionId, Vec<ActionId>> = BTreeMap::new();
     for synapse in &graph.synapses {
         for input in &synapse.inputs {
-            followers.entry(*input).or_default().push(synapse.action.id);
+            dependents
+                .entry(*input)
+                .or_default()
+                .push(synapse.action.id);
         }
     }
-    let mut open: Vec<ActionId> = graph.absent.iter().map(|action| action.id).collect();
-    let mut out: BTreeSet<ActionId> = BTreeSet::new();
-    while let Some(first) = open.pop() {
-        let followers = followers.get(&first).into_iter().flatten();
-        open.extend(followers.copied().filter(|then| out.insert(*then)));
+    let mut stack: Vec<ActionId> = graph.absent.iter().map(|action| action.id).collect();
+    let mut unreachable: BTreeSet<ActionId> = BTreeSet::new();
+    while let Some(first) = stack.pop() {
+        let dependents = dependents.get(&first).into_iter().flatten();
+        stack.extend(dependents.copied().filter(|then| unreachable.insert(*then)));
     }
-    let text = format_warning(facts, plan, graph, out.len());
+    let text = format_warning(facts, plan, graph, unreachable.len());
     graph
         .synapses
-        .retain(|synapse| !out.contains(&synapse.action.id));
-    for action in out {
+        .retain(|synapse| !unreachable.contains(&synapse.action.id));
+    for action in unreachable {
         plan.get_mut(ActIdx(action.0 - 1))
             .flags
             .clear(ActionFlags::GRAPHED);
@@ -60,7 +63,7 @@ fn format_warning(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Opti
         1 => " (and 1 more action)".to_owned(),
         more => format!(" (and {more} more actions)"),
     };
-    let ask = match plan.get(ActIdx(first.id.0 - 1)).rsc {
+    let hint = match plan.get(ActIdx(first.id.0 - 1)).rsc {
         Some(rsc) => format!(
             "; run `crm explain {}` to see what blocks it",
             facts.rscs[rsc].id
@@ -68,7 +71,7 @@ fn format_warning(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Opti
         None => String::new(),
     };
     Some(format!(
-        "{}{more} waits for {}, which cannot run now{ask}",
+        "{}{more} waits for {}, which cannot run now{hint}",
         then.told(),
         first.told()
     ))
@@ -120,13 +123,13 @@ mod tests {
             .map(|action| action.key.as_str())
             .collect();
         assert_eq!(keys, ["stonith-h1-reboot"]);
-        let told: Vec<&str> = outcome
+        let warnings: Vec<&str> = outcome
             .warnings
             .iter()
             .map(|warning| warning.text.as_str())
             .collect();
         assert_eq!(
-            told,
+            warnings,
             [
                 "db_stop_0 waits for app_stopped_0, which cannot run now; run `crm explain app` to see what blocks it"
             ]

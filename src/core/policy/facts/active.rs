@@ -42,11 +42,11 @@ impl Facts {
     }
 
     fn add_priority(&mut self, rsc: RscIdx, node: NodeIdx) {
-        let it = &self.rscs[rsc];
-        if it.priority == Score::ZERO {
+        let resource = &self.rscs[rsc];
+        if resource.priority == Score::ZERO {
             return;
         }
-        let more = i64::from(it.priority) + i64::from(it.role == Role::Promoted);
+        let more = i64::from(resource.priority) + i64::from(resource.role == Role::Promoted);
         self.nodes[node].priority += more;
         if self.is_guest(node)
             && let Some(container) = self.host_container(node)
@@ -58,24 +58,24 @@ impl Facts {
     }
 
     fn check_multiply_active(&mut self, rsc: RscIdx) {
-        let it = &self.rscs[rsc];
-        if !it.is_primitive() || it.active.len() < 2 {
+        let resource = &self.rscs[rsc];
+        if !resource.is_primitive() || resource.active.len() < 2 {
             return;
         }
         let clean = |node: &&NodeIdx| self.nodes[**node].online && !self.nodes[**node].unclean;
-        let count = if it.needs_fencing() {
-            it.active.len()
+        let count = if resource.needs_fencing() {
+            resource.active.len()
         } else {
-            it.active.iter().filter(clean).count()
+            resource.active.iter().filter(clean).count()
         };
         if count < 2 {
             return;
         }
-        match it.multiple_active {
+        match resource.multiple_active {
             MultipleActive::StopOnly => self.ban_everywhere(rsc, &Cause::MultiplyActive { rsc }),
             MultipleActive::Block => {
                 let mut blocked = vec![rsc];
-                if let Some(parent) = it.parent.map(|parent| &self.rscs[parent])
+                if let Some(parent) = resource.parent.map(|parent| &self.rscs[parent])
                     && matches!(
                         parent.kind,
                         ResourceKind::Group(_) | ResourceKind::Bundle(_)

@@ -54,35 +54,35 @@ struct Mount {
 /// Creates all resources and nodes that a bundle implies. // rules/input §15.2 - §15.7
 pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> {
     let element = facts.rscs[at].element.clone();
-    let mut wanted = parse_bundle(&element)?;
-    let (id, per_host) = (wanted.id.clone(), wanted.per_host);
-    wanted.replicas = clone::cap_instances(facts, &id, "replicas", wanted.replicas, per_host);
+    let mut config = parse_bundle(&element)?;
+    let (id, per_host) = (config.id.clone(), config.per_host);
+    config.replicas = clone::cap_instances(facts, &id, "replicas", config.replicas, per_host);
     facts.rscs[at].kind = ResourceKind::Bundle(BundleSettings {
         replicas: Vec::new(),
-        per_host: wanted.per_host,
-        promoted_max: wanted.promoted_max,
-        container_kind: wanted.kind,
-        image: wanted.image.as_str().into(),
+        per_host: config.per_host,
+        promoted_max: config.promoted_max,
+        container_kind: config.kind,
+        image: config.image.as_str().into(),
         clone: None,
     });
-    if wanted.per_host == 1 {
+    if config.per_host == 1 {
         facts.rscs[at].flags.unique = false;
     }
-    let clone = match wanted.primitive.take() {
+    let clone = match config.primitive.take() {
         None => None,
         Some(primitive) => {
-            if wanted.ip_start.is_none() {
-                if wanted.control_port.is_none() {
-                    let id = &wanted.id;
+            if config.ip_start.is_none() {
+                if config.control_port.is_none() {
+                    let id = &config.id;
                     return Err(format!(
                         "bundle `{id}` contains a primitive and needs ip-range-start or \
                          control-port to reach it"
                     ));
                 }
-                wanted.per_host = 1;
+                config.per_host = 1;
             }
-            add_implicit_mappings(&mut wanted);
-            Some(create_implicit_clone(facts, at, &wanted, &primitive)?)
+            add_implicit_mappings(&mut config);
+            Some(create_implicit_clone(facts, at, &config, &primitive)?)
         }
     };
     let children: Vec<Option<RscIdx>> = match clone {
@@ -92,14 +92,14 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResourc
             .copied()
             .map(Some)
             .collect(),
-        None => vec![None; wanted.replicas as usize],
+        None => vec![None; config.replicas as usize],
     };
-    let addresses = allocate_addresses(&wanted, children.len());
+    let addresses = allocate_addresses(&config, children.len());
     let mut hosts = String::new();
     for (offset, address) in addresses.iter().enumerate() {
         if let Some(ip) = address {
-            let id = &wanted.id;
-            hosts.push_str(&if wanted.add_host {
+            let id = &config.id;
+            hosts.push_str(&if config.add_host {
                 format!(" --add-host={id}-{offset}:{ip}")
             } else {
                 format!(" --hosts-entry={ip}={id}-{offset}")
@@ -109,7 +109,7 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResourc
     let mut replicas = Vec::with_capacity(children.len());
     for (offset, (child, ip)) in children.into_iter().zip(addresses).enumerate() {
         let offset = u32::try_from(offset).unwrap_or(u32::MAX);
-        let replica = make_replica(facts, at, &wanted, clone, offset, child, ip, &hosts)?;
+        let replica = make_replica(facts, at, &config, clone, offset, child, ip, &hosts)?;
         replicas.push(replica);
     }
     finish_bundle(facts, at, clone, &replicas);
@@ -118,7 +118,7 @@ pub(super) fn unpack(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResourc
     if let ResourceKind::Bundle(bundle) = &mut rsc.kind {
         bundle.replicas = replicas;
         bundle.clone = clone;
-        bundle.per_host = wanted.per_host;
+        bundle.per_host = config.per_host;
     }
     Ok(())
 }
@@ -200,52 +200,52 @@ fn parse_bundle(element: &Element) -> Result<BundleConfig, InvalidResource> {
 }
 
 // Adds the mounts and the port that the executor in the container needs. // rules/input §15.2
-fn add_implicit_mappings(wanted: &mut BundleConfig) {
-    let logs_configured = wanted.mounts.iter().any(|mount| mount.target == "/var/log");
-    wanted.mounts.push(Mount {
+fn add_implicit_mappings(config: &mut BundleConfig) {
+    let logs_configured = config.mounts.iter().any(|mount| mount.target == "/var/log");
+    config.mounts.push(Mount {
         source: AUTHKEY.into(),
         target: AUTHKEY.into(),
         options: None,
         per_replica: false,
     });
     if !logs_configured {
-        wanted.mounts.push(Mount {
+        config.mounts.push(Mount {
             source: BUNDLE_LOG_DIR.into(),
             target: "/var/log".into(),
             options: None,
             per_replica: true,
         });
     }
-    let port = wanted
+    let port = config
         .control_port
         .clone()
         .unwrap_or_else(|| REMOTE_PORT.into());
-    wanted.ports.push((port.clone(), port));
+    config.ports.push((port.clone(), port));
 }
 
 fn create_implicit_clone(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &BundleConfig,
+    config: &BundleConfig,
     primitive: &Element,
 ) -> Result<RscIdx, InvalidResource> {
-    let suffix = if wanted.promoted_max > 0 {
+    let suffix = if config.promoted_max > 0 {
         "master"
     } else {
         "clone"
     };
-    let id = format!("{}-{suffix}", wanted.id);
+    let id = format!("{}-{suffix}", config.id);
     let block = format!("{id}-meta");
-    let per_host_many = if wanted.per_host > 1 { "true" } else { "false" };
+    let per_host_many = if config.per_host > 1 { "true" } else { "false" };
     let mut meta = vec![
         ("ordered", "true".to_owned()),
-        ("clone-max", wanted.replicas.to_string()),
-        ("clone-node-max", wanted.per_host.to_string()),
+        ("clone-max", config.replicas.to_string()),
+        ("clone-node-max", config.per_host.to_string()),
         ("globally-unique", per_host_many.to_owned()),
     ];
-    if wanted.promoted_max > 0 {
+    if config.promoted_max > 0 {
         meta.push(("promotable", "true".to_owned()));
-        meta.push(("promoted-max", wanted.promoted_max.to_string()));
+        meta.push(("promoted-max", config.promoted_max.to_string()));
     }
     let pairs: Vec<(&str, &str)> = meta
         .iter()
@@ -271,8 +271,8 @@ pub(super) fn nvpair_block(tag: &str, id: &str, pairs: &[(&str, &str)]) -> Eleme
 }
 
 /// Allocates consecutive replica addresses, starting at the configured one. // rules/input §15.3
-fn allocate_addresses(wanted: &BundleConfig, count: usize) -> Vec<Option<String>> {
-    let mut next = wanted.ip_start.clone();
+fn allocate_addresses(config: &BundleConfig, count: usize) -> Vec<Option<String>> {
+    let mut next = config.ip_start.clone();
     let mut out = Vec::with_capacity(count);
     for _ in 0..count {
         out.push(next.clone());
@@ -297,7 +297,7 @@ fn next_ip(ip: &str) -> Option<String> {
 fn make_replica(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &BundleConfig,
+    config: &BundleConfig,
     clone: Option<RscIdx>,
     offset: u32,
     child: Option<RscIdx>,
@@ -311,7 +311,7 @@ fn make_replica(
         }
     }
     let element = container_element(
-        wanted,
+        config,
         offset,
         child.is_some(),
         ip_address.as_deref(),
@@ -324,7 +324,7 @@ fn make_replica(
         Some(address) => Some(add_child_resource(
             facts,
             bundle,
-            &ip_element(wanted, address),
+            &ip_element(config, address),
         )?),
     };
     let mut replica = Replica {
@@ -338,7 +338,7 @@ fn make_replica(
     };
     if let Some(child) = child {
         let (connection, node) = create_connection(
-            facts, bundle, wanted, clone, offset, child, container, &replica,
+            facts, bundle, config, clone, offset, child, container, &replica,
         )?;
         replica.connection = Some(connection);
         replica.node = Some(node);
@@ -356,37 +356,37 @@ fn add_child_resource(
     element: &Element,
 ) -> Result<RscIdx, InvalidResource> {
     let spec = spec::read(facts, element)?;
-    let made = unpack::create_resource(facts, &spec, Some(bundle), None)?;
-    facts.rscs[bundle].children.push(made);
-    Ok(made)
+    let child = unpack::create_resource(facts, &spec, Some(bundle), None)?;
+    facts.rscs[bundle].children.push(child);
+    Ok(child)
 }
 
 /// Builds the container resource of one replica. Whitespace is significant, since it enters the
 /// digest. // rules/input §15.4
 fn container_element(
-    wanted: &BundleConfig,
+    config: &BundleConfig,
     offset: u32,
     has_child: bool,
     ip: Option<&str>,
     hosts: &str,
 ) -> Element {
-    let bundle = &wanted.id;
-    let id = format!("{bundle}-{}-{offset}", wanted.kind);
-    let port = wanted.control_port.as_deref().unwrap_or(REMOTE_PORT);
+    let bundle = &config.id;
+    let id = format!("{bundle}-{}-{offset}", config.kind);
+    let port = config.control_port.as_deref().unwrap_or(REMOTE_PORT);
     let mut run = String::new();
-    if wanted.kind == "docker" {
+    if config.kind == "docker" {
         run.push_str(" --restart=no");
     }
-    if wanted.ip_start.is_some() {
+    if config.ip_start.is_some() {
         run.push_str(&format!(" -h {bundle}-{offset}"));
     }
     run.push_str(" -e PCMK_stderr=1");
-    if let Some(network) = &wanted.network {
+    if let Some(network) = &config.network {
         run.push_str(&format!(" --net={network}"));
     }
     run.push_str(&format!(" -e PCMK_remote_port={port}"));
     let mut directories = Vec::new();
-    for mount in &wanted.mounts {
+    for mount in &config.mounts {
         let source = if mount.per_replica {
             let source = format!("{}/{bundle}-{offset}", mount.source);
             directories.push(source.clone());
@@ -399,14 +399,14 @@ fn container_element(
             run.push_str(&format!(":{options}"));
         }
     }
-    for (source, target) in &wanted.ports {
+    for (source, target) in &config.ports {
         if let Some(ip) = ip {
             run.push_str(&format!(" -p {ip}:{source}:{target}"));
-        } else if wanted.network.as_deref() != Some("host") {
+        } else if config.network.as_deref() != Some("host") {
             run.push_str(&format!(" -p {source}:{target}"));
         }
     }
-    if let Some(options) = &wanted.options {
+    if let Some(options) = &config.options {
         run.push(' ');
         run.push_str(options);
     }
@@ -414,13 +414,13 @@ fn container_element(
     run.push_str(hosts);
 
     let directories = directories.join(",");
-    let run_command = match (&wanted.run_command, has_child) {
+    let run_command = match (&config.run_command, has_child) {
         (Some(command), _) => Some(command.as_str()),
         (None, true) => Some(REMOTED_PATH),
         (None, false) => None,
     };
     let mut pairs = vec![
-        ("image", wanted.image.as_str()),
+        ("image", config.image.as_str()),
         ("allow_pull", "true"),
         ("force_kill", "false"),
         ("reuse", "false"),
@@ -429,12 +429,12 @@ fn container_element(
     ];
     pairs.extend(run_command.map(|command| ("run_cmd", command)));
     pairs.push(("monitor_cmd", "/bin/true"));
-    primitive_element(&id, "heartbeat", wanted.kind, &pairs, "60s", None)
+    primitive_element(&id, "heartbeat", config.kind, &pairs, "60s", None)
 }
 
 // rules/input §15.6
-fn ip_element(wanted: &BundleConfig, address: &str) -> Element {
-    let raw = format!("{}-ip-{address}", wanted.id);
+fn ip_element(config: &BundleConfig, address: &str) -> Element {
+    let raw = format!("{}-ip-{address}", config.id);
     let id: String = raw
         .chars()
         .enumerate()
@@ -447,8 +447,8 @@ fn ip_element(wanted: &BundleConfig, address: &str) -> Element {
         })
         .collect();
     let mut pairs = vec![("ip", address)];
-    pairs.extend(wanted.interface.as_deref().map(|nic| ("nic", nic)));
-    pairs.push(("cidr_netmask", wanted.netmask.as_deref().unwrap_or("32")));
+    pairs.extend(config.interface.as_deref().map(|nic| ("nic", nic)));
+    pairs.push(("cidr_netmask", config.netmask.as_deref().unwrap_or("32")));
     primitive_element(&id, "heartbeat", "IPaddr2", &pairs, "60s", None)
 }
 
@@ -488,14 +488,14 @@ fn primitive_element(
 fn create_connection(
     facts: &mut Facts,
     bundle: RscIdx,
-    wanted: &BundleConfig,
+    config: &BundleConfig,
     clone: Option<RscIdx>,
     offset: u32,
     child: RscIdx,
     container: RscIdx,
     replica: &Replica,
 ) -> Result<(RscIdx, NodeIdx), InvalidResource> {
-    let mut id = format!("{}-{offset}", wanted.id);
+    let mut id = format!("{}-{offset}", config.id);
     if facts.rsc_by_id(&id).is_some() {
         id = format!("pcmk-internal-{}-remote-{offset}", facts.rscs[child].id);
     }
@@ -506,7 +506,7 @@ fn create_connection(
         &super::remote::RemoteMeta {
             address: Some(replica.ip_address.as_deref().unwrap_or("#uname").to_owned()),
             port: Some(
-                wanted
+                config
                     .control_port
                     .clone()
                     .unwrap_or_else(|| REMOTE_PORT.into()),

@@ -25,7 +25,7 @@ use crate::xml::Element;
 pub struct SchedulerCache {
     /// History by node id.
     history: BTreeMap<Str, ParsedNodeHistory>,
-    basis: DefinitionInputs,
+    definition_inputs: DefinitionInputs,
     specs: BTreeMap<Str, Arc<ResourceSpec>>,
     configured: Option<ConfiguredFacts>,
 }
@@ -65,19 +65,19 @@ struct ConfiguredFacts {
 impl SchedulerCache {
     /// Returns the cached facts from before the status section, if they are still valid.
     pub(super) fn configured_facts(&mut self, cib: &Element, input: &Input) -> Option<Facts> {
-        let known = self.configured.as_ref()?;
+        let cached = self.configured.as_ref()?;
         let configuration = |root: &Element| root.child("configuration").cloned();
-        let same = configuration(&known.root)?.ptr_eq(&configuration(cib)?)
-            && same_root_attributes(&known.root, cib)
-            && known.input.quorum == input.quorum
-            && known.input.sanitized == input.sanitized
-            && known.input.causes == input.causes
-            && known.input.scores == input.scores
-            && known.input.utc_offset_s == input.utc_offset_s;
+        let same = configuration(&cached.root)?.ptr_eq(&configuration(cib)?)
+            && same_root_attributes(&cached.root, cib)
+            && cached.input.quorum == input.quorum
+            && cached.input.sanitized == input.sanitized
+            && cached.input.causes == input.causes
+            && cached.input.scores == input.scores
+            && cached.input.utc_offset_s == input.utc_offset_s;
         if !same {
             return None;
         }
-        let mut facts = known.facts.clone();
+        let mut facts = cached.facts.clone();
         facts.now_s = input.now_s;
         facts.context.now = DateTime::from_epoch(input.now_s).at_offset(input.utc_offset_s);
         facts.context.status = cib.child("status").cloned();
@@ -90,16 +90,16 @@ impl SchedulerCache {
 
     /// Moves the cached definitions and history into facts that are about to be read.
     pub(super) fn move_into(&mut self, facts: &mut Facts, op_defaults: Option<&Element>) {
-        let basis = DefinitionInputs {
+        let definition_inputs = DefinitionInputs {
             op_defaults: op_defaults.cloned(),
             health: facts.options.health,
             feature_set: Arc::clone(&facts.feature_set),
             sanitized: facts.sanitized,
         };
-        if !self.basis.matches(&basis) {
+        if !self.definition_inputs.matches(&definition_inputs) {
             self.specs.clear();
         }
-        self.basis = basis;
+        self.definition_inputs = definition_inputs;
         facts.context.specs = Some(std::mem::take(&mut self.specs));
         facts.context.recorded = HistoryCache {
             nodes: std::mem::take(&mut self.history),
@@ -110,9 +110,9 @@ impl SchedulerCache {
     /// Caches the definitions and the facts from before the status section.
     pub(super) fn store_configured(&mut self, facts: &mut Facts, cib: &Element, input: &Input) {
         let specs = facts.rscs.iter().filter(|rsc| rsc.parent.is_none());
-        let lasting =
+        let cacheable =
             specs.filter(|rsc| is_self_contained(&rsc.spec.element) && is_fully_parsed(&rsc.spec));
-        self.specs = lasting
+        self.specs = cacheable
             .map(|rsc| (Arc::clone(&rsc.spec.id), Arc::clone(&rsc.spec)))
             .collect();
         facts.context.specs = None;
@@ -125,9 +125,9 @@ impl SchedulerCache {
 
     /// Caches the history that was read.
     pub(super) fn store_history(&mut self, facts: &Facts) {
-        for (node, written) in facts.history.parsed_nodes() {
+        for (node, parsed) in facts.history.parsed_nodes() {
             let node = Arc::clone(&facts.nodes[node].id);
-            self.history.insert(node, written.clone());
+            self.history.insert(node, parsed.clone());
         }
     }
 }
@@ -164,7 +164,7 @@ fn is_time_independent(cib: &Element) -> bool {
         "nodes",
         "resources",
     ];
-    let ruled = |section: &Element| section.descendants().any(|element| element.is("rule"));
+    let has_rule = |section: &Element| section.descendants().any(|element| element.is("rule"));
     let sections: Vec<&Element> = READ
         .iter()
         .filter_map(|name| cib.descend(&["configuration", name]))
@@ -172,13 +172,13 @@ fn is_time_independent(cib: &Element) -> bool {
     // A referenced element may be in any other section.
     let mut all = sections.iter().flat_map(|section| section.descendants());
     let refers = all.any(|element| element.has("id-ref"));
-    let elsewhere = || cib.child("configuration").is_some_and(ruled);
-    !sections.into_iter().any(ruled) && !(refers && elsewhere())
+    let elsewhere = || cib.child("configuration").is_some_and(has_rule);
+    !sections.into_iter().any(has_rule) && !(refers && elsewhere())
 }
 
 /// Whether two CIBs have the same root attributes, ignoring version and last-writer attributes.
 fn same_root_attributes(a: &Element, b: &Element) -> bool {
-    const OF_THE_VERSION: [&str; 7] = [
+    const IGNORED: [&str; 7] = [
         "admin_epoch",
         "epoch",
         "num_updates",
@@ -187,11 +187,11 @@ fn same_root_attributes(a: &Element, b: &Element) -> bool {
         "update-client",
         "update-user",
     ];
-    let counts = |(name, _): &(&str, &str)| !OF_THE_VERSION.contains(name);
+    let is_compared = |(name, _): &(&str, &str)| !IGNORED.contains(name);
     let sorted = |root: &Element| {
         let mut attrs: Vec<(String, String)> = root
             .attrs()
-            .filter(counts)
+            .filter(is_compared)
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
         attrs.sort();
@@ -225,7 +225,8 @@ pub(super) struct CachedEntry {
 impl CachedEntry {
     fn new(facts: &Facts, recorded: Arc<ParsedEntry>) -> Self {
         let plain = facts.plain_rsc_in_history(recorded.id());
-        let idle = plain.is_some_and(|rsc| recorded.absent && recorded.is_of(&facts.rscs[rsc]));
+        let idle =
+            plain.is_some_and(|rsc| recorded.probed_inactive && recorded.is_of(&facts.rscs[rsc]));
         Self {
             element: recorded.element.clone(),
             recorded,
@@ -250,22 +251,22 @@ pub(super) fn parse_node_history(
     node: NodeIdx,
     resources: &Element,
 ) -> ParsedNodeHistory {
-    let known = facts.context.recorded.nodes.remove(&facts.nodes[node].id);
+    let cached = facts.context.recorded.nodes.remove(&facts.nodes[node].id);
     let valid = facts.context.recorded.same_configuration;
-    if let Some(known) = &known
+    if let Some(cached) = &cached
         && valid
-        && known.resources.ptr_eq(resources)
+        && cached.resources.ptr_eq(resources)
     {
-        return known.clone();
+        return cached.clone();
     }
     let mut before = HistoryCursor {
-        entries: known.map(|known| known.entries).unwrap_or_default(),
+        entries: cached.map(|cached| cached.entries).unwrap_or_default(),
         at: 0,
     };
     let elements = resources.children_named("lrm_resource");
     let read = |element| match before.find(element) {
-        Some(known) if valid => known.clone(),
-        Some(known) => CachedEntry::new(facts, Arc::clone(&known.recorded)),
+        Some(cached) if valid => cached.clone(),
+        Some(cached) => CachedEntry::new(facts, Arc::clone(&cached.recorded)),
         None => CachedEntry::new(facts, Arc::new(ParsedEntry::read(element))),
     };
     ParsedNodeHistory {
@@ -289,14 +290,14 @@ impl HistoryCursor {
         let ahead = self.entries.iter().skip(self.at).take(Self::MAX_LOOKAHEAD);
         let found = ahead
             .enumerate()
-            .find(|(_, known)| known.element.ptr_eq(element));
-        if let Some((skipped, known)) = found {
+            .find(|(_, cached)| cached.element.ptr_eq(element));
+        if let Some((skipped, cached)) = found {
             self.at += skipped + 1;
-            return Some(known);
+            return Some(cached);
         }
         // A changed entry keeps its position.
         let replaced = self.entries.get(self.at);
-        if replaced.is_some_and(|known| Some(known.recorded.id()) == element.get("id")) {
+        if replaced.is_some_and(|cached| Some(cached.recorded.id()) == element.get("id")) {
             self.at += 1;
         }
         None

@@ -23,16 +23,16 @@ pub(super) fn cap_instances(
     per_node: u32,
 ) -> u32 {
     let nodes = u32::try_from(facts.nodes.len()).unwrap_or(u32::MAX);
-    let most = nodes
+    let limit = nodes
         .saturating_mul(per_node)
         .clamp(SOFT_MAX_INSTANCES, HARD_MAX_INSTANCES);
-    if wanted > most {
+    if wanted > limit {
         facts.warn(format!(
-            "`{id}` has {option}={wanted}, but only {most} instances are created: set {option} to \
+            "`{id}` has {option}={wanted}, but only {limit} instances are created: set {option} to \
              the intended number"
         ));
     }
-    wanted.min(most)
+    wanted.min(limit)
 }
 
 /// Reads the clone's options and creates its instances. // rules/input §13.1
@@ -94,12 +94,12 @@ pub(super) fn create_instance(
     clone: RscIdx,
     spec: &Arc<ResourceSpec>,
 ) -> Result<RscIdx, InvalidResource> {
-    let made = u32::try_from(facts.rscs[clone].children.len()).unwrap_or(u32::MAX);
+    let number = u32::try_from(facts.rscs[clone].children.len()).unwrap_or(u32::MAX);
     let child = spec.children.first().expect("a clone's spec has its child");
     let max_before = facts.clone_max(clone);
-    let child = unpack::create_resource(facts, child, Some(clone), Some(made))?;
+    let child = unpack::create_resource(facts, child, Some(clone), Some(number))?;
     facts.rscs[clone].children.push(child);
-    if made >= max_before {
+    if number >= max_before {
         for at in facts.descend(child) {
             facts.rscs[at].flags.removed = true;
         }
@@ -116,12 +116,12 @@ pub(super) fn create_removed_instance(
     clone: RscIdx,
 ) -> Result<RscIdx, InvalidResource> {
     let spec = Arc::clone(&facts.rscs[clone].spec);
-    let made = create_instance(facts, clone, &spec)?;
-    for at in facts.descend(made) {
+    let instance = create_instance(facts, clone, &spec)?;
+    for at in facts.descend(instance) {
         facts.rscs[at].flags.removed = true;
     }
-    facts.register(made);
-    Ok(made)
+    facts.register(instance);
+    Ok(instance)
 }
 
 /// Makes the clone anonymous because its agent cannot distinguish instances. // rules/input §13.2

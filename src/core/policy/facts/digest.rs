@@ -41,14 +41,15 @@ pub struct Digests {
 impl Digests {
     /// Compares an operation's recorded digests with these.
     fn compared_with(&self, op: &HistoryOp) -> DigestComparison {
-        if let (Some(now), Some(then)) = (&self.restart, op.element.get("op-restart-digest"))
-            && now != then
+        if let (Some(current), Some(recorded)) =
+            (&self.restart, op.element.get("op-restart-digest"))
+            && current != recorded
         {
             return DigestComparison::Restart;
         }
         match op.element.get("op-digest") {
             None => DigestComparison::Unknown,
-            Some(then) if then == self.main => DigestComparison::Match,
+            Some(recorded) if recorded == self.main => DigestComparison::Match,
             Some(_) if self.preset_restart => DigestComparison::Restart,
             Some(_) => DigestComparison::Mismatch,
         }
@@ -84,11 +85,11 @@ impl Facts {
         op: &HistoryOp,
         address: Option<&str>,
     ) -> DigestComparison {
-        let now = self.digests(rsc, &op.task, op.interval_ms, node, Some(op), address);
+        let current = self.digests(rsc, &op.task, op.interval_ms, node, Some(op), address);
         let compared = op.compared.get();
-        match compared.filter(|it| Arc::ptr_eq(&it.digests, &now)) {
+        match compared.filter(|it| Arc::ptr_eq(&it.digests, &current)) {
             Some(compared) => compared.verdict,
-            None => now.compared_with(op),
+            None => current.compared_with(op),
         }
     }
 
@@ -98,7 +99,7 @@ impl Facts {
     pub fn is_settled(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
         let same = |it: &&ComparisonResult| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
         let compared = op.compared.get().filter(same);
-        op.marks.sole
+        op.flags.unique
             && compared.is_some_and(|it| it.configured && it.verdict == DigestComparison::Match)
     }
 
@@ -112,15 +113,15 @@ impl Facts {
         op: &HistoryOp,
         address: Option<&str>,
     ) -> bool {
-        let Some(then) = op
+        let Some(recorded) = op
             .element
             .get("op-secure-digest")
             .filter(|_| self.sanitized)
         else {
             return false;
         };
-        let now = self.digests(rsc, &op.task, op.interval_ms, node, Some(op), address);
-        now.secure.as_deref() == Some(then)
+        let current = self.digests(rsc, &op.task, op.interval_ms, node, Some(op), address);
+        current.secure.as_deref() == Some(recorded)
     }
 
     /// Returns the digests of a resource's operation on a node. They are computed once, even if
@@ -135,17 +136,17 @@ impl Facts {
         entry: Option<&HistoryOp>,
         address: Option<&str>,
     ) -> Arc<Digests> {
-        let mut kept = self
+        let mut cached = self
             .context
             .digests
             .lock()
             .expect("digest computation does not panic while holding the lock");
-        let of_rsc = kept.entry(rsc).or_default();
+        let of_rsc = cached.entry(rsc).or_default();
         let key = |it: &&ComputedDigests| {
             it.node == node && it.interval_ms == interval_ms && it.task == *task
         };
-        if let Some(made) = of_rsc.iter().find(key) {
-            return Arc::clone(&made.digests);
+        if let Some(computed) = of_rsc.iter().find(key) {
+            return Arc::clone(&computed.digests);
         }
         let make = || {
             let element = entry.map(|entry| &entry.element);
@@ -174,9 +175,9 @@ impl Facts {
         make: impl FnOnce() -> Arc<Digests>,
     ) -> Arc<Digests> {
         let spec = &self.rscs[rsc].spec;
-        let kept = entry.compared.get();
-        if let Some(kept) = kept.filter(|kept| Arc::ptr_eq(&kept.spec, spec)) {
-            return Arc::clone(&kept.digests);
+        let cached = entry.compared.get();
+        if let Some(cached) = cached.filter(|cached| Arc::ptr_eq(&cached.spec, spec)) {
+            return Arc::clone(&cached.digests);
         }
         let digests = make();
         if self.has_static_parameters(rsc) {
@@ -197,13 +198,15 @@ impl Facts {
 
     /// Whether the parameters of a resource and its operations depend only on its definition.
     fn has_static_parameters(&self, rsc: RscIdx) -> bool {
-        let ruled = |blocks: &[nvset::NvBlock]| nvset::have_rules(blocks);
+        let has_rules = |blocks: &[nvset::NvBlock]| nvset::have_rules(blocks);
         let ops = &self.rscs[rsc].ops;
         !self
             .self_and_ancestors(rsc)
-            .any(|at| ruled(&self.rscs[at].spec.params))
-            && !ops.iter().any(|op| ruled(&op.params) || ruled(&op.meta))
-            && !ruled(&self.context.op_defaults)
+            .any(|at| has_rules(&self.rscs[at].spec.params))
+            && !ops
+                .iter()
+                .any(|op| has_rules(&op.params) || has_rules(&op.meta))
+            && !has_rules(&self.context.op_defaults)
             && !self.address_is_deferred(rsc)
     }
 

@@ -37,26 +37,30 @@ impl Facts {
     /// Counts failures. // rules/input §25.2
     pub fn fail_count(
         &self,
-        off: &mut TimeoutsOff,
+        timeouts_off: &mut TimeoutsOff,
         rsc: RscIdx,
         node: NodeIdx,
         query: FailQuery,
     ) -> FailCount {
-        self.count_failures(off, rsc, node, query, None)
+        self.count_failures(timeouts_off, rsc, node, query, None)
     }
 
     fn count_failures(
         &self,
-        off: &mut TimeoutsOff,
+        timeouts_off: &mut TimeoutsOff,
         rsc: RscIdx,
         node: NodeIdx,
         query: FailQuery,
         entry: Option<&HistoryOp>,
     ) -> FailCount {
-        let it = &self.rscs[rsc];
+        let resource = &self.rscs[rsc];
         let attributes = &self.nodes[node].attributes;
-        let anonymous = !it.flags.unique;
-        let known = it.history_id.as_ref().unwrap_or(&it.id).as_str();
+        let anonymous = !resource.flags.unique;
+        let known = resource
+            .history_id
+            .as_ref()
+            .unwrap_or(&resource.id)
+            .as_str();
         let name = if anonymous {
             strip_instance_number(known)
         } else {
@@ -76,12 +80,12 @@ impl Facts {
             .map(|(_, value)| text::integer(value).unwrap_or(0))
             .fold(0, i64::max);
         if count > Score::ZERO
-            && self.failure_timeout_s(off, rsc) > 0
+            && self.failure_timeout_s(timeouts_off, rsc) > 0
             && self.failure_blocks(rsc, node, entry)
         {
-            off.insert(rsc);
+            timeouts_off.insert(rsc);
         }
-        let timeout_s = self.failure_timeout_s(off, rsc);
+        let timeout_s = self.failure_timeout_s(timeouts_off, rsc);
         if query.effective
             && count > Score::ZERO
             && last_failure_s > 0
@@ -91,8 +95,8 @@ impl Facts {
             count = Score::ZERO;
         }
         if query.launched && self.bundle_of(rsc).is_none() {
-            for &launched in &it.launched {
-                let more = self.count_failures(off, launched, node, query, entry);
+            for &launched in &resource.launched {
+                let more = self.count_failures(timeouts_off, launched, node, query, entry);
                 if more.count > Score::ZERO {
                     count += more.count;
                     last_failure_s = last_failure_s.max(more.last_failure_s);
@@ -108,8 +112,8 @@ impl Facts {
         }
     }
 
-    fn failure_timeout_s(&self, off: &TimeoutsOff, rsc: RscIdx) -> i64 {
-        if off.contains(&rsc) {
+    fn failure_timeout_s(&self, timeouts_off: &TimeoutsOff, rsc: RscIdx) -> i64 {
+        if timeouts_off.contains(&rsc) {
             0
         } else {
             ms_to_seconds(self.rscs[rsc].failure_timeout_ms)
@@ -118,9 +122,9 @@ impl Facts {
 
     // rules/input §25.3
     fn failure_blocks(&self, rsc: RscIdx, node: NodeIdx, entry: Option<&HistoryOp>) -> bool {
-        let it = &self.rscs[rsc];
-        let base = strip_instance_number(it.id.as_str());
-        let blocking: Vec<_> = it
+        let resource = &self.rscs[rsc];
+        let base = strip_instance_number(resource.id.as_str());
+        let blocking: Vec<_> = resource
             .ops
             .iter()
             .filter(|op| op.element.get("on-fail") == Some("block"))
@@ -128,13 +132,16 @@ impl Facts {
         if blocking.is_empty() {
             return false;
         }
-        let matches = |seen: &HistoryOp| {
+        let matches = |recorded: &HistoryOp| {
             blocking.iter().any(|op| {
-                seen.task.as_str().eq_ignore_ascii_case(op.name.as_str())
-                    && seen.interval_ms == op.interval_ms
-                    && (seen.id() == format!("{base}_last_failure_0")
-                        || (seen.id() == format!("{base}_{}_{}", op.name, op.interval_ms)
-                            && seen.rc.unwrap_or(-1) != seen.target_rc))
+                recorded
+                    .task
+                    .as_str()
+                    .eq_ignore_ascii_case(op.name.as_str())
+                    && recorded.interval_ms == op.interval_ms
+                    && (recorded.id() == format!("{base}_last_failure_0")
+                        || (recorded.id() == format!("{base}_{}_{}", op.name, op.interval_ms)
+                            && recorded.rc.unwrap_or(-1) != recorded.target_rc))
             })
         };
         match entry {
@@ -149,8 +156,8 @@ impl Facts {
     /// Whether clearing this fail count has already been requested. // rules/input §31 point 4a
     #[must_use]
     pub fn clears_failcount(&self, rsc: RscIdx, node: NodeIdx) -> bool {
-        self.wishes.iter().any(|wish| {
-            matches!(wish, ActionRequest::ClearFailcount { rsc: r, node: n, .. } if *r == rsc && *n == node)
+        self.wishes.iter().any(|request| {
+            matches!(request, ActionRequest::ClearFailcount { rsc: r, node: n, .. } if *r == rsc && *n == node)
         })
     }
 
@@ -165,34 +172,35 @@ impl Facts {
         if op.status == Some(7) {
             return false;
         }
-        let is_last_failure = op.marks.last_failure;
-        let mut off = std::mem::take(&mut self.timeouts_off);
-        let timeout_s = self.failure_timeout_s(&off, rsc);
+        let is_last_failure = op.flags.last_failure;
+        let mut timeouts_off = std::mem::take(&mut self.timeouts_off);
+        let timeout_s = self.failure_timeout_s(&timeouts_off, rsc);
         let effective = FailQuery {
             effective: true,
             launched: false,
         };
         let mut expired = false;
-        let mut left = FailCount::default();
+        let mut unexpired = FailCount::default();
         if timeout_s > 0
             && let Some(changed_s) = op.last_rc_change
         {
-            left = self.count_failures(&mut off, rsc, node, effective, Some(op));
+            unexpired = self.count_failures(&mut timeouts_off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
             expired = self.now_s >= expires_s && !self.keeps_connection_failure(rsc, op);
             // The counted failures may be older than this result, and are cleared together with it.
-            if left.count == Score::ZERO
+            if unexpired.count == Score::ZERO
                 && self.now_s < expires_s
                 && self
-                    .count_failures(&mut off, rsc, node, FailQuery::default(), Some(op))
+                    .count_failures(&mut timeouts_off, rsc, node, FailQuery::default(), Some(op))
                     .count
                     != Score::ZERO
             {
                 self.propose_recheck(expires_s);
             }
-            if left.count != Score::ZERO {
+            if unexpired.count != Score::ZERO {
                 self.propose_recheck(
-                    left.last_failure_s
+                    unexpired
+                        .last_failure_s
                         .saturating_add(timeout_s)
                         .saturating_add(1),
                 );
@@ -200,9 +208,10 @@ impl Facts {
         }
         let mut reason = None;
         if expired {
-            let all = self.count_failures(&mut off, rsc, node, FailQuery::default(), Some(op));
+            let all =
+                self.count_failures(&mut timeouts_off, rsc, node, FailQuery::default(), Some(op));
             if all.count != Score::ZERO {
-                if left.count == Score::ZERO {
+                if unexpired.count == Score::ZERO {
                     reason = Some("it expired");
                 } else {
                     expired = false;
@@ -211,7 +220,7 @@ impl Facts {
                 reason = Some("reconnect interval is set");
             }
         }
-        self.timeouts_off = off;
+        self.timeouts_off = timeouts_off;
         if !expired && is_last_failure && matches!(op.task, Verb::Start | Verb::Monitor) {
             if self.address_is_deferred(rsc) {
                 self.wishes
@@ -231,20 +240,22 @@ impl Facts {
 
     // A remote connection's failure is kept until its node has been fenced. // rules/input §25.4 "hold"
     fn keeps_connection_failure(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
-        let it = &self.rscs[rsc];
-        it.reconnect_interval_ms > 0
+        let resource = &self.rscs[rsc];
+        resource.reconnect_interval_ms > 0
             && self.options.fencing_enabled
             && op.task == Verb::Monitor
             && op.interval_ms > 0
             && self
-                .node_by_name(it.id.as_str())
+                .node_by_name(resource.id.as_str())
                 .is_some_and(|node| !self.nodes[node].fenced)
     }
 
     fn request_clear_failcount(&mut self, rsc: RscIdx, node: NodeIdx, reason: &'static str) {
-        let it = &self.rscs[rsc];
-        let fenced_first = self.options.fencing_enabled && it.reconnect_interval_ms > 0;
-        let after_fencing = self.node_by_name(it.id.as_str()).filter(|_| fenced_first);
+        let resource = &self.rscs[rsc];
+        let fenced_first = self.options.fencing_enabled && resource.reconnect_interval_ms > 0;
+        let after_fencing = self
+            .node_by_name(resource.id.as_str())
+            .filter(|_| fenced_first);
         self.wishes.push(ActionRequest::ClearFailcount {
             rsc,
             node,

@@ -13,48 +13,48 @@ use crate::terms::{Role, Score, Verb};
 /// Processes a result that is treated as a failure. // rules/input §22.7
 pub(super) fn record_failure(
     facts: &mut Facts,
-    run: &mut EntryState,
-    seen: &InterpretedResult,
+    state: &mut EntryState,
+    result: &InterpretedResult,
     meta: &OpMeta,
 ) {
-    let (rsc, node) = (run.rsc, run.node);
-    let cause = failure_cause(run, seen, meta.on_fail.name());
-    run.last_failure = Some((*seen.op).clone());
-    if facts.options.symmetric_cluster || seen.rc != 5 {
-        record_failed(facts, run, seen);
+    let (rsc, node) = (state.rsc, state.node);
+    let cause = failure_cause(state, result, meta.on_fail.name());
+    state.last_failure = Some((*result.op).clone());
+    if facts.options.symmetric_cluster || result.rc != 5 {
+        record_failed(facts, state, result);
     }
-    if meta.on_fail > run.on_fail {
-        run.on_fail = meta.on_fail;
-        run.cause = Some(cause.clone());
-    } else if run.cause.is_none() {
-        run.cause = Some(cause.clone());
+    if meta.on_fail > state.on_fail {
+        state.on_fail = meta.on_fail;
+        state.cause = Some(cause.clone());
+    } else if state.cause.is_none() {
+        state.cause = Some(cause.clone());
     }
-    match seen.op.task {
+    match result.op.task {
         Verb::Stop => facts.add_location(rsc, node, Score::MINUS_INFINITY, Some(&cause)),
-        Verb::MigrateTo => migration::migrate_to_failed(facts, run, seen),
-        Verb::MigrateFrom => migration::migrate_from_failed(facts, run, seen),
+        Verb::MigrateTo => migration::migrate_to_failed(facts, state, result),
+        Verb::MigrateFrom => migration::migrate_from_failed(facts, state, result),
         Verb::Promote => facts.rscs[rsc].role = Role::Promoted,
         Verb::Demote => {
-            let it = &mut facts.rscs[rsc];
+            let resource = &mut facts.rscs[rsc];
             if meta.on_fail == OnFail::Block {
-                it.role = Role::Promoted;
-                it.next_role = Role::Stopped;
-            } else if seen.rc == 7 {
-                it.role = Role::Stopped;
+                resource.role = Role::Promoted;
+                resource.next_role = Role::Stopped;
+            } else if result.rc == 7 {
+                resource.role = Role::Stopped;
             } else {
-                it.role = Role::Unpromoted;
+                resource.role = Role::Unpromoted;
             }
         }
         _ => {}
     }
-    if seen.op.is_probe() && seen.rc == 5 {
+    if result.op.is_probe() && result.rc == 5 {
         facts.rscs[rsc].role = Role::Stopped;
     } else if facts.rscs[rsc].role < Role::Started {
         set_active_role(facts, rsc);
     }
-    let it = &mut facts.rscs[rsc];
-    if meta.fail_role != Role::Started && it.next_role < meta.fail_role {
-        it.next_role = meta.fail_role;
+    let resource = &mut facts.rscs[rsc];
+    if meta.fail_role != Role::Started && resource.next_role < meta.fail_role {
+        resource.next_role = meta.fail_role;
     }
     if meta.fail_role == Role::Stopped {
         let top = facts.top_of(rsc);
@@ -68,9 +68,9 @@ pub(super) fn record_failure(
 }
 
 /// Applies the combined result of a resource's history on a node. // rules/input §23.2
-pub(super) fn apply_history_result(facts: &mut Facts, run: &EntryState) {
-    let (rsc, node) = (run.rsc, run.node);
-    let cause = run.cause.clone().unwrap_or(Cause::NodeState("history"));
+pub(super) fn apply_history_result(facts: &mut Facts, state: &EntryState) {
+    let (rsc, node) = (state.rsc, state.node);
+    let cause = state.cause.clone().unwrap_or(Cause::NodeState("history"));
     if facts.rscs[rsc].role != Role::Unknown {
         mark_known(facts, rsc, node);
     }
@@ -81,7 +81,7 @@ pub(super) fn apply_history_result(facts: &mut Facts, run: &EntryState) {
     let handling = if facts.nodes[node].unclean {
         OnFail::Ignore
     } else {
-        run.on_fail
+        state.on_fail
     };
     apply_on_fail(facts, rsc, node, handling, known_active, &cause);
     if facts.rscs[rsc].flags.connection
@@ -92,7 +92,7 @@ pub(super) fn apply_history_result(facts: &mut Facts, run: &EntryState) {
         facts.nodes[own].seen = true;
     }
     if known_active {
-        facts.mark_active(rsc, node, run.on_fail != OnFail::Ignore);
+        facts.mark_active(rsc, node, state.on_fail != OnFail::Ignore);
         match handling {
             OnFail::Ignore => {}
             OnFail::Demote | OnFail::Block => facts.rscs[rsc].flags.failed = true,
@@ -104,14 +104,17 @@ pub(super) fn apply_history_result(facts: &mut Facts, run: &EntryState) {
         .is_some_and(|id| id.as_str().contains(':'))
     {
         facts.rscs[rsc].history_id = None;
-    } else if facts.context.stops_wished.contains(&rsc) {
+    } else if facts.context.requested_stops.contains(&rsc) {
         facts
             .wishes
             .push(ActionRequest::StopsOptional { rsc, node });
     }
-    let it = &mut facts.rscs[rsc];
-    if it.role == Role::Stopped && !it.active.is_empty() && it.partial_source == Some(node) {
-        it.role = Role::Started;
+    let resource = &mut facts.rscs[rsc];
+    if resource.role == Role::Stopped
+        && !resource.active.is_empty()
+        && resource.partial_source == Some(node)
+    {
+        resource.role = Role::Started;
     }
 }
 
@@ -121,15 +124,15 @@ fn mark_known(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let mut at = Some(rsc);
     while let Some(here) = at {
         facts.known[here].insert(node);
-        let it = &facts.rscs[here];
-        at = it.parent.filter(|_| !it.flags.unique);
+        let resource = &facts.rscs[here];
+        at = resource.parent.filter(|_| !resource.flags.unique);
     }
 }
 
 /// Handles a resource that is active on an offline node. // rules/input §23.2 step 2
 fn handle_offline_node(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
-    let it = &facts.nodes[node];
-    if it.online || it.maintenance || !facts.rscs[rsc].flags.managed {
+    let node_facts = &facts.nodes[node];
+    if node_facts.online || node_facts.maintenance || !facts.rscs[rsc].flags.managed {
         return;
     }
     let reason = format!("{} is thought to be active there", facts.rscs[rsc].id);
@@ -176,9 +179,9 @@ fn apply_on_fail(
             facts.mark_for_fencing(node, &reason, false, cause.clone());
         }
         OnFail::Standby => {
-            let it = &mut facts.nodes[node];
-            it.standby = true;
-            it.standby_on_fail = true;
+            let node_facts = &mut facts.nodes[node];
+            node_facts.standby = true;
+            node_facts.standby_on_fail = true;
         }
         OnFail::Block => {
             let flags = &mut facts.rscs[rsc].flags;

@@ -29,11 +29,11 @@ impl Facts {
         let Some(node) = node.filter(|&node| self.nodes[node].online) else {
             return false;
         };
-        let it = &self.nodes[node];
-        if !it.pacemaker_remote || self.options.fence_remote_without_quorum {
+        let node_facts = &self.nodes[node];
+        if !node_facts.pacemaker_remote || self.options.fence_remote_without_quorum {
             return true;
         }
-        it.connection.is_none_or(|connection| {
+        node_facts.connection.is_none_or(|connection| {
             self.rscs[connection]
                 .allowed
                 .iter()
@@ -97,10 +97,10 @@ impl Facts {
     /// Requests a stop. If the stop is unrunnable, the node may have to be fenced.
     /// // rules/input §27.5
     pub(super) fn request_stop(&mut self, rsc: RscIdx, node: NodeIdx, cause: Cause) {
-        let it = &self.nodes[node];
-        let reachable = it.online || (self.is_guest(node) && !it.needs_reset);
-        let fence = !reachable && !it.unclean && self.rscs[rsc].flags.managed;
-        self.context.stops_wished.insert(rsc);
+        let node_facts = &self.nodes[node];
+        let reachable = node_facts.online || (self.is_guest(node) && !node_facts.needs_reset);
+        let fence = !reachable && !node_facts.unclean && self.rscs[rsc].flags.managed;
+        self.context.requested_stops.insert(rsc);
         self.wishes.push(ActionRequest::Stop {
             rsc,
             node,

@@ -46,9 +46,9 @@ struct NodeHistory {
     node: NodeIdx,
     /// Index of the node's first entry among the entries of all nodes.
     first: usize,
-    written: ParsedNodeHistory,
+    parsed: ParsedNodeHistory,
     /// Positions in `written`, and the resource of each.
-    taken: Vec<(u32, RscIdx)>,
+    mapped: Vec<(u32, RscIdx)>,
 }
 
 impl History {
@@ -56,7 +56,7 @@ impl History {
     #[must_use]
     pub fn len(&self) -> usize {
         let last = self.nodes.last();
-        last.map_or(0, |last| last.first + last.taken.len())
+        last.map_or(0, |last| last.first + last.mapped.len())
     }
 
     /// Whether there are no entries.
@@ -71,60 +71,65 @@ impl History {
     /// If there is no such entry. Indexes must come from this history.
     #[must_use]
     pub fn at(&self, number: usize) -> HistoryEntry<'_> {
-        let after = self.nodes.partition_point(|of| of.first <= number);
-        let of = &self.nodes[after - 1];
-        self.entry(of, number - of.first)
+        let after = self
+            .nodes
+            .partition_point(|node_history| node_history.first <= number);
+        let node_history = &self.nodes[after - 1];
+        self.entry(node_history, number - node_history.first)
     }
 
     /// Iterates over all entries.
     pub fn iter(&self) -> impl Iterator<Item = HistoryEntry<'_>> {
-        let entries = |of| self.entries(of).map(|(_, entry)| entry);
+        let entries = |node_history| self.entries(node_history).map(|(_, entry)| entry);
         self.nodes.iter().flat_map(entries)
     }
 
     /// Iterates over the entries of one node, with their indexes.
     pub fn of(&self, node: NodeIdx) -> impl Iterator<Item = (usize, HistoryEntry<'_>)> {
-        let own = self.nodes.iter().filter(move |of| of.node == node);
-        own.flat_map(|of| self.entries(of))
+        let own = self
+            .nodes
+            .iter()
+            .filter(move |node_history| node_history.node == node);
+        own.flat_map(|node_history| self.entries(node_history))
     }
 
     fn entries<'a>(
         &'a self,
-        of: &'a NodeHistory,
+        node_history: &'a NodeHistory,
     ) -> impl Iterator<Item = (usize, HistoryEntry<'a>)> {
-        let places = 0..of.taken.len();
-        places.map(move |at| (of.first + at, self.entry(of, at)))
+        let positions = 0..node_history.mapped.len();
+        positions.map(move |at| (node_history.first + at, self.entry(node_history, at)))
     }
 
-    fn entry<'a>(&'a self, of: &'a NodeHistory, at: usize) -> HistoryEntry<'a> {
-        let (position, rsc) = of.taken[at];
-        let known = &of.written.entries[position as usize];
-        let rescheduled = self.rescheduled.get(&(of.first + at));
+    fn entry<'a>(&'a self, node_history: &'a NodeHistory, at: usize) -> HistoryEntry<'a> {
+        let (position, rsc) = node_history.mapped[at];
+        let cached = &node_history.parsed.entries[position as usize];
+        let rescheduled = self.rescheduled.get(&(node_history.first + at));
         HistoryEntry {
-            node: of.node,
+            node: node_history.node,
             rsc: Some(rsc),
-            recorded: &known.recorded,
+            recorded: &cached.recorded,
             rescheduled: rescheduled.map_or(&[], Vec::as_slice),
-            idle: known.idle,
-            plain: known.plain.is_some(),
+            idle: cached.idle,
+            plain: cached.plain.is_some(),
         }
     }
 
     /// Starts adding the entries of this node.
-    pub(super) fn begin_node(&mut self, node: NodeIdx, written: ParsedNodeHistory) {
+    pub(super) fn begin_node(&mut self, node: NodeIdx, parsed: ParsedNodeHistory) {
         self.nodes.push(NodeHistory {
             node,
             first: self.len(),
-            taken: Vec::with_capacity(written.entries.len()),
-            written,
+            mapped: Vec::with_capacity(parsed.entries.len()),
+            parsed,
         });
     }
 
     /// Maps the entry at this position to the resource and returns its index.
     pub(super) fn map_entry(&mut self, position: u32, rsc: RscIdx) -> usize {
-        let of = self.nodes.last_mut().expect("begin is called before take");
-        of.taken.push((position, rsc));
-        of.first + of.taken.len() - 1
+        let node_history = self.nodes.last_mut().expect("begin is called before take");
+        node_history.mapped.push((position, rsc));
+        node_history.first + node_history.mapped.len() - 1
     }
 
     /// Marks an operation of an entry for rescheduling.
@@ -134,7 +139,9 @@ impl History {
 
     /// Iterates over the parsed history of each node.
     pub(super) fn parsed_nodes(&self) -> impl Iterator<Item = (NodeIdx, &ParsedNodeHistory)> {
-        self.nodes.iter().map(|of| (of.node, &of.written))
+        self.nodes
+            .iter()
+            .map(|node_history| (node_history.node, &node_history.parsed))
     }
 }
 
@@ -153,7 +160,7 @@ pub struct ParsedEntry {
     pub stop_index: i32,
     /// Whether the entry holds only a probe that found the resource inactive, as most entries of a
     /// large history do.
-    pub(super) absent: bool,
+    pub(super) probed_inactive: bool,
     /// Cache: the definition whose agent matched the recorded one.
     same_agent: OnceLock<Arc<ResourceSpec>>,
 }
@@ -165,15 +172,15 @@ impl ParsedEntry {
         let mut ops = sorted_ops(element);
         mark_unique_ops(&mut ops);
         let (start_index, stop_index) = active_range(&ops);
-        let absent = matches!(&ops[..], [op] if op.is_probe() && (op.rc, op.status) == (Some(7), Some(0))
-            && op.marks.named && !op.marks.last_failure);
+        let probed_inactive = matches!(&ops[..], [op] if op.is_probe() && (op.rc, op.status) == (Some(7), Some(0))
+            && op.flags.has_id && !op.flags.last_failure);
         Self {
             id: element.get("id").unwrap_or_default().into(),
             element: element.clone(),
             ops: ops.into(),
             start_index,
             stop_index,
-            absent,
+            probed_inactive,
             same_agent: OnceLock::new(),
         }
     }
@@ -187,8 +194,8 @@ impl ParsedEntry {
     /// Whether the recorded agent has the same class, provider and type as the resource's.
     #[must_use]
     pub fn is_of(&self, rsc: &Rsc) -> bool {
-        let known = self.same_agent.get();
-        if known.is_some_and(|known| Arc::ptr_eq(known, &rsc.spec)) {
+        let cached = self.same_agent.get();
+        if cached.is_some_and(|cached| Arc::ptr_eq(cached, &rsc.spec)) {
             return true;
         }
         let (was, agent) = (|name: &str| self.element.get(name), &rsc.agent);
@@ -227,7 +234,7 @@ pub struct HistoryOp {
     /// `last-rc-change`.
     pub last_rc_change: Option<i64>,
     /// Precomputed flags that every run reads.
-    pub(super) marks: OpFlags,
+    pub(super) flags: OpFlags,
     /// The element, for all other attributes.
     pub element: Element,
     /// Cached result of the comparison with a definition, if it depends only on that definition.
@@ -238,23 +245,23 @@ pub struct HistoryOp {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OpFlags {
     /// The operation has an id.
-    pub(super) named: bool,
+    pub(super) has_id: bool,
     /// The operation is the resource's last failure on the node, kept alongside later results.
     pub(super) last_failure: bool,
     /// The operation is pending.
     pub(super) pending: bool,
     /// No other operation in the entry has the same task and interval. Set after all are read.
-    pub(super) sole: bool,
+    pub(super) unique: bool,
 }
 
 impl OpFlags {
     fn read(element: &Element) -> Self {
         let id = element.get("id");
         Self {
-            named: id.is_some(),
+            has_id: id.is_some(),
             last_failure: id.is_some_and(|id| id.ends_with("_last_failure_0")),
             pending: element.get("op-status") == Some("-1"),
-            sole: false,
+            unique: false,
         }
     }
 }
@@ -323,7 +330,7 @@ impl HistoryOp {
             status,
             target_rc,
             last_rc_change: number("last-rc-change"),
-            marks: OpFlags::read(element),
+            flags: OpFlags::read(element),
             element: element.clone(),
             compared: OnceLock::new(),
         }
@@ -334,19 +341,19 @@ impl HistoryOp {
 fn mark_unique_ops(ops: &mut [HistoryOp]) {
     // Fast path: most entries of a large history have a single operation.
     if let [op] = ops {
-        op.marks.sole = true;
+        op.flags.unique = true;
         return;
     }
     let mut count: BTreeMap<(&Verb, u64), usize> = BTreeMap::new();
     for op in &*ops {
         *count.entry((&op.task, op.interval_ms)).or_default() += 1;
     }
-    let sole = ops
+    let unique = ops
         .iter()
         .map(|op| count.get(&(&op.task, op.interval_ms)) == Some(&1));
-    let sole: Vec<bool> = sole.collect();
-    for (op, sole) in ops.iter_mut().zip(sole) {
-        op.marks.sole = sole;
+    let unique: Vec<bool> = unique.collect();
+    for (op, unique) in ops.iter_mut().zip(unique) {
+        op.flags.unique = unique;
     }
 }
 

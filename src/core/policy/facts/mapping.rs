@@ -13,13 +13,13 @@ use crate::xml::Element;
 /// Reads all entries of a node. // rules/input §19, §20
 pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
     let mut launched_removed = false;
-    let written = cache::parse_node_history(facts, node, resources);
-    facts.history.begin_node(node, written.clone());
-    for (position, known) in (0..).zip(written.entries.iter()) {
-        if try_read_inactive(facts, node, position, known) {
+    let parsed = cache::parse_node_history(facts, node, resources);
+    facts.history.begin_node(node, parsed.clone());
+    for (position, cached) in (0..).zip(parsed.entries.iter()) {
+        if try_read_inactive(facts, node, position, cached) {
             continue;
         }
-        if let Some(rsc) = read_entry(facts, node, position, known) {
+        if let Some(rsc) = read_entry(facts, node, position, cached) {
             let flags = &facts.rscs[rsc].flags;
             launched_removed |= flags.removed && flags.removed_launched;
         }
@@ -32,24 +32,29 @@ pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
 /// Fast path for an entry that only shows the resource to be inactive. Has the same effect as fully
 /// reading a probe that found nothing, when nothing else applies. Returns whether it was taken, as
 /// it is for nearly all entries in a large cluster.
-fn try_read_inactive(facts: &mut Facts, node: NodeIdx, position: u32, known: &CachedEntry) -> bool {
-    let Some(rsc) = known.plain.filter(|_| known.idle) else {
+fn try_read_inactive(
+    facts: &mut Facts,
+    node: NodeIdx,
+    position: u32,
+    cached: &CachedEntry,
+) -> bool {
+    let Some(rsc) = cached.plain.filter(|_| cached.idle) else {
         return false;
     };
     // The resource needs this update only once, until a non-idle entry for it is read.
-    if !facts.context.resting[rsc] {
-        let it = &mut facts.rscs[rsc];
-        let expires = it.failure_timeout_ms > 0;
+    if !facts.context.last_read_inactive[rsc] {
+        let resource = &mut facts.rscs[rsc];
+        let expires = resource.failure_timeout_ms > 0;
         let locks = facts.options.shutdown_lock;
-        if expires || locks || it.flags.connection || it.partial_source.is_some() {
+        if expires || locks || resource.flags.connection || resource.partial_source.is_some() {
             return false;
         }
-        it.role = it.role.max(Role::Stopped);
-        it.next_role = it.target_role.unwrap_or(Role::Unknown);
-        facts.context.resting[rsc] = true;
+        resource.role = resource.role.max(Role::Stopped);
+        resource.next_role = resource.target_role.unwrap_or(Role::Unknown);
+        facts.context.last_read_inactive[rsc] = true;
     }
     facts.known[rsc].insert(node);
-    if facts.context.stops_wished.contains(&rsc) {
+    if facts.context.requested_stops.contains(&rsc) {
         facts
             .wishes
             .push(ActionRequest::StopsOptional { rsc, node });
@@ -63,9 +68,9 @@ fn read_entry(
     facts: &mut Facts,
     node: NodeIdx,
     position: u32,
-    known: &CachedEntry,
+    cached: &CachedEntry,
 ) -> Option<RscIdx> {
-    let recorded = &known.recorded;
+    let recorded = &cached.recorded;
     let entry = &recorded.element;
     let has_ops = !recorded.ops.is_empty();
     if !has_ops && !facts.options.shutdown_lock {
@@ -75,29 +80,29 @@ fn read_entry(
     if id.is_empty() {
         return None;
     }
-    let rsc = match known.plain.or_else(|| find_resource(facts, id, node)) {
+    let rsc = match cached.plain.or_else(|| find_resource(facts, id, node)) {
         Some(rsc) => rsc,
         None if has_ops => create_removed_resource(facts, entry, id)?,
         None => return None,
     };
-    facts.context.resting[rsc] = false;
+    facts.context.last_read_inactive[rsc] = false;
     let at = facts.history.map_entry(position, rsc);
     if facts.options.shutdown_lock {
         read_shutdown_lock(facts, rsc, node, entry);
     }
     let saved = std::mem::replace(&mut facts.rscs[rsc].role, Role::Unknown);
-    let run = op_result::read_ops(facts, rsc, node, at, recorded);
+    let state = op_result::read_ops(facts, rsc, node, at, recorded);
     if facts.nodes[node].online {
         request_recurring(facts, rsc, node, recorded);
     }
-    failure::apply_history_result(facts, &run);
-    let it = &mut facts.rscs[rsc];
-    if let Some(wanted) = it.target_role
-        && (it.next_role == Role::Unknown || wanted < it.next_role)
+    failure::apply_history_result(facts, &state);
+    let resource = &mut facts.rscs[rsc];
+    if let Some(wanted) = resource.target_role
+        && (resource.next_role == Role::Unknown || wanted < resource.next_role)
     {
-        it.next_role = wanted;
+        resource.next_role = wanted;
     }
-    it.role = it.role.max(saved);
+    resource.role = resource.role.max(saved);
     Some(rsc)
 }
 
@@ -122,7 +127,7 @@ fn request_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Pars
     let stopped = entry.stopped();
     for (position, op) in (0..).zip(&entry.ops) {
         let before = (stopped && position <= entry.stop_index) || position < entry.start_index;
-        if before || op.interval_ms == 0 || op.marks.pending {
+        if before || op.interval_ms == 0 || op.flags.pending {
             continue;
         }
         let (task, interval_ms) = (op.task.clone(), op.interval_ms);
@@ -163,14 +168,14 @@ fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
     } else {
         found
     };
-    let it = &facts.rscs[found];
+    let resource = &facts.rscs[found];
     // If this node also knows the instance under another name, as stopped, use the name with the
     // more informative history. With the other name, the stop would be recorded there while this
     // entry stayed active forever. (own rule, rules/input §20.1)
     let two_names = |entry: HistoryEntry<'_>| entry.rsc == Some(found);
-    if it.id == *id
-        && it.history_id.is_some()
-        && it.active.is_empty()
+    if resource.id == *id
+        && resource.history_id.is_some()
+        && resource.active.is_empty()
         && facts
             .history
             .of(node)
@@ -180,7 +185,12 @@ fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
         facts.rscs[found].history_id = None;
         return Some(found);
     }
-    if it.id != *id && it.history_id.as_ref().is_none_or(|known| *known != *id) {
+    if resource.id != *id
+        && resource
+            .history_id
+            .as_ref()
+            .is_none_or(|known| *known != *id)
+    {
         facts.rscs[found].history_id = Some(RscId::from(id));
         facts
             .context
@@ -226,10 +236,10 @@ fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> 
     }
     let mut chosen = found.or(candidate.filter(|_| !skip_inactive));
     if let Some(rsc) = chosen {
-        let it = &facts.nodes[node];
+        let node_facts = &facts.nodes[node];
         let nodes = facts.nodes.len();
         if !facts.rscs[rsc].needs_fencing()
-            && (!it.online || it.unclean)
+            && (!node_facts.online || node_facts.unclean)
             && !facts.is_guest(node)
             && facts.clone_max(clone) as usize != nodes
         {
@@ -240,9 +250,9 @@ fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> 
         return chosen;
     }
     match clone::create_removed_instance(facts, clone) {
-        Ok(made) => facts.primitive_with_base(made, base),
-        Err(trouble) => {
-            facts.warn(trouble);
+        Ok(created) => facts.primitive_with_base(created, base),
+        Err(error) => {
+            facts.warn(error);
             None
         }
     }
@@ -251,11 +261,12 @@ fn instance_for(facts: &mut Facts, clone: RscIdx, base: &str, node: NodeIdx) -> 
 /// Returns the first node on which any primitive of the instance is active or has a pending action.
 fn first_location(facts: &Facts, instance: RscIdx) -> Option<NodeIdx> {
     facts.find_leaf(instance, &mut |leaf| {
-        let it = &facts.rscs[leaf];
-        it.active
+        let resource = &facts.rscs[leaf];
+        resource
+            .active
             .first()
             .copied()
-            .or_else(|| it.pending.as_ref().map(|pending| pending.node))
+            .or_else(|| resource.pending.as_ref().map(|pending| pending.node))
     })
 }
 
@@ -266,12 +277,12 @@ fn create_removed_resource(facts: &mut Facts, entry: &Element, id: &str) -> Opti
     for (name, value) in entry.attrs() {
         element.set(name, value);
     }
-    let made = spec::read(facts, &element)
+    let created = spec::read(facts, &element)
         .and_then(|spec| unpack::create_resource(facts, &spec, None, None));
-    let rsc = match made {
+    let rsc = match created {
         Ok(rsc) => rsc,
-        Err(trouble) => {
-            facts.warn(trouble);
+        Err(error) => {
+            facts.warn(error);
             return None;
         }
     };
@@ -320,11 +331,13 @@ impl Facts {
 
     /// Whether the resource is a configured primitive outside any clone or bundle.
     pub(in super::super) fn is_plain(&self, rsc: RscIdx) -> bool {
-        let it = &self.rscs[rsc];
-        let top = it.parent.map_or(it, |parent| &self.rscs[parent]);
+        let resource = &self.rscs[rsc];
+        let top = resource
+            .parent
+            .map_or(resource, |parent| &self.rscs[parent]);
         let alone = matches!(top.kind, ResourceKind::Primitive | ResourceKind::Group(_))
             && top.parent.is_none();
-        it.is_primitive() && alone && !it.flags.removed
+        resource.is_primitive() && alone && !resource.flags.removed
     }
 
     /// Returns the resource with this id or this history name. // rules/input §20.1

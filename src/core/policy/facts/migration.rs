@@ -24,14 +24,18 @@ impl MigrationEndpoints {
 
 /// Returns the migration's ends if the entry applies, which requires that it refers to the node
 /// that recorded it.
-fn valid_endpoints(facts: &Facts, run: &EntryState, op: &HistoryOp) -> Option<MigrationEndpoints> {
+fn valid_endpoints(
+    facts: &Facts,
+    state: &EntryState,
+    op: &HistoryOp,
+) -> Option<MigrationEndpoints> {
     let ends = MigrationEndpoints::from_op(op)?;
     let here = if op.task == Verb::MigrateTo {
         &ends.source
     } else {
         &ends.target
     };
-    facts.nodes[run.node]
+    facts.nodes[state.node]
         .name
         .as_str()
         .eq_ignore_ascii_case(here)
@@ -41,12 +45,12 @@ fn valid_endpoints(facts: &Facts, run: &EntryState, op: &HistoryOp) -> Option<Mi
 // rules/input §24.1
 pub(super) fn migrate_to_succeeded(
     facts: &mut Facts,
-    run: &mut EntryState,
-    seen: &InterpretedResult,
+    state: &mut EntryState,
+    result: &InterpretedResult,
 ) {
-    let (rsc, node) = (run.rsc, run.node);
-    let to = &seen.op;
-    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, to) else {
+    let (rsc, node) = (state.rsc, state.node);
+    let to = &result.op;
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, state, to) else {
         return;
     };
     let source_moved_on = facts.has_non_monitor_after(rsc, &source, to);
@@ -62,9 +66,9 @@ pub(super) fn migrate_to_succeeded(
         .as_ref()
         .is_some_and(|from| from.rc == Some(0) && from.status == Some(0))
     {
-        let it = &mut facts.rscs[rsc];
-        it.role = Role::Stopped;
-        it.dangling_sources.insert(0, node);
+        let resource = &mut facts.rscs[rsc];
+        resource.role = Role::Stopped;
+        resource.dangling_sources.insert(0, node);
         return;
     }
     facts.rscs[rsc].role = Role::Started;
@@ -104,10 +108,14 @@ fn abort_migration(facts: &mut Facts, rsc: RscIdx) {
 }
 
 // rules/input §24.2
-pub(super) fn migrate_to_failed(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
-    let (rsc, node) = (run.rsc, run.node);
-    let to = &seen.op;
-    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, to) else {
+pub(super) fn migrate_to_failed(
+    facts: &mut Facts,
+    state: &mut EntryState,
+    result: &InterpretedResult,
+) {
+    let (rsc, node) = (state.rsc, state.node);
+    let to = &result.op;
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, state, to) else {
         return;
     };
     facts.rscs[rsc].role = Role::Started;
@@ -126,12 +134,12 @@ pub(super) fn migrate_to_failed(facts: &mut Facts, run: &mut EntryState, seen: &
 // rules/input §24.3
 pub(super) fn migrate_from_failed(
     facts: &mut Facts,
-    run: &mut EntryState,
-    seen: &InterpretedResult,
+    state: &mut EntryState,
+    result: &InterpretedResult,
 ) {
-    let rsc = run.rsc;
-    let from = &seen.op;
-    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, run, from) else {
+    let rsc = state.rsc;
+    let from = &result.op;
+    let Some(MigrationEndpoints { source, target }) = valid_endpoints(facts, state, from) else {
         return;
     };
     facts.rscs[rsc].role = Role::Started;

@@ -142,9 +142,9 @@ pub(crate) struct EvaluationContext {
     /// Containers to stop once all history has been read (rules/input §23.2 restart-container).
     container_stops: Vec<RscIdx>,
     /// Resources with a requested stop, which a later entry may make optional.
-    stops_wished: BTreeSet<RscIdx>,
+    requested_stops: BTreeSet<RscIdx>,
     /// Whether a resource's most recently read entry only showed it to be inactive.
-    resting: IdxVec<RscIdx, bool>,
+    last_read_inactive: IdxVec<RscIdx, bool>,
     /// The history as parsed in the previous run.
     recorded: cache::HistoryCache,
     /// The definitions as parsed in the previous run; `None` without a cache.
@@ -169,8 +169,8 @@ impl std::clone::Clone for EvaluationContext {
             digests: Mutex::default(),
             status: self.status.clone(),
             container_stops: self.container_stops.clone(),
-            stops_wished: self.stops_wished.clone(),
-            resting: self.resting.clone(),
+            requested_stops: self.requested_stops.clone(),
+            last_read_inactive: self.last_read_inactive.clone(),
             recorded: cache::HistoryCache::default(),
             specs: None,
         }
@@ -194,8 +194,8 @@ impl Default for EvaluationContext {
             digests: Mutex::default(),
             status: None,
             container_stops: Vec::new(),
-            stops_wished: BTreeSet::new(),
-            resting: IdxVec::new(),
+            requested_stops: BTreeSet::new(),
+            last_read_inactive: IdxVec::new(),
             recorded: cache::HistoryCache::default(),
             specs: None,
         }
@@ -319,20 +319,20 @@ pub fn read(cib: &Element, input: &Input) -> Facts {
 
 /// Like `read`, but uses and updates the cache from the previous run.
 #[must_use]
-pub fn read_again(cib: &Element, input: &Input, kept: &mut SchedulerCache) -> Facts {
+pub fn read_again(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Facts {
     let cib = &upgrade::understood(cib);
-    let mut facts = kept.configured_facts(cib, input).unwrap_or_else(|| {
-        let mut facts = read_configuration(cib, input, Some(kept));
-        kept.store_configured(&mut facts, cib, input);
+    let mut facts = cache.configured_facts(cib, input).unwrap_or_else(|| {
+        let mut facts = read_configuration(cib, input, Some(cache));
+        cache.store_configured(&mut facts, cib, input);
         facts
     });
     read_status(&mut facts, cib);
-    kept.store_history(&facts);
+    cache.store_history(&facts);
     facts
 }
 
 /// Reads the facts that do not depend on the status section.
-fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut SchedulerCache>) -> Facts {
+fn read_configuration(cib: &Element, input: &Input, cache: Option<&mut SchedulerCache>) -> Facts {
     let configuration = cib.child("configuration");
     let section = |name: &str| configuration.and_then(|found| found.child(name));
     let mut facts = Facts {
@@ -354,16 +354,16 @@ fn read_configuration(cib: &Element, input: &Input, kept: Option<&mut SchedulerC
     };
     // rules/input §2 point 3: do not guess the semantics of a CIB from a newer version.
     if facts.is_newer() {
-        let theirs = facts.feature_set.clone();
+        let feature_set = facts.feature_set.clone();
         facts.warn(format!(
-            "the CIB has feature set {theirs}, newer than our {FEATURE_SET}: upgrade this node \
+            "the CIB has feature set {feature_set}, newer than our {FEATURE_SET}: upgrade this node \
              first"
         ));
         return facts;
     }
     options::read(&mut facts, section("crm_config"), cib);
-    if let Some(kept) = kept {
-        kept.move_into(&mut facts, section("op_defaults"));
+    if let Some(cache) = cache {
+        cache.move_into(&mut facts, section("op_defaults"));
     }
     facts.fence_device_known = facts.options.have_watchdog;
     let defaults = |facts: &Facts, name: &str| match section(name) {
@@ -418,11 +418,12 @@ fn read_status(facts: &mut Facts, cib: &Element) {
 
 // rules/input §7.3: matches the exact text in any meta-attribute set.
 fn uses_unfencing(resources: &Element, defaults: Option<&Element>) -> bool {
-    let asks = |pair: &Element| {
+    let enables_unfencing = |pair: &Element| {
         matches!(pair.get("name"), Some("provides" | "requires"))
             && pair.get("value") == Some("unfencing")
     };
-    let in_block = |block: &Element| block.is("meta_attributes") && block.children().any(asks);
+    let in_block =
+        |block: &Element| block.is("meta_attributes") && block.children().any(enables_unfencing);
     resources.descendants().any(in_block)
         || defaults.is_some_and(|defaults| defaults.children().any(in_block))
 }
@@ -446,22 +447,22 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
     let all = resources.children().map(members).sum::<usize>() + implied.len();
     facts.rscs.reserve(all + all / 2);
     let mut taken = BTreeSet::new();
-    let written = resources
+    let configured = resources
         .children()
         .filter(|element| !element.is("template"));
-    for element in written.cloned().chain(implied).collect::<Vec<_>>() {
+    for element in configured.cloned().chain(implied).collect::<Vec<_>>() {
         let before = facts.rscs.len();
-        let made = cached_definition(facts, &element)
+        let created = cached_definition(facts, &element)
             .and_then(|spec| unpack::create_resource(facts, &spec, None, None))
             .and_then(|rsc| check_unique_ids(facts, rsc, &mut taken));
-        match made {
+        match created {
             Ok(rsc) => {
                 facts.top.push(rsc);
                 facts.register(rsc);
             }
-            Err(trouble) => {
+            Err(error) => {
                 roll_back_resource(facts, before);
-                facts.warn_ignored(trouble);
+                facts.warn_ignored(error);
                 // Quirk: cluster shells match on this wording.
                 facts.warn_ignored(format!(
                     "Ignoring <{}> resource '{}' because configuration is invalid",
@@ -482,16 +483,19 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
 fn roll_back_resource(facts: &mut Facts, before: usize) {
     facts.rscs.truncate(before);
     facts.known.truncate(before);
-    facts.context.resting.truncate(before);
+    facts.context.last_read_inactive.truncate(before);
     // Cached parameters would be wrong for the resource that reuses its index.
     facts.context.params = Mutex::default();
     // A node that it was the connection for reverts to the earlier connection of that name, if any.
     for node in facts.nodes.indexes() {
-        let it = &facts.nodes[node];
-        if it.connection.is_some_and(|rsc| rsc.0 as usize >= before) {
+        let node_facts = &facts.nodes[node];
+        if node_facts
+            .connection
+            .is_some_and(|rsc| rsc.0 as usize >= before)
+        {
             let reaches = |rsc: &RscIdx| {
                 let fact = &facts.rscs[*rsc];
-                fact.flags.connection && fact.id.as_str() == it.name.as_str()
+                fact.flags.connection && fact.id.as_str() == node_facts.name.as_str()
             };
             let first = facts.rscs.indexes().find(reaches);
             facts.nodes[node].connection = first;
@@ -509,11 +513,15 @@ fn check_unique_ids(
     let all = facts.descend(rsc);
     let mut inside = BTreeSet::new();
     for &at in &all {
-        let it = &facts.rscs[at];
-        if taken.contains(&it.xml_id) || !inside.insert(&it.id) {
-            let (whole, id) = (&facts.rscs[rsc].id, &it.xml_id);
+        let resource = &facts.rscs[at];
+        if taken.contains(&resource.xml_id) || !inside.insert(&resource.id) {
+            let (whole, id) = (&facts.rscs[rsc].id, &resource.xml_id);
             return Err(
-                match it.meta.get("container").filter(|_| it.flags.connection) {
+                match resource
+                    .meta
+                    .get("container")
+                    .filter(|_| resource.flags.connection)
+                {
                     Some(host) => format!(
                         "`{host}` names the guest node `{id}`, but a resource with that id \
                          exists: choose a different remote-node"

@@ -64,13 +64,13 @@ fn read_node_state(facts: &mut Facts, element: &Element, dc_uuid: Option<&str>) 
     node.maintenance |= text::is_true(node.attributes.get("maintenance"));
     node.seen = true;
     node.unclean = false;
-    let seen = NodeStateFields::read(element, node, facts.now_s);
-    node.shutdown = seen.shutdown;
-    node.expected_up = !seen.shutdown && seen.expected_member;
+    let fields = NodeStateFields::read(element, node, facts.now_s);
+    node.shutdown = fields.shutdown;
+    node.expected_up = !fields.shutdown && fields.expected_member;
     let online = if facts.options.fencing_enabled {
-        online_with_fencing(facts, at, &seen)
+        online_with_fencing(facts, at, &fields)
     } else {
-        online_without_fencing(facts, at, &seen)
+        online_without_fencing(facts, at, &fields)
     };
     let node = &mut facts.nodes[at];
     node.online = online;
@@ -135,59 +135,59 @@ impl<'a> NodeStateFields<'a> {
     }
 }
 
-fn equals_keyword(given: Option<&str>, word: &str) -> bool {
-    given.is_some_and(|given| given.eq_ignore_ascii_case(word))
+fn equals_keyword(given: Option<&str>, keyword: &str) -> bool {
+    given.is_some_and(|given| given.eq_ignore_ascii_case(keyword))
 }
 
 // rules/input §18.3
-fn online_without_fencing(facts: &mut Facts, at: NodeIdx, seen: &NodeStateFields<'_>) -> bool {
-    if seen.member_s > 0 && seen.online_s == 0 && facts.nodes[at].expected_up {
+fn online_without_fencing(facts: &mut Facts, at: NodeIdx, fields: &NodeStateFields<'_>) -> bool {
+    if fields.member_s > 0 && fields.online_s == 0 && facts.nodes[at].expected_up {
         mark_unclean(facts, at, "peer is unexpectedly down", false);
     }
-    seen.member_s > 0 && seen.online_s > 0 && equals_keyword(seen.join, "member")
+    fields.member_s > 0 && fields.online_s > 0 && equals_keyword(fields.join, "member")
 }
 
 // rules/input §18.3, first match
-fn online_with_fencing(facts: &mut Facts, at: NodeIdx, seen: &NodeStateFields<'_>) -> bool {
-    let member = seen.member_s > 0;
-    if seen.shutdown {
-        return seen.online_s > 0;
+fn online_with_fencing(facts: &mut Facts, at: NodeIdx, fields: &NodeStateFields<'_>) -> bool {
+    let member = fields.member_s > 0;
+    if fields.shutdown {
+        return fields.online_s > 0;
     }
-    if seen.member_s < 0 {
+    if fields.member_s < 0 {
         mark_unclean(facts, at, "peer has not been seen by the cluster", false);
         return false;
     }
-    let down = equals_keyword(seen.join, "down");
-    if equals_keyword(seen.join, "banned") {
+    let down = equals_keyword(fields.join, "down");
+    if equals_keyword(fields.join, "banned") {
         mark_unclean(
             facts,
             at,
             "peer failed Pacemaker membership criteria",
             false,
         );
-    } else if seen.terminate {
-        let already_fenced = !member && seen.online_s <= 0 && down;
+    } else if fields.terminate {
+        let already_fenced = !member && fields.online_s <= 0 && down;
         if !already_fenced {
             mark_unclean(facts, at, "fencing was requested", false);
         }
-    } else if seen.expected.is_none() || equals_keyword(seen.expected, "down") {
-        if pending_too_long(facts, seen) {
+    } else if fields.expected.is_none() || equals_keyword(fields.expected, "down") {
+        if pending_too_long(facts, fields) {
             mark_unclean(
                 facts,
                 at,
                 "peer pending timed out on joining the process group",
                 false,
             );
-        } else if member || seen.online_s > 0 {
+        } else if member || fields.online_s > 0 {
             set_pending(&mut facts.nodes[at]);
         }
     } else if !member {
         mark_unclean(facts, at, "peer is no longer part of the cluster", true);
-    } else if seen.online_s <= 0 {
+    } else if fields.online_s <= 0 {
         mark_unclean(facts, at, "peer process is no longer available", false);
-    } else if equals_keyword(seen.join, "member") {
+    } else if equals_keyword(fields.join, "member") {
         // A full member; nothing to do.
-    } else if equals_keyword(seen.join, "pending") || down {
+    } else if equals_keyword(fields.join, "pending") || down {
         set_pending(&mut facts.nodes[at]);
     } else {
         mark_unclean(facts, at, "peer was in an unknown state", false);
@@ -205,12 +205,12 @@ fn set_pending(node: &mut Node) {
 }
 
 // rules/input §18.4
-fn pending_too_long(facts: &Facts, seen: &NodeStateFields<'_>) -> bool {
+fn pending_too_long(facts: &Facts, fields: &NodeStateFields<'_>) -> bool {
     let timeout_s = facts.options.node_pending_timeout_s;
-    if timeout_s <= 0 || seen.member_s <= 0 || seen.online_s > 0 {
+    if timeout_s <= 0 || fields.member_s <= 0 || fields.online_s > 0 {
         return false;
     }
-    let deadline_s = seen.member_s.saturating_add(timeout_s);
+    let deadline_s = fields.member_s.saturating_add(timeout_s);
     facts.propose_recheck(deadline_s);
     facts.now_s >= deadline_s
 }
@@ -221,9 +221,11 @@ pub(super) fn determine_remote_online(facts: &mut Facts, at: NodeIdx) {
         facts.nodes[at].online = false;
         return;
     };
-    let link = &facts.rscs[connection];
-    let launcher = link.launcher.map(|launcher| &facts.rscs[launcher]);
-    let host = match (launcher, link.active.as_slice()) {
+    let connection_rsc = &facts.rscs[connection];
+    let launcher = connection_rsc
+        .launcher
+        .map(|launcher| &facts.rscs[launcher]);
+    let host = match (launcher, connection_rsc.active.as_slice()) {
         (Some(_), [only]) => Some(*only),
         _ => None,
     };
@@ -231,18 +233,18 @@ pub(super) fn determine_remote_online(facts: &mut Facts, at: NodeIdx) {
     let launcher_failed = launcher.is_some_and(|launcher| launcher.flags.failed);
     let launcher_stopped = launcher.is_some_and(|launcher| launcher.role == Role::Stopped);
     let node = &mut facts.nodes[at];
-    if link.role == Role::Started {
+    if connection_rsc.role == Role::Started {
         node.online = true;
-        if link.next_role == Role::Stopped {
+        if connection_rsc.next_role == Role::Stopped {
             node.shutdown = true;
         }
     }
     if launcher_failed {
         node.online = false;
         node.needs_reset = true;
-    } else if link.flags.failed {
+    } else if connection_rsc.flags.failed {
         node.online = false;
-    } else if link.role == Role::Stopped || launcher_stopped {
+    } else if connection_rsc.role == Role::Stopped || launcher_stopped {
         node.online = false;
         node.needs_reset = false;
     } else if host_lost {

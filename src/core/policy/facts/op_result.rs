@@ -57,7 +57,7 @@ pub(super) fn read_ops(
     entry: usize,
     recorded: &ParsedEntry,
 ) -> EntryState {
-    let mut run = EntryState {
+    let mut state = EntryState {
         rsc,
         node,
         entry,
@@ -66,30 +66,30 @@ pub(super) fn read_ops(
         cause: None,
     };
     for (at, op) in recorded.ops.iter().enumerate() {
-        read_op(facts, &mut run, at, op);
+        read_op(facts, &mut state, at, op);
     }
-    run
+    state
 }
 
-fn read_op(facts: &mut Facts, run: &mut EntryState, at: usize, op: &HistoryOp) {
+fn read_op(facts: &mut Facts, state: &mut EntryState, at: usize, op: &HistoryOp) {
     // rules/input §22.1
-    let tells = match &op.task {
+    let affects_state = match &op.task {
         Verb::Monitor | Verb::Start | Verb::Stop | Verb::Promote | Verb::Demote => true,
         Verb::MigrateTo | Verb::MigrateFrom => true,
         Verb::Other(name) => **name == *"asyncmon",
         Verb::Notify | Verb::Reload | Verb::ReloadAgent => false,
         Verb::MetaData | Verb::Cancel | Verb::Delete => false,
     };
-    if !op.marks.named || !tells {
+    if !op.flags.has_id || !affects_state {
         return;
     }
     let (Some(rc), Some(status)) = (op.rc, op.status) else {
         return;
     };
-    let bundled = facts.bundle_of(run.rsc).is_some();
+    let bundled = facts.bundle_of(state.rsc).is_some();
     let maskable =
         !bundled && op.is_probe() && (matches!(rc, 5 | 2) || status == EXEC_NOT_INSTALLED);
-    let mut seen = InterpretedResult {
+    let mut result = InterpretedResult {
         op,
         at,
         rc,
@@ -99,150 +99,150 @@ fn read_op(facts: &mut Facts, run: &mut EntryState, at: usize, op: &HistoryOp) {
         maskable,
         expired: false,
     };
-    seen.expired = facts.check_expired(run.rsc, run.node, (run.entry, at), seen.op);
-    remap_status(facts, run, &mut seen);
-    if seen.expired && handle_expired(facts, run, &mut seen) {
+    result.expired = facts.check_expired(state.rsc, state.node, (state.entry, at), result.op);
+    remap_status(facts, state, &mut result);
+    if result.expired && handle_expired(facts, state, &mut result) {
         return;
     }
-    if seen.maskable {
-        handle_masked_probe(facts, run, &seen);
+    if result.maskable {
+        handle_masked_probe(facts, state, &result);
         return;
     }
-    match seen.status {
-        EXEC_PENDING => handle_pending(facts, run, &seen),
-        EXEC_DONE => update_role(facts, run, &seen, seen.rc),
+    match result.status {
+        EXEC_PENDING => handle_pending(facts, state, &result),
+        EXEC_DONE => update_role(facts, state, &result, result.rc),
         EXEC_NOT_INSTALLED => {
-            let meta = result_meta(facts, run, &seen);
+            let meta = result_meta(facts, state, &result);
             if meta.on_fail == OnFail::Ignore {
-                run.on_fail = OnFail::Ban;
+                state.on_fail = OnFail::Ban;
             }
-            ban_after_failure(facts, run, &seen, &meta);
-            failure::record_failure(facts, run, &seen, &meta);
+            ban_after_failure(facts, state, &result, &meta);
+            failure::record_failure(facts, state, &result, &meta);
         }
         status => {
             if status == EXEC_NOT_CONNECTED {
-                handle_connection_lost(facts, run.node);
+                handle_connection_lost(facts, state.node);
             }
-            handle_failure(facts, run, &seen);
+            handle_failure(facts, state, &result);
         }
     }
 }
 
-pub(super) fn result_meta(facts: &Facts, run: &EntryState, seen: &InterpretedResult) -> OpMeta {
-    let task = seen.op.task.clone().into();
-    facts.op_meta(run.rsc, Some(run.node), &task, seen.op.interval_ms)
+pub(super) fn result_meta(facts: &Facts, state: &EntryState, result: &InterpretedResult) -> OpMeta {
+    let task = result.op.task.clone().into();
+    facts.op_meta(state.rsc, Some(state.node), &task, result.op.interval_ms)
 }
 
 /// Remaps the exit and execution status to their effective values. // rules/input §22.3
-fn remap_status(facts: &mut Facts, run: &mut EntryState, seen: &mut InterpretedResult) {
-    let (rsc, node) = (run.rsc, run.node);
-    let effective = match seen.rc {
+fn remap_status(facts: &mut Facts, state: &mut EntryState, result: &mut InterpretedResult) {
+    let (rsc, node) = (state.rsc, state.node);
+    let effective = match result.rc {
         190 => 0,
         191 => 8,
         rc => rc,
     };
-    if effective != seen.rc {
-        seen.rc = effective;
-        let it = &facts.nodes[node];
-        if !seen.expired && (!it.shutdown || it.online) {
-            record_failed(facts, run, seen);
+    if effective != result.rc {
+        result.rc = effective;
+        let node_facts = &facts.nodes[node];
+        if !result.expired && (!node_facts.shutdown || node_facts.online) {
+            record_failed(facts, state, result);
         }
     }
-    if seen.maskable && (seen.status != EXEC_DONE || seen.rc != 7) {
-        seen.status = EXEC_DONE;
-        seen.rc = 7;
+    if result.maskable && (result.status != EXEC_DONE || result.rc != 7) {
+        result.status = EXEC_DONE;
+        result.rc = 7;
     }
-    if !matches!(seen.status, EXEC_DONE | EXEC_ERROR) {
-        if matches!(seen.status, 10 | 11) {
-            seen.status = EXEC_HARD_ERROR;
+    if !matches!(result.status, EXEC_DONE | EXEC_ERROR) {
+        if matches!(result.status, 10 | 11) {
+            result.status = EXEC_HARD_ERROR;
         }
         return;
     }
-    let target = seen.op.target_rc;
-    seen.status = if target >= 0 && seen.rc == target {
+    let target = result.op.target_rc;
+    result.status = if target >= 0 && result.rc == target {
         EXEC_DONE
     } else {
         EXEC_ERROR
     };
-    let probe = seen.op.is_probe();
-    match seen.rc {
+    let probe = result.op.is_probe();
+    match result.rc {
         0 => {
             if probe && target == 7 {
-                seen.status = EXEC_DONE;
+                result.status = EXEC_DONE;
             }
         }
         7 => {
             if probe || target == 7 || !facts.rscs[rsc].flags.managed {
-                seen.status = EXEC_DONE;
+                result.status = EXEC_DONE;
                 facts.rscs[rsc].role = Role::Stopped;
                 // A Stopped-role monitor clears no more failure handling than other successful
                 // operations (rules/input §22.6). By the table in §22.3 it would lift a standby and
                 // be cancelled as a result, which would restore the standby.
-                let watches_absence = !probe && seen.op.interval_ms > 0 && target == 7;
-                if !watches_absence {
-                    run.on_fail = OnFail::Ignore;
+                let is_stopped_role_monitor = !probe && result.op.interval_ms > 0 && target == 7;
+                if !is_stopped_role_monitor {
+                    state.on_fail = OnFail::Ignore;
                     facts.rscs[rsc].next_role = Role::Unknown;
                 }
             }
         }
         8 => {
-            if probe && seen.rc != target {
-                seen.status = EXEC_DONE;
+            if probe && result.rc != target {
+                result.status = EXEC_DONE;
             }
-            if !seen.expired || seen.rc == target {
+            if !result.expired || result.rc == target {
                 facts.rscs[rsc].role = Role::Promoted;
             }
         }
         9 => {
-            if !seen.expired {
+            if !result.expired {
                 facts.rscs[rsc].role = Role::Promoted;
             }
-            seen.status = EXEC_ERROR;
+            result.status = EXEC_ERROR;
         }
-        6 => seen.status = EXEC_FATAL_ERROR,
-        3 if seen.op.interval_ms > 0 => seen.status = EXEC_NOT_SUPPORTED,
+        6 => result.status = EXEC_FATAL_ERROR,
+        3 if result.op.interval_ms > 0 => result.status = EXEC_NOT_SUPPORTED,
         2..=5 => {
-            if !seen.expired {
-                block_if_unrecoverable(facts, run, seen);
+            if !result.expired {
+                block_if_unrecoverable(facts, state, result);
             }
-            seen.status = EXEC_HARD_ERROR;
+            result.status = EXEC_HARD_ERROR;
         }
         _ => {
-            if seen.status == EXEC_DONE {
-                seen.status = EXEC_ERROR;
+            if result.status == EXEC_DONE {
+                result.status = EXEC_ERROR;
             }
         }
     }
 }
 
-fn block_if_unrecoverable(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult) {
-    if seen.op.task == Verb::Stop && !facts.can_fence(Some(run.node)) {
-        let flags = &mut facts.rscs[run.rsc].flags;
+fn block_if_unrecoverable(facts: &mut Facts, state: &EntryState, result: &InterpretedResult) {
+    if result.op.task == Verb::Stop && !facts.can_fence(Some(state.node)) {
+        let flags = &mut facts.rscs[state.rsc].flags;
         flags.managed = false;
         flags.blocked = true;
     }
 }
 
 /// Handles an expired result. Returns true if it needs no further processing. // rules/input §22.4
-fn handle_expired(facts: &mut Facts, run: &EntryState, seen: &mut InterpretedResult) -> bool {
-    if seen.maskable && seen.recorded_rc != seen.op.target_rc {
-        let role = &mut facts.rscs[run.rsc].role;
+fn handle_expired(facts: &mut Facts, state: &EntryState, result: &mut InterpretedResult) -> bool {
+    if result.maskable && result.recorded_rc != result.op.target_rc {
+        let role = &mut facts.rscs[state.rsc].role;
         if *role <= Role::Stopped {
             *role = Role::Unknown;
         }
         return true;
     }
-    if seen.rc == seen.op.target_rc {
-        seen.expired = false;
+    if result.rc == result.op.target_rc {
+        result.expired = false;
         return false;
     }
-    if seen.op.interval_ms == 0 {
+    if result.op.interval_ms == 0 {
         return true;
     }
-    let node = &facts.nodes[run.node];
+    let node = &facts.nodes[state.node];
     if node.online && !node.unclean {
-        if seen.op.element.get("op-digest").is_some() {
-            facts.history.reschedule(run.entry, seen.at);
+        if result.op.element.get("op-digest").is_some() {
+            facts.history.reschedule(state.entry, result.at);
         }
         return true;
     }
@@ -250,50 +250,55 @@ fn handle_expired(facts: &mut Facts, run: &EntryState, seen: &mut InterpretedRes
 }
 
 // rules/input §22.5
-fn handle_masked_probe(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
-    update_role(facts, run, seen, seen.op.target_rc);
-    record_failed(facts, run, seen);
-    let cause = failure_cause(run, seen, "masked");
+fn handle_masked_probe(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult) {
+    update_role(facts, state, result, result.op.target_rc);
+    record_failed(facts, state, result);
+    let cause = failure_cause(state, result, "masked");
     facts.add_location(
-        ban_target(facts, run.rsc),
-        run.node,
+        ban_target(facts, state.rsc),
+        state.node,
         Score::MINUS_INFINITY,
         Some(&cause),
     );
 }
 
 /// Applies the configured failure handling to a failed result. // rules/input §22.6 "all others"
-fn handle_failure(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
-    let meta = result_meta(facts, run, seen);
+fn handle_failure(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult) {
+    let meta = result_meta(facts, state, result);
     let stopping_in_container =
-        meta.on_fail == OnFail::RestartContainer && seen.op.task == Verb::Stop;
+        meta.on_fail == OnFail::RestartContainer && result.op.task == Verb::Stop;
     if meta.on_fail == OnFail::Ignore || stopping_in_container {
-        update_role(facts, run, seen, seen.op.target_rc);
-        facts.rscs[run.rsc].flags.failure_ignored = true;
-        record_failed(facts, run, seen);
-        if stopping_in_container && run.on_fail <= OnFail::Restart {
-            run.on_fail = OnFail::RestartContainer;
-            run.cause = Some(failure_cause(run, seen, meta.on_fail.name()));
+        update_role(facts, state, result, result.op.target_rc);
+        facts.rscs[state.rsc].flags.failure_ignored = true;
+        record_failed(facts, state, result);
+        if stopping_in_container && state.on_fail <= OnFail::Restart {
+            state.on_fail = OnFail::RestartContainer;
+            state.cause = Some(failure_cause(state, result, meta.on_fail.name()));
         }
         return;
     }
-    failure::record_failure(facts, run, seen, &meta);
-    match seen.status {
-        EXEC_HARD_ERROR => ban_after_failure(facts, run, seen, &meta),
+    failure::record_failure(facts, state, result, &meta);
+    match result.status {
+        EXEC_HARD_ERROR => ban_after_failure(facts, state, result, &meta),
         EXEC_FATAL_ERROR => {
-            let cause = failure_cause(run, seen, meta.on_fail.name());
-            let target = ban_target(facts, run.rsc);
+            let cause = failure_cause(state, result, meta.on_fail.name());
+            let target = ban_target(facts, state.rsc);
             facts.add_location_everywhere(target, Score::MINUS_INFINITY, &cause);
         }
         _ => {}
     }
 }
 
-fn ban_after_failure(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult, meta: &OpMeta) {
-    let cause = failure_cause(run, seen, meta.on_fail.name());
+fn ban_after_failure(
+    facts: &mut Facts,
+    state: &EntryState,
+    result: &InterpretedResult,
+    meta: &OpMeta,
+) {
+    let cause = failure_cause(state, result, meta.on_fail.name());
     facts.add_location(
-        ban_target(facts, run.rsc),
-        run.node,
+        ban_target(facts, state.rsc),
+        state.node,
         Score::MINUS_INFINITY,
         Some(&cause),
     );
@@ -310,8 +315,10 @@ pub(super) fn ban_target(facts: &Facts, rsc: RscIdx) -> RscIdx {
 
 // rules/input §22.6 "not connected"
 fn handle_connection_lost(facts: &mut Facts, node: NodeIdx) {
-    let it = &facts.nodes[node];
-    let connection = it.connection.filter(|_| it.pacemaker_remote);
+    let node_facts = &facts.nodes[node];
+    let connection = node_facts
+        .connection
+        .filter(|_| node_facts.pacemaker_remote);
     if let Some(connection) = connection.filter(|&rsc| facts.rscs[rsc].flags.managed) {
         facts.require_stop(connection);
     }
@@ -319,17 +326,17 @@ fn handle_connection_lost(facts: &mut Facts, node: NodeIdx) {
 
 /// Builds the cause that describes a failure.
 pub(super) fn failure_cause(
-    run: &EntryState,
-    seen: &InterpretedResult,
+    state: &EntryState,
+    result: &InterpretedResult,
     on_fail: &'static str,
 ) -> Cause {
     Cause::Failure {
-        rsc: run.rsc,
-        node: run.node,
-        task: seen.op.task.clone(),
-        interval_ms: seen.op.interval_ms,
-        rc: seen.recorded_rc,
-        status: seen.status,
+        rsc: state.rsc,
+        node: state.node,
+        task: result.op.task.clone(),
+        interval_ms: result.op.interval_ms,
+        rc: result.recorded_rc,
+        status: result.status,
         on_fail,
     }
 }
@@ -346,11 +353,11 @@ pub(super) fn set_active_role(facts: &mut Facts, rsc: RscIdx) {
 }
 
 /// Updates the role for a result that is treated as having this exit status. // rules/input §22.6
-fn update_role(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult, exit: i32) {
-    let rsc = run.rsc;
-    let op = seen.op;
+fn update_role(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult, exit: i32) {
+    let rsc = state.rsc;
+    let op = result.op;
     let mut clears = false;
-    if exit == 5 || seen.maskable {
+    if exit == 5 || result.maskable {
         facts.rscs[rsc].role = Role::Stopped;
     } else if exit == 7 {
         clears = true;
@@ -370,12 +377,12 @@ fn update_role(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult
             }
             Verb::Demote => {
                 facts.rscs[rsc].role = Role::Unpromoted;
-                clears = run.on_fail == OnFail::Demote;
+                clears = state.on_fail == OnFail::Demote;
             }
-            Verb::MigrateTo => migration::migrate_to_succeeded(facts, run, seen),
+            Verb::MigrateTo => migration::migrate_to_succeeded(facts, state, result),
             task => {
                 if *task == Verb::Monitor {
-                    clears = run
+                    clears = state
                         .last_failure
                         .as_ref()
                         .is_some_and(|last| last.key() == op.key());
@@ -387,30 +394,30 @@ fn update_role(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult
         }
     }
     if clears {
-        clear_failure(facts, run);
+        clear_failure(facts, state);
     }
 }
 
-fn clear_failure(facts: &mut Facts, run: &mut EntryState) {
-    let forgives = match run.on_fail {
+fn clear_failure(facts: &mut Facts, state: &mut EntryState) {
+    let clears_handling = match state.on_fail {
         OnFail::Stop | OnFail::Ban | OnFail::Standby | OnFail::Fence => false,
-        OnFail::ResetRemote => facts.rscs[run.rsc].reconnect_interval_ms == 0,
+        OnFail::ResetRemote => facts.rscs[state.rsc].reconnect_interval_ms == 0,
         OnFail::Block
         | OnFail::Ignore
         | OnFail::Demote
         | OnFail::Restart
         | OnFail::RestartContainer => true,
     };
-    if forgives {
-        run.on_fail = OnFail::Ignore;
-        facts.rscs[run.rsc].next_role = Role::Unknown;
+    if clears_handling {
+        state.on_fail = OnFail::Ignore;
+        facts.rscs[state.rsc].next_role = Role::Unknown;
     }
 }
 
 // rules/input §22.8
-fn handle_pending(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedResult) {
-    let op = seen.op;
-    if let Some(last) = &run.last_failure
+fn handle_pending(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult) {
+    let op = result.op;
+    if let Some(last) = &state.last_failure
         && last.task == op.task
         && last.interval_ms == op.interval_ms
         && last.last_rc_change.unwrap_or(0) >= op.last_rc_change.unwrap_or(0)
@@ -419,47 +426,47 @@ fn handle_pending(facts: &mut Facts, run: &mut EntryState, seen: &InterpretedRes
     }
     match op.task {
         Verb::Start => {
-            facts.rscs[run.rsc].flags.start_pending = true;
-            set_active_role(facts, run.rsc);
+            facts.rscs[state.rsc].flags.start_pending = true;
+            set_active_role(facts, state.rsc);
         }
-        Verb::Promote => facts.rscs[run.rsc].role = Role::Promoted,
-        Verb::MigrateTo if facts.nodes[run.node].unclean => {
+        Verb::Promote => facts.rscs[state.rsc].role = Role::Promoted,
+        Verb::MigrateTo if facts.nodes[state.node].unclean => {
             let target = op.element.get("migrate_target");
             if let Some(target) = target.and_then(|name| facts.node_by_name(name)) {
-                let cause = failure_cause(run, seen, "pending migration");
-                facts.request_stop(run.rsc, target, cause);
+                let cause = failure_cause(state, result, "pending migration");
+                facts.request_stop(state.rsc, target, cause);
             }
         }
         _ => {}
     }
-    let it = &mut facts.rscs[run.rsc];
-    if it.pending.is_none() && !op.is_probe() {
-        it.pending = Some(PendingAction {
+    let resource = &mut facts.rscs[state.rsc];
+    if resource.pending.is_none() && !op.is_probe() {
+        resource.pending = Some(PendingAction {
             task: op.task.clone(),
-            node: run.node,
+            node: state.node,
         });
     }
 }
 
 /// Records a failed operation for display, once per key and node. // rules/input §22.8
-pub(super) fn record_failed(facts: &mut Facts, run: &EntryState, seen: &InterpretedResult) {
-    if !facts.nodes[run.node].online {
+pub(super) fn record_failed(facts: &mut Facts, state: &EntryState, result: &InterpretedResult) {
+    if !facts.nodes[state.node].online {
         return;
     }
-    let key = seen.op.key();
+    let key = result.op.key();
     if facts
         .failed_ops
         .iter()
-        .any(|known| known.node == run.node && &*known.key == key)
+        .any(|known| known.node == state.node && &*known.key == key)
     {
         return;
     }
     facts.failed_ops.push(FailedOp {
-        rsc: run.rsc,
-        node: run.node,
-        entry: (run.entry, seen.at),
+        rsc: state.rsc,
+        node: state.node,
+        entry: (state.entry, result.at),
         key: key.into(),
-        rc: seen.recorded_rc,
-        status: seen.recorded_status,
+        rc: result.recorded_rc,
+        status: result.recorded_status,
     });
 }

@@ -74,7 +74,7 @@ enum ConfiguredOnFail {
 impl ConfiguredOnFail {
     /// Parses an `on-fail` value. An unknown value is treated as unset.
     fn parse(text: &str) -> Option<Self> {
-        const WORDS: [(&str, ConfiguredOnFail); 10] = [
+        const KEYWORDS: [(&str, ConfiguredOnFail); 10] = [
             ("ignore", ConfiguredOnFail::Ignore),
             ("nothing", ConfiguredOnFail::Ignore),
             ("demote", ConfiguredOnFail::Demote),
@@ -86,8 +86,8 @@ impl ConfiguredOnFail {
             ("standby", ConfiguredOnFail::Standby),
             ("fence", ConfiguredOnFail::Fence),
         ];
-        let mut words = WORDS.iter();
-        let known = words.find(|(word, _)| text.eq_ignore_ascii_case(word));
+        let mut keywords = KEYWORDS.iter();
+        let known = keywords.find(|(keyword, _)| text.eq_ignore_ascii_case(keyword));
         known.map(|(_, wanted)| *wanted)
     }
 }
@@ -258,7 +258,7 @@ impl Facts {
 
     /// Returns the prerequisite for running an action. // rules/input §16.5
     pub(in super::super) fn op_requirement(&self, rsc: RscIdx, task: &Task) -> OpRequirement {
-        let begins = match task {
+        let activates = match task {
             Task::Resource(Verb::Start | Verb::Promote) => true,
             // Active resources are monitored and stopped regardless of lost nodes or quorum.
             Task::Resource(
@@ -280,8 +280,8 @@ impl Facts {
             }
         };
         match &self.rscs[rsc] {
-            rsc if begins && rsc.needs_fencing() => OpRequirement::Fencing,
-            rsc if begins && rsc.needs_quorum() => OpRequirement::Quorum,
+            rsc if activates && rsc.needs_fencing() => OpRequirement::Fencing,
+            rsc if activates && rsc.needs_quorum() => OpRequirement::Quorum,
             _ => OpRequirement::Nothing,
         }
     }
@@ -302,11 +302,11 @@ impl Facts {
         let own_rules = table
             .op
             .is_some_and(|op| nvset::have_rules(&self.rscs[rsc].ops[op].meta));
-        let lasts = !own_rules
+        let is_cacheable = !own_rules
             && !nvset::have_rules(&self.context.op_defaults)
             && !self.rscs[rsc].flags.fence_device
             && !table.table.contains("interval-origin");
-        if lasts {
+        if is_cacheable {
             tables.insert(task, interval_ms, &table);
         }
         table
@@ -486,23 +486,25 @@ impl Facts {
         interval_ms: u64,
         text: Option<&str>,
     ) -> OnFail {
-        let it = &self.rscs[rsc];
+        let resource = &self.rscs[rsc];
         let fencing = self.options.fencing_enabled;
         let is_probe = *task == Verb::Monitor && interval_ms == 0;
-        let needs_reset = it.flags.connection
+        let needs_reset = resource.flags.connection
             && !is_probe
             && *task != Verb::Start
             && self
-                .node_by_name(it.id.as_str())
+                .node_by_name(resource.id.as_str())
                 .is_some_and(|node| self.is_remote(node));
-        let text = text.filter(|_| !needs_reset || it.flags.managed);
+        let text = text.filter(|_| !needs_reset || resource.flags.managed);
         let given = text
             .and_then(ConfiguredOnFail::parse)
             .and_then(|wanted| match wanted {
                 ConfiguredOnFail::Ignore => Some(OnFail::Ignore),
                 ConfiguredOnFail::Demote => Some(OnFail::Demote),
                 ConfiguredOnFail::Restart => Some(OnFail::Restart),
-                ConfiguredOnFail::RestartContainer => it.launcher.map(|_| OnFail::RestartContainer),
+                ConfiguredOnFail::RestartContainer => {
+                    resource.launcher.map(|_| OnFail::RestartContainer)
+                }
                 ConfiguredOnFail::Migrate => Some(OnFail::Ban),
                 ConfiguredOnFail::Block => Some(OnFail::Block),
                 ConfiguredOnFail::Stop => Some(OnFail::Stop),
@@ -512,8 +514,8 @@ impl Facts {
             });
         match given {
             Some(given) => given,
-            None if it.launcher.is_some() => OnFail::RestartContainer,
-            None if needs_reset && it.flags.managed => OnFail::ResetRemote,
+            None if resource.launcher.is_some() => OnFail::RestartContainer,
+            None if needs_reset && resource.flags.managed => OnFail::ResetRemote,
             None if needs_reset => OnFail::Stop,
             None if *task == Verb::Stop && fencing => OnFail::Fence,
             None if *task == Verb::Stop => OnFail::Block,

@@ -167,21 +167,21 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
             &mut table,
         );
     }
-    let look = OptionLookup { table: &table };
+    let lookup = OptionLookup { table: &table };
     let defaults = ClusterOptions::default();
-    let fencing_enabled = look.boolean(["fencing-enabled", "stonith-enabled"], true);
-    let health_strategy = read_health_strategy(&look);
+    let fencing_enabled = lookup.boolean(["fencing-enabled", "stonith-enabled"], true);
+    let health_strategy = read_health_strategy(&lookup);
     let options = ClusterOptions {
-        no_quorum_policy: read_quorum_policy(&look, fencing_enabled, facts.quorate, cib),
-        shutdown_lock: look.boolean(["shutdown-lock", ""], false),
-        shutdown_lock_limit_s: look.seconds("shutdown-lock-limit"),
-        symmetric_cluster: look.boolean(["symmetric-cluster", ""], true),
-        maintenance_mode: look.boolean(["maintenance-mode", ""], false),
-        start_failure_is_fatal: look.boolean(["start-failure-is-fatal", ""], true),
-        enable_startup_probes: look.boolean(["enable-startup-probes", ""], true),
-        fence_remote_without_quorum: look.boolean(["fence-remote-without-quorum", ""], false),
+        no_quorum_policy: read_quorum_policy(&lookup, fencing_enabled, facts.quorate, cib),
+        shutdown_lock: lookup.boolean(["shutdown-lock", ""], false),
+        shutdown_lock_limit_s: lookup.seconds("shutdown-lock-limit"),
+        symmetric_cluster: lookup.boolean(["symmetric-cluster", ""], true),
+        maintenance_mode: lookup.boolean(["maintenance-mode", ""], false),
+        start_failure_is_fatal: lookup.boolean(["start-failure-is-fatal", ""], true),
+        enable_startup_probes: lookup.boolean(["enable-startup-probes", ""], true),
+        fence_remote_without_quorum: lookup.boolean(["fence-remote-without-quorum", ""], false),
         fencing_enabled,
-        fencing_action: look
+        fencing_action: lookup
             .get(["fencing-action", "stonith-action"])
             .and_then(|action| match &**action {
                 "reboot" => Some(FenceAction::Reboot),
@@ -189,44 +189,44 @@ pub(super) fn read(facts: &mut Facts, crm_config: Option<&Element>, cib: &Elemen
                 _ => None,
             })
             .unwrap_or(defaults.fencing_action),
-        fencing_timeout: look
+        fencing_timeout: lookup
             .duration_text(["fencing-timeout", "stonith-timeout"])
             .unwrap_or(defaults.fencing_timeout),
-        have_watchdog: look.boolean(["have-watchdog", ""], false),
-        concurrent_fencing: look.boolean(["concurrent-fencing", ""], true),
-        startup_fencing: fencing_enabled && look.boolean(["startup-fencing", ""], true),
-        priority_fencing_delay_s: look.seconds("priority-fencing-delay"),
-        node_pending_timeout_s: look.seconds("node-pending-timeout"),
-        cluster_delay: look
+        have_watchdog: lookup.boolean(["have-watchdog", ""], false),
+        concurrent_fencing: lookup.boolean(["concurrent-fencing", ""], true),
+        startup_fencing: fencing_enabled && lookup.boolean(["startup-fencing", ""], true),
+        priority_fencing_delay_s: lookup.seconds("priority-fencing-delay"),
+        node_pending_timeout_s: lookup.seconds("node-pending-timeout"),
+        cluster_delay: lookup
             .duration_text(["cluster-delay", ""])
             .unwrap_or(defaults.cluster_delay),
-        batch_limit: look
+        batch_limit: lookup
             .get(["batch-limit", ""])
             .filter(|value| is_integer(value))
             .map_or(defaults.batch_limit, Arc::clone),
-        migration_limit: look
+        migration_limit: lookup
             .get(["migration-limit", ""])
             .and_then(|value| text::integer(value))
             .unwrap_or(defaults.migration_limit),
-        stop_all_resources: look.boolean(["stop-all-resources", ""], false),
-        stop_removed_resources: look
+        stop_all_resources: lookup.boolean(["stop-all-resources", ""], false),
+        stop_removed_resources: lookup
             .boolean(["stop-removed-resources", "stop-orphan-resources"], true),
-        cancel_removed_actions: look
+        cancel_removed_actions: lookup
             .boolean(["cancel-removed-actions", "stop-orphan-actions"], true),
         health_strategy,
         health_base: Score::ZERO,
         health: HealthScores::default(),
-        placement_strategy: match look.keyword("placement-strategy").as_deref() {
+        placement_strategy: match lookup.keyword("placement-strategy").as_deref() {
             Some("utilization") => PlacementStrategy::Utilization,
             Some("minimal") => PlacementStrategy::Minimal,
             Some("balanced") => PlacementStrategy::Balanced,
             _ => PlacementStrategy::Default,
         },
-        cluster_name: look.get(["cluster-name", ""]).map(Arc::clone),
+        cluster_name: lookup.get(["cluster-name", ""]).map(Arc::clone),
         table: NvTable::new(),
     };
     facts.options = options;
-    read_health_scores(&mut facts.options, &look, health_strategy);
+    read_health_scores(&mut facts.options, &lookup, health_strategy);
     facts.options.table = table;
 }
 
@@ -272,12 +272,12 @@ fn is_integer(value: &str) -> bool {
 
 // rules/input §7.2
 fn read_quorum_policy(
-    look: &OptionLookup<'_>,
+    lookup: &OptionLookup<'_>,
     fencing_enabled: bool,
     quorate: bool,
     cib: &Element,
 ) -> QuorumPolicy {
-    match look.keyword("no-quorum-policy").as_deref() {
+    match lookup.keyword("no-quorum-policy").as_deref() {
         Some("ignore") => QuorumPolicy::Ignore,
         Some("freeze") => QuorumPolicy::Freeze,
         Some("demote") => QuorumPolicy::Demote,
@@ -296,8 +296,8 @@ fn read_quorum_policy(
     }
 }
 
-fn read_health_strategy(look: &OptionLookup<'_>) -> HealthStrategy {
-    match look.keyword("node-health-strategy").as_deref() {
+fn read_health_strategy(lookup: &OptionLookup<'_>) -> HealthStrategy {
+    match lookup.keyword("node-health-strategy").as_deref() {
         Some("migrate-on-red") => HealthStrategy::MigrateOnRed,
         Some("only-green") => HealthStrategy::OnlyGreen,
         Some("progressive") => HealthStrategy::Progressive,
@@ -310,7 +310,7 @@ fn read_health_strategy(look: &OptionLookup<'_>) -> HealthStrategy {
 // before it.
 fn read_health_scores(
     options: &mut ClusterOptions,
-    look: &OptionLookup<'_>,
+    lookup: &OptionLookup<'_>,
     strategy: HealthStrategy,
 ) {
     options.health = match strategy {
@@ -327,7 +327,8 @@ fn read_health_scores(
         HealthStrategy::Progressive | HealthStrategy::Custom => {
             let mut health = HealthScores::default();
             let read = |name: &str, health: &HealthScores, default: Score| {
-                look.table
+                lookup
+                    .table
                     .get(name)
                     .and_then(|value| health.parse(value))
                     .unwrap_or(default)
@@ -338,7 +339,7 @@ fn read_health_scores(
             health
         }
     };
-    let base = look.table.get("node-health-base").and_then(Score::parse);
+    let base = lookup.table.get("node-health-base").and_then(Score::parse);
     options.health_base = base.unwrap_or(Score::ZERO);
 }
 

@@ -14,20 +14,20 @@ impl Facts {
     /// missing values. // rules/input §11.4
     #[must_use]
     pub fn params(&self, rsc: RscIdx, node: Option<NodeIdx>) -> Arc<NvTable> {
-        let ruled = self
+        let has_rules = self
             .self_and_ancestors(rsc)
             .any(|at| nvset::have_rules(&self.rscs[at].spec.params));
-        if !ruled {
+        if !has_rules {
             let plain = &self.rscs[rsc].plain_params;
             return Arc::clone(plain.get_or_init(|| Arc::new(self.evaluate_params(rsc, None))));
         }
-        let mut kept = self
+        let mut cache = self
             .context
             .params
             .lock()
             .expect("parameter evaluation does not panic while holding the lock");
-        let made = kept.entry((rsc, node));
-        Arc::clone(made.or_insert_with(|| Arc::new(self.evaluate_params(rsc, node))))
+        let entry = cache.entry((rsc, node));
+        Arc::clone(entry.or_insert_with(|| Arc::new(self.evaluate_params(rsc, node))))
     }
 
     fn evaluate_params(&self, rsc: RscIdx, node: Option<NodeIdx>) -> NvTable {

@@ -39,7 +39,7 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
 
 /// Reads every node history that can be read now. Returns whether there was any.
 fn history_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&str>, fence: bool) -> bool {
-    let mut took = false;
+    let mut progressed = false;
     for state in status.children_named("node_state") {
         let (Some(id), Some(name)) = (state.get("id"), state.get("uname")) else {
             continue;
@@ -55,25 +55,25 @@ fn history_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&str>, fenc
             online::read_remote_attributes(facts, node, state, dc_uuid);
         }
         facts.nodes[node].unpacked = true;
-        took = true;
+        progressed = true;
         if let Some(resources) = state.descend(&["lrm", "lrm_resources"]) {
             mapping::read_node(facts, node, resources);
         }
     }
-    took
+    progressed
 }
 
 fn can_read_history(facts: &Facts, node: NodeIdx) -> bool {
-    let it = &facts.nodes[node];
+    let node_facts = &facts.nodes[node];
     let started = |rsc| facts.rscs[rsc].role == Role::Started;
     if facts.is_guest(node) {
         let container = facts.host_container(node);
-        return it.connection.is_some_and(started) && container.is_some_and(started);
+        return node_facts.connection.is_some_and(started) && container.is_some_and(started);
     }
-    if it.pacemaker_remote {
-        return it
+    if node_facts.pacemaker_remote {
+        return node_facts
             .connection
             .is_some_and(|connection| started(connection) || facts.options.shutdown_lock);
     }
-    facts.options.fencing_enabled || facts.options.shutdown_lock || it.online
+    facts.options.fencing_enabled || facts.options.shutdown_lock || node_facts.online
 }

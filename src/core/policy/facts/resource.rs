@@ -419,27 +419,27 @@ impl super::Facts {
         all
     }
 
-    /// Returns the first result of `look` over the primitives in the resource's subtree, depth
+    /// Returns the first result of `lookup` over the primitives in the resource's subtree, depth
     /// first.
     pub fn find_leaf<T>(
         &self,
         rsc: RscIdx,
-        look: &mut impl FnMut(RscIdx) -> Option<T>,
+        lookup: &mut impl FnMut(RscIdx) -> Option<T>,
     ) -> Option<T> {
-        let it = &self.rscs[rsc];
-        if it.is_primitive() {
-            return look(rsc);
+        let resource = &self.rscs[rsc];
+        if resource.is_primitive() {
+            return lookup(rsc);
         }
-        let mut children = it.children.iter();
-        children.find_map(|child| self.find_leaf(*child, look))
+        let mut children = resource.children.iter();
+        children.find_map(|child| self.find_leaf(*child, lookup))
     }
 
     /// Returns the active node to use when a single one is needed: *current(r)* (rules/input §26,
     /// rules/placement §2.2).
     #[must_use]
     pub fn current_node(&self, rsc: RscIdx) -> Option<NodeIdx> {
-        let it = &self.rscs[rsc];
-        if let ResourceKind::Bundle(bundle) = &it.kind {
+        let resource = &self.rscs[rsc];
+        if let ResourceKind::Bundle(bundle) = &resource.kind {
             let mut nodes: Vec<NodeIdx> = Vec::new();
             for replica in &bundle.replicas {
                 for &node in &self.rscs[replica.container].active {
@@ -452,7 +452,11 @@ impl super::Facts {
             let fencing = first.is_some_and(|container| self.rscs[container].needs_fencing());
             return self.pick_current(&nodes, None, fencing);
         }
-        self.pick_current(&it.active, it.partial_source, it.needs_fencing())
+        self.pick_current(
+            &resource.active,
+            resource.partial_source,
+            resource.needs_fencing(),
+        )
     }
 
     fn pick_current(

@@ -45,24 +45,24 @@ pub(crate) type InvalidResource = String;
 /// Reads a resource element. // rules/input §9.1, §10
 pub(crate) fn read(
     facts: &mut Facts,
-    written: &Element,
+    configured: &Element,
 ) -> Result<Arc<ResourceSpec>, InvalidResource> {
-    let id = written
+    let id = configured
         .get("id")
-        .ok_or_else(|| format!("a {} has no id", written.tag()))?;
-    let tag = match written.tag() {
+        .ok_or_else(|| format!("a {} has no id", configured.tag()))?;
+    let tag = match configured.tag() {
         "primitive" => ResourceTag::Primitive,
         "group" => ResourceTag::Group,
         "clone" => ResourceTag::Clone,
         "bundle" => ResourceTag::Bundle,
         other => return Err(format!("`{id}`: {other} is not a kind of resource")),
     };
-    let element = match written
+    let element = match configured
         .get("template")
         .filter(|_| tag == ResourceTag::Primitive)
     {
-        Some(template) => expand_template(facts, written, id, template)?,
-        None => written.clone(),
+        Some(template) => expand_template(facts, configured, id, template)?,
+        None => configured.clone(),
     };
     let mut children = Vec::new();
     let mut invalid_child = None;
@@ -74,7 +74,7 @@ pub(crate) fn read(
             {
                 match read(facts, child) {
                     Ok(child) => children.push(child),
-                    Err(trouble) => facts.warn(trouble),
+                    Err(error) => facts.warn(error),
                 }
             }
             if children.is_empty() {
@@ -92,8 +92,8 @@ pub(crate) fn read(
         }
         ResourceTag::Primitive | ResourceTag::Bundle => {}
     }
-    if let Some(trouble) = invalid_child {
-        return Err(trouble);
+    if let Some(error) = invalid_child {
+        return Err(error);
     }
     let collect = |tag: &str| {
         nvset::collect_blocks(
@@ -191,7 +191,7 @@ fn read_ops(facts: &Facts, element: &Element) -> Arc<[OpConfig]> {
 // The primitive's children come after the template's, so that its sets win ties. // rules/input §10
 fn expand_template(
     facts: &mut Facts,
-    written: &Element,
+    configured: &Element,
     id: &str,
     name: &str,
 ) -> Result<Element, InvalidResource> {
@@ -214,7 +214,7 @@ fn expand_template(
     for (name, value) in template.attrs().filter(|(name, _)| *name != "description") {
         out = out.with(name, value);
     }
-    out = out.with_some("description", written.get("description"));
+    out = out.with_some("description", configured.get("description"));
     out = out.with("id", id);
     let find_ops = |element: &Element| -> Option<Element> {
         let found = element
@@ -222,11 +222,11 @@ fn expand_template(
             .find(|child| child.tag() == "operations")?;
         facts.context.document.resolve(found).cloned()
     };
-    let operations = match (find_ops(&template), find_ops(written)) {
-        (Some(theirs), Some(ours)) => Some(merge_ops(&theirs, &ours)),
-        (theirs, ours) => ours.or(theirs),
+    let operations = match (find_ops(&template), find_ops(configured)) {
+        (Some(template_ops), Some(own_ops)) => Some(merge_ops(&template_ops, &own_ops)),
+        (template_ops, own_ops) => own_ops.or(template_ops),
     };
-    for child in template.children().chain(written.children()) {
+    for child in template.children().chain(configured.children()) {
         if child.tag() != "operations" {
             out = out.with_child(child.clone());
         }
@@ -237,7 +237,7 @@ fn expand_template(
     })
 }
 
-fn merge_ops(theirs: &Element, ours: &Element) -> Element {
+fn merge_ops(template_ops: &Element, own_ops: &Element) -> Element {
     let key = |op: &Element| -> (String, String) {
         let role = op.get("role").unwrap_or_default().to_ascii_lowercase();
         let plain = matches!(role.as_str(), "" | "started" | "unpromoted" | "slave");
@@ -246,9 +246,12 @@ fn merge_ops(theirs: &Element, ours: &Element) -> Element {
             if plain { String::new() } else { role },
         )
     };
-    let have: Vec<_> = ours.children().map(key).collect();
-    let mut out = ours.clone();
-    for op in theirs.children().filter(|op| !have.contains(&key(op))) {
+    let have: Vec<_> = own_ops.children().map(key).collect();
+    let mut out = own_ops.clone();
+    for op in template_ops
+        .children()
+        .filter(|op| !have.contains(&key(op)))
+    {
         out = out.with_child(op.clone());
     }
     out

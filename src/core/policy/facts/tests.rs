@@ -45,7 +45,7 @@ fn table(facts: &Facts) -> String {
     let mut out = String::new();
     for &top in &facts.top {
         for leaf in facts.leaves(top) {
-            let it = &facts.rscs[leaf];
+            let resource = &facts.rscs[leaf];
             let names = |nodes: &[crate::policy::NodeIdx]| {
                 nodes
                     .iter()
@@ -53,20 +53,26 @@ fn table(facts: &Facts) -> String {
                     .collect::<Vec<_>>()
                     .join(",")
             };
-            let _ = write!(out, "{} {:?} [{}]", it.id, it.role, names(&it.active));
+            let _ = write!(
+                out,
+                "{} {:?} [{}]",
+                resource.id,
+                resource.role,
+                names(&resource.active)
+            );
             let flags = [
-                (it.flags.failed, "failed"),
-                (it.flags.stop_required, "stop"),
-                (!it.flags.managed, "unmanaged"),
-                (it.flags.blocked, "blocked"),
-                (it.flags.removed, "removed"),
-                (it.flags.start_pending, "starting"),
+                (resource.flags.failed, "failed"),
+                (resource.flags.stop_required, "stop"),
+                (!resource.flags.managed, "unmanaged"),
+                (resource.flags.blocked, "blocked"),
+                (resource.flags.removed, "removed"),
+                (resource.flags.start_pending, "starting"),
             ];
-            for (_, word) in flags.iter().filter(|(set, _)| *set) {
-                let _ = write!(out, " {word}");
+            for (_, label) in flags.iter().filter(|(set, _)| *set) {
+                let _ = write!(out, " {label}");
             }
             for &node in &facts.node_order {
-                if let Some(score) = it.allowed.score(node) {
+                if let Some(score) = resource.allowed.score(node) {
                     let _ = write!(out, " {}={score}", facts.nodes[node].name);
                 }
             }
@@ -133,8 +139,8 @@ fn failed_monitor_requires_stop_and_failed_stop_requires_fencing() {
 
 #[test]
 fn completed_op_without_call_id_sorts_before_ops_with_one() {
-    let watched = op("monitor", 10_000, 9, 0, 0).replace(r#"call-id="9""#, "");
-    let stopped = entry("db", &[watched, op("stop", 0, 4, 0, 0)]);
+    let monitored = op("monitor", 10_000, 9, 0, 0).replace(r#"call-id="9""#, "");
+    let stopped = entry("db", &[monitored, op("stop", 0, 4, 0, 0)]);
     let facts = facts_of(&cib(&[], DB, [&stopped, ""]));
     assert_eq!(table(&facts), "db Stopped [] n1=0 n2=0\n");
 }
@@ -327,7 +333,7 @@ fn lost_and_unseen_nodes_are_unclean() {
     let reasons: Vec<String> = facts
         .wishes
         .iter()
-        .filter_map(|wish| match wish {
+        .filter_map(|request| match request {
             super::ActionRequest::Fence {
                 reason,
                 priority_delay,
@@ -382,40 +388,44 @@ fn invalid_group_member_causes_a_warning_on_every_run() {
     let group = r#"<group id="g"><primitive id="a" class="ocf" provider="systole" type="Dummy"/>
         <primitive id="b" class="ocf" provider="systole"/></group>"#;
     let cib = with_a_rule("", group);
-    let mut kept = SchedulerCache::default();
+    let mut cache = SchedulerCache::default();
     let input = Input::at(NOW_S);
-    let first = read_again(&cib, &input, &mut kept).warnings;
+    let first = read_again(&cib, &input, &mut cache).warnings;
     assert!(
         first
             .iter()
             .any(|it| it.text.contains("`b` names no agent")),
         "{first:?}"
     );
-    assert_eq!(read_again(&cib, &input, &mut kept).warnings, first);
+    assert_eq!(read_again(&cib, &input, &mut cache).warnings, first);
 }
 
 #[test]
 fn defaults_are_reread_when_a_referenced_set_changes() {
     let defaults = r#"<op_defaults><meta_attributes id-ref="shared"/></op_defaults>"#;
     let plain = r#"<primitive id="b" class="ocf" provider="systole" type="Dummy"/>"#;
-    let lender = r#"<primitive id="a" class="ocf" provider="systole" type="Dummy"><meta_attributes id="shared">
+    let with_shared_set = r#"<primitive id="a" class="ocf" provider="systole" type="Dummy"><meta_attributes id="shared">
         <nvpair id="t" name="timeout" value="7s"/></meta_attributes></primitive>"#;
-    let mut cib = with_a_rule(defaults, &format!("{plain}{lender}"));
-    let mut kept = SchedulerCache::default();
+    let mut cib = with_a_rule(defaults, &format!("{plain}{with_shared_set}"));
+    let mut cache = SchedulerCache::default();
     let input = Input::at(NOW_S);
     let timeout_ms = |facts: &Facts| {
         let rsc = facts.rsc_by_id("b").expect("b is configured");
         facts.op_meta(rsc, None, &Verb::Start.into(), 0).timeout_ms
     };
-    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut kept)), 7_000);
+    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut cache)), 7_000);
     let pair = ["configuration", "resources"]
         .into_iter()
         .try_fold(&mut cib, |at, tag| at.child_mut(tag))
         .and_then(|resources| resources.children_mut().last())
-        .and_then(|lender| lender.child_mut("meta_attributes")?.child_mut("nvpair"))
+        .and_then(|with_shared_set| {
+            with_shared_set
+                .child_mut("meta_attributes")?
+                .child_mut("nvpair")
+        })
         .expect("where the timeout stands");
     pair.set("value", "9s");
-    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut kept)), 9_000);
+    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut cache)), 9_000);
 }
 
 #[test]
@@ -443,27 +453,30 @@ fn duplicate_resource_ids_are_rejected() {
         .and_then(|at| facts.rscs[at].launcher);
     assert_eq!(launcher, facts.rsc_by_id("vm1"));
     let texts: Vec<&str> = facts.warnings.iter().map(|it| &*it.text).collect();
-    for said in [
+    for expected in [
         "`g` contains the id `db`, which another resource already uses: change one of the two ids",
         "`vm2` names the guest node `guest`, but a resource with that id exists: choose a different remote-node",
     ] {
-        assert!(texts.contains(&said), "{said}: {texts:?}");
+        assert!(texts.contains(&expected), "{expected}: {texts:?}");
     }
 }
 
 #[test]
 fn monitor_after_start_is_newer_regardless_of_on_node() {
-    let watched = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
+    let monitored = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
         <op id="m" name="monitor" interval="10s"/></operations></primitive>"#;
     let rows = [op("start", 0, 1, 0, 0), op("monitor", 10_000, 2, 0, 0)];
-    let ways = ["", r#"on_node="n1""#, r#"on_node="n9""#];
-    for (first, second) in ways.iter().flat_map(|one| ways.map(|two| (*one, two))) {
+    let variants = ["", r#"on_node="n1""#, r#"on_node="n9""#];
+    for (first, second) in variants
+        .iter()
+        .flat_map(|one| variants.map(|two| (*one, two)))
+    {
         let rows: Vec<String> = rows
             .iter()
             .zip([first, second])
             .map(|(row, named)| row.replacen("<lrm_rsc_op", &format!("<lrm_rsc_op {named}"), 1))
             .collect();
-        let facts = facts_of(&cib(&[], watched, [&entry("db", &rows), ""]));
+        let facts = facts_of(&cib(&[], monitored, [&entry("db", &rows), ""]));
         let recorded = facts.history.at(0).recorded;
         let tasks: Vec<&str> = recorded.ops.iter().map(|op| op.task.as_str()).collect();
         assert_eq!(tasks, ["start", "monitor"], "{first} {second}");
@@ -473,7 +486,7 @@ fn monitor_after_start_is_newer_regardless_of_on_node() {
 
 #[test]
 fn stopped_role_monitor_does_not_lift_standby() {
-    let watched = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
+    let monitored = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations>
         <op id="m1" name="monitor" interval="10s" on-fail="standby"/><op id="m2" name="monitor" interval="25s" role="Stopped"/>
         </operations></primitive>"#;
     let mut rows = vec![
@@ -482,7 +495,7 @@ fn stopped_role_monitor_does_not_lift_standby() {
         op("stop", 0, 3, 0, 0),
     ];
     let in_standby = |rows: &[String]| {
-        let facts = facts_of(&cib(&[], watched, [&entry("db", rows), ""]));
+        let facts = facts_of(&cib(&[], monitored, [&entry("db", rows), ""]));
         let node = facts.node_by_name("n1").expect("n1 is configured");
         facts.nodes[node].standby
     };

@@ -33,7 +33,7 @@ pub(super) fn create_resource(
         .rscs
         .push(new_resource(spec, id, meta, parent, instance));
     facts.known.push(NodeSet::default());
-    facts.context.resting.push(false);
+    facts.context.last_read_inactive.push(false);
     apply_meta(facts, at);
     match spec.tag {
         ResourceTag::Primitive => check_standard(facts, at)?,
@@ -124,11 +124,11 @@ fn apply_meta(facts: &mut Facts, at: RscIdx) {
     let agent = &rsc.agent;
     let standard = Standard::of(&agent.class);
     let primitive = rsc.spec.tag == ResourceTag::Primitive;
-    let same = |text: &str, word: &str| text.eq_ignore_ascii_case(word);
+    let same = |text: &str, keyword: &str| text.eq_ignore_ascii_case(keyword);
 
     let managed = match get("is-managed") {
         None => !maintenance_mode,
-        Some(word) if same(word, "default") => !maintenance_mode,
+        Some(keyword) if same(keyword, "default") => !maintenance_mode,
         given => text::is_true(given),
     };
     let mut flags = ResourceFlags {
@@ -289,11 +289,11 @@ fn set_default_location(facts: &mut Facts, at: RscIdx) {
             return;
         }
         for &node in &facts.node_order {
-            let it = &facts.nodes[node];
-            if it.discovery != Discovery::Never {
+            let node_facts = &facts.nodes[node];
+            if node_facts.discovery != Discovery::Never {
                 facts.rscs[at]
                     .allowed
-                    .or_insert(node, it.base_score, it.discovery);
+                    .or_insert(node, node_facts.base_score, node_facts.discovery);
             }
         }
     } else if facts.rscs[at].flags.connection && facts.rscs[at].meta.contains("container") {

@@ -31,14 +31,14 @@ impl FlagPropagator<'_> {
                 _ => return,
             }
         }
-        for colocation in colocation::with_this(self.facts, self.place, &self.plan.now, rsc) {
-            let colocation = self.place.colocations[colocation].clone();
+        for colocation in colocation::with_this(self.facts, self.placement, &self.plan.now, rsc) {
+            let colocation = self.placement.colocations[colocation].clone();
             if colocation.score < Score::INFINITY
                 || (task == Task::PROMOTE && colocation.primary_role != Role::Promoted)
             {
                 continue;
             }
-            let theirs = if colocation.dependent_role == Role::Promoted {
+            let dependent_task = if colocation.dependent_role == Role::Promoted {
                 Task::PROMOTE
             } else {
                 Task::START
@@ -48,7 +48,7 @@ impl FlagPropagator<'_> {
                 with: cause,
                 apart: colocation.score < Score::ZERO,
             };
-            self.block(colocation.dependent, theirs, cause, &because);
+            self.block(colocation.dependent, dependent_task, cause, &because);
         }
     }
 
@@ -58,7 +58,7 @@ impl FlagPropagator<'_> {
     /// so that it does not displace other reasons.
     pub(super) fn propagate_colocation_blocks(&mut self) {
         let mut next = 0;
-        while let Some(action) = self.parted.get(next).copied() {
+        while let Some(action) = self.colocation_blocked.get(next).copied() {
             self.process_successors(action);
             self.process_deferred();
             next += 1;
@@ -79,7 +79,7 @@ impl FlagPropagator<'_> {
             self.plan.record_blocked(own, || because.clone());
             self.block_colocated(own);
             self.process(own);
-            self.parted.push(own);
+            self.colocation_blocked.push(own);
         }
         for at in 0..self.plan.now.rscs[rsc].children.len() {
             let child = self.plan.now.rscs[rsc].children[at];

@@ -26,11 +26,11 @@ pub(super) fn flags_for_ordering(
             if other.is_none() {
                 return all;
             }
-            let mut there = effective_flags(plan, facts, action, other);
+            let mut on_node = effective_flags(plan, facts, action, other);
             if all.runnable() {
-                there.set(ActionFlags::RUNNABLE);
+                on_node.set(ActionFlags::RUNNABLE);
             }
-            there
+            on_node
         }
     }
 }
@@ -124,9 +124,9 @@ fn instance_flags(
 pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: ActIdx) -> Task {
     let mut task = plan.get(action).task;
     if (task == Task::NOTIFY || task == Task::NOTIFIED)
-        && let ActionKey::Notify(_, told) = plan.get(action).key
+        && let ActionKey::Notify(_, reported) = plan.get(action).key
     {
-        task = told;
+        task = reported;
     }
     let first = plan.now.rscs[rsc].children.first();
     if first.is_some_and(|first| matches!(facts.rscs[*first].kind, ResourceKind::Primitive)) {

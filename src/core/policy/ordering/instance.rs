@@ -23,7 +23,7 @@ pub(super) fn instances(plan: &Plan, facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> 
 /// The instance of `collective` compatible with `own`. rules/actions §9.7.2
 pub(super) fn find_compatible_instance(
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     now: &WorkingState,
     collective: RscIdx,
     own: RscIdx,
@@ -37,7 +37,13 @@ pub(super) fn find_compatible_instance(
     };
     let nodes = match single {
         Some(node) => vec![node],
-        None => instance::nodes_by_score(facts, now, &place.allowed[own], &place.capacity, None),
+        None => instance::nodes_by_score(
+            facts,
+            now,
+            &placement.allowed[own],
+            &placement.capacity,
+            None,
+        ),
     };
     nodes.into_iter().find_map(|node| {
         instance::instance_on_node(facts, now, collective, node, role, current, None)

@@ -21,17 +21,17 @@ use propagate::FlagPropagator;
 /// Expands orderings into relations and applies the relations until a fixed point is reached.
 /// rules/actions §13.4
 #[must_use]
-pub fn settle(facts: &Facts, place: &Placement, mut plan: Plan) -> Plan {
+pub fn settle(facts: &Facts, placement: &Placement, mut plan: Plan) -> Plan {
     expand::expand_orderings(&mut plan, facts);
-    let mut walk = FlagPropagator::new(facts, place, plan);
-    for action in walk.plan.newest_first() {
-        walk.block_colocated(action);
+    let mut propagator = FlagPropagator::new(facts, placement, plan);
+    for action in propagator.plan.newest_first() {
+        propagator.block_colocated(action);
     }
-    probes::order_probes(&mut walk.plan, facts, place);
-    walk.process_all();
-    walk.propagate_colocation_blocks();
-    let exhausted = walk.is_exhausted();
-    let mut plan = walk.plan;
+    probes::order_probes(&mut propagator.plan, facts, placement);
+    propagator.process_all();
+    propagator.propagate_colocation_blocks();
+    let exhausted = propagator.is_exhausted();
+    let mut plan = propagator.plan;
     plan.unsettled = exhausted;
     invalid::disable_invalid_orderings(&mut plan, facts);
     plan

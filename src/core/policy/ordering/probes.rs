@@ -11,17 +11,17 @@ use super::{expand, instance};
 
 /// Adds all probe orderings. Runs after orderings are expanded into relations and before
 /// propagation.
-pub(super) fn order_probes(plan: &mut Plan, facts: &Facts, place: &Placement) {
+pub(super) fn order_probes(plan: &mut Plan, facts: &Facts, placement: &Placement) {
     let probed = |key: &ActionKey| key.is(Task::MONITOR);
     if !plan.keys().any(probed) {
         return;
     }
-    for at in 0..place.order.len() {
-        let top = place.order[at];
+    for at in 0..placement.order.len() {
+        let top = placement.order[at];
         for leaf in plan.now.leaves(top) {
             for probe in plan.with_key(leaf, ActionKey::of(Task::MONITOR)) {
                 order_before_starts(plan, facts, leaf, probe);
-                order_before_restarts(plan, facts, place, leaf, probe);
+                order_before_restarts(plan, facts, placement, leaf, probe);
             }
         }
     }
@@ -51,8 +51,8 @@ fn order_before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActI
         {
             continue;
         }
-        for behind in (0..plan.get(after).outs.len()).rev() {
-            let (start, _) = plan.get(after).outs[behind];
+        for successor_index in (0..plan.get(after).outs.len()).rev() {
+            let (start, _) = plan.get(after).outs[successor_index];
             let Some(own) = plan.get(start).rsc else {
                 continue;
             };
@@ -71,19 +71,20 @@ fn order_before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActI
 fn order_before_restarts(
     plan: &mut Plan,
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     leaf: RscIdx,
     probe: ActIdx,
 ) {
     for at in (0..plan.get(probe).outs.len()).rev() {
         let (after, _) = plan.get(probe).outs[at];
-        let mut seen = BTreeSet::new();
+        let mut visited = BTreeSet::new();
         let mut stack = vec![after];
         while let Some(next) = stack.pop() {
-            if seen.insert(next) {
-                let mut behind = order_before_inverse(plan, facts, place, leaf, probe, next);
-                behind.reverse();
-                stack.append(&mut behind);
+            if visited.insert(next) {
+                let mut successor_index =
+                    order_before_inverse(plan, facts, placement, leaf, probe, next);
+                successor_index.reverse();
+                stack.append(&mut successor_index);
             }
         }
     }
@@ -93,7 +94,7 @@ fn order_before_restarts(
 fn order_before_inverse(
     plan: &mut Plan,
     facts: &Facts,
-    place: &Placement,
+    placement: &Placement,
     leaf: RscIdx,
     probe: ActIdx,
     after: ActIdx,
@@ -105,13 +106,13 @@ fn order_before_inverse(
         && rsc != leaf
         && matches!(kind, Some(ResourceKind::Primitive))
     {
-        let undo = match task {
+        let inverse = match task {
             Task::START => Some(Task::STOP),
             Task::PROMOTE => Some(Task::DEMOTE),
             _ => None,
         };
-        if let Some(undo) = undo {
-            for stop in plan.with_key(rsc, ActionKey::of(undo)) {
+        if let Some(inverse) = inverse {
+            for stop in plan.with_key(rsc, ActionKey::of(inverse)) {
                 if !plan.get(stop).pseudo() {
                     plan.relate(probe, stop, EdgeKinds::ORD);
                 }
@@ -123,7 +124,7 @@ fn order_before_inverse(
             && facts.interleave(*rsc)
     });
     let partner = interleaved.and_then(|rsc| {
-        instance::find_compatible_instance(facts, place, &plan.now, rsc, leaf, None, false)
+        instance::find_compatible_instance(facts, placement, &plan.now, rsc, leaf, None, false)
     });
     let follows = |next: ActIdx, kinds: EdgeKinds| {
         if kinds.has(EdgeKinds::FIRST_PULLS) {

@@ -17,15 +17,15 @@ use super::update::{ChangedSides, is_notify};
 /// Traversal state: the inputs and the plan being updated.
 pub(in super::super) struct FlagPropagator<'a> {
     pub(super) facts: &'a Facts,
-    pub(super) place: &'a Placement,
+    pub(super) placement: &'a Placement,
     pub(super) plan: Plan,
     budget: u64,
     depth: u32,
-    later: Vec<ActIdx>,
+    deferred: Vec<ActIdx>,
     /// Actions blocked because of a colocation.
-    pub(super) parted: Vec<ActIdx>,
+    pub(super) colocation_blocked: Vec<ActIdx>,
     /// The constraint whose relation is being applied.
-    pub(super) through: OrderingOrigin,
+    pub(super) current_origin: OrderingOrigin,
 }
 
 /// Maximum recursion depth. Longer chains (hundreds of resources) are resumed from the top level to
@@ -33,17 +33,21 @@ pub(in super::super) struct FlagPropagator<'a> {
 const MAX_DEPTH: u32 = 160;
 
 impl<'a> FlagPropagator<'a> {
-    pub(super) fn new(facts: &'a Facts, place: &'a Placement, plan: Plan) -> FlagPropagator<'a> {
+    pub(super) fn new(
+        facts: &'a Facts,
+        placement: &'a Placement,
+        plan: Plan,
+    ) -> FlagPropagator<'a> {
         let budget = 1_000_000 + 2_000 * plan.len() as u64;
         FlagPropagator {
             facts,
-            place,
+            placement,
             plan,
             budget,
             depth: 0,
-            later: Vec::new(),
-            parted: Vec::new(),
-            through: OrderingOrigin::default(),
+            deferred: Vec::new(),
+            colocation_blocked: Vec::new(),
+            current_origin: OrderingOrigin::default(),
         }
     }
 
@@ -62,7 +66,7 @@ impl<'a> FlagPropagator<'a> {
 
     /// Processes the actions deferred at the depth limit.
     pub(super) fn process_deferred(&mut self) {
-        while let Some(action) = self.later.pop() {
+        while let Some(action) = self.deferred.pop() {
             self.process(action);
         }
     }
@@ -73,7 +77,7 @@ impl<'a> FlagPropagator<'a> {
             return;
         }
         if self.depth >= MAX_DEPTH {
-            self.later.push(then);
+            self.deferred.push(then);
             return;
         }
         self.budget -= 1;
@@ -118,13 +122,13 @@ impl<'a> FlagPropagator<'a> {
                 first = self.completion_action(first);
             }
             if first == input.first {
-                let first_seen =
+                let first_flags =
                     derived::flags_for_ordering(&mut self.plan, self.facts, first, then_node);
-                let then_seen =
+                let then_flags =
                     derived::flags_for_ordering(&mut self.plan, self.facts, then, first_node);
-                let outer = std::mem::replace(&mut self.through, input.origin);
-                changed = changed.union(self.apply_input(then, at, first_seen, then_seen));
-                self.through = outer;
+                let outer = std::mem::replace(&mut self.current_origin, input.origin);
+                changed = changed.union(self.apply_input(then, at, first_flags, then_flags));
+                self.current_origin = outer;
             } else if self.plan.relate_for(first, then, input.kinds, input.origin) {
                 changed.then = true;
                 self.plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
@@ -203,13 +207,13 @@ impl<'a> FlagPropagator<'a> {
         let Some(done) = task.completed() else {
             return first;
         };
-        let told = fact.flags.notify
+        let has_notifications = fact.flags.notify
             && (matches!(fact.kind, ResourceKind::Clone(_))
                 || matches!(
                     self.facts.rscs[self.facts.root_of(rsc)].kind,
                     ResourceKind::Bundle(_)
                 ));
-        let key = if told {
+        let key = if has_notifications {
             ActionKey::Notify(NotifyPhase::ConfirmedPost, done)
         } else {
             ActionKey::of(done)

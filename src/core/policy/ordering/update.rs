@@ -46,8 +46,8 @@ impl FlagPropagator<'_> {
         &mut self,
         then: ActIdx,
         at: usize,
-        first_seen: ActionFlags,
-        then_seen: ActionFlags,
+        first_flags: ActionFlags,
+        then_flags: ActionFlags,
     ) -> ChangedSides {
         let mut changed = ChangedSides::default();
         let input = self.plan.get(then).ins[at];
@@ -56,14 +56,14 @@ impl FlagPropagator<'_> {
         let first_rsc = self.plan.get(first).rsc;
         let mut node = self.plan.get(then).node;
         let mut kinds = input.kinds;
-        let only_opt = first_seen.only(OPT);
+        let only_opt = first_flags.only(OPT);
 
         if kinds.has(EdgeKinds::FIRST_PULLS_LOCAL) {
             kinds = kinds.without(EdgeKinds::FIRST_PULLS_LOCAL) | EdgeKinds::FIRST_PULLS;
             self.plan.get_mut(then).ins[at].kinds = kinds;
             node = self.plan.get(first).node;
         }
-        let pull = |flags: ActionFlags, filter: ActionFlags, kind: EdgeKinds| UpdateParams {
+        let params = |flags: ActionFlags, filter: ActionFlags, kind: EdgeKinds| UpdateParams {
             flags,
             filter,
             kind,
@@ -76,11 +76,12 @@ impl FlagPropagator<'_> {
                     rsc,
                     first,
                     then,
-                    pull(only_opt, OPT, EdgeKinds::FIRST_PULLS),
+                    params(only_opt, OPT, EdgeKinds::FIRST_PULLS),
                 ));
-            } else if first_seen.required() && !self.plan.get(then).required() {
+            } else if first_flags.required() && !self.plan.get(then).required() {
                 self.plan.get_mut(then).flags.clear(OPT);
-                self.plan.record_consequence(then, OPT, first, self.through);
+                self.plan
+                    .record_consequence(then, OPT, first, self.current_origin);
                 changed.then = true;
             }
         }
@@ -91,7 +92,7 @@ impl FlagPropagator<'_> {
                 rsc,
                 first,
                 then,
-                pull(first_seen, OPT | RUN, EdgeKinds::RESTART_STOP),
+                params(first_flags, OPT | RUN, EdgeKinds::RESTART_STOP),
             ));
         }
         if kinds.has(EdgeKinds::THEN_PULLS) {
@@ -100,11 +101,12 @@ impl FlagPropagator<'_> {
                     rsc,
                     first,
                     then,
-                    pull(first_seen, OPT, EdgeKinds::THEN_PULLS),
+                    params(first_flags, OPT, EdgeKinds::THEN_PULLS),
                 ));
-            } else if first_seen.required() && self.plan.get(first).runnable() {
+            } else if first_flags.required() && self.plan.get(first).runnable() {
                 self.plan.get_mut(first).flags.clear(RUN);
-                self.plan.record_consequence(first, RUN, then, self.through);
+                self.plan
+                    .record_consequence(first, RUN, then, self.current_origin);
                 changed.first = true;
             }
         }
@@ -115,7 +117,7 @@ impl FlagPropagator<'_> {
                 rsc,
                 first,
                 then,
-                pull(only_opt, OPT, EdgeKinds::PROMOTED_THEN_PULLS),
+                params(only_opt, OPT, EdgeKinds::PROMOTED_THEN_PULLS),
             ));
         }
         if kinds.has(EdgeKinds::MIN_RUN) {
@@ -124,9 +126,9 @@ impl FlagPropagator<'_> {
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, EdgeKinds::MIN_RUN),
+                    params(first_flags, RUN, EdgeKinds::MIN_RUN),
                 ));
-            } else if first_seen.runnable() {
+            } else if first_flags.runnable() {
                 let action = self.plan.get_mut(then);
                 action.count_before += 1;
                 if action.count_before >= action.min_before && !action.runnable() {
@@ -139,14 +141,14 @@ impl FlagPropagator<'_> {
             && let Some(rsc) = then_rsc
         {
             let active = first_rsc.is_some_and(|rsc| !self.facts.rscs[rsc].active.is_empty());
-            if !first_seen.runnable() && active {
+            if !first_flags.runnable() && active {
                 self.plan.get_mut(then).ins[at].kinds = EdgeKinds::NONE;
             } else {
                 changed = changed.union(self.update(
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, EdgeKinds::FIRST_GATES),
+                    params(first_flags, RUN, EdgeKinds::FIRST_GATES),
                 ));
             }
         }
@@ -156,11 +158,12 @@ impl FlagPropagator<'_> {
                     rsc,
                     first,
                     then,
-                    pull(first_seen, RUN, EdgeKinds::FIRST_GATES),
+                    params(first_flags, RUN, EdgeKinds::FIRST_GATES),
                 ));
-            } else if !first_seen.runnable() && self.plan.get(then).runnable() {
+            } else if !first_flags.runnable() && self.plan.get(then).runnable() {
                 self.plan.get_mut(then).flags.clear(RUN);
-                self.plan.record_consequence(then, RUN, first, self.through);
+                self.plan
+                    .record_consequence(then, RUN, first, self.current_origin);
                 changed.then = true;
             }
         }
@@ -174,16 +177,16 @@ impl FlagPropagator<'_> {
                 && let Some(rsc) = then_rsc
             {
                 changed =
-                    changed.union(self.update(rsc, first, then, pull(first_seen, filter, kind)));
+                    changed.union(self.update(rsc, first, then, params(first_flags, filter, kind)));
             }
         }
         if kinds.has(EdgeKinds::FIRST_SHOWS_THEN)
             && self.plan.get(first).runnable()
-            && first_seen.required()
+            && first_flags.required()
         {
             self.plan.get_mut(then).flags.set(ActionFlags::SHOW_ALWAYS);
         }
-        if kinds.has(EdgeKinds::THEN_SHOWS_FIRST) && then_seen.required() {
+        if kinds.has(EdgeKinds::THEN_SHOWS_FIRST) && then_flags.required() {
             self.plan.get_mut(first).flags.set(ActionFlags::SHOW_ALWAYS);
         }
         // A blocked stop makes the actions ordered after it unrunnable.
@@ -199,7 +202,8 @@ impl FlagPropagator<'_> {
                 && self.plan.get(then).runnable()
             {
                 self.plan.get_mut(then).flags.clear(RUN);
-                self.plan.record_consequence(then, RUN, first, self.through);
+                self.plan
+                    .record_consequence(then, RUN, first, self.current_origin);
                 changed.then = true;
             }
         }
@@ -211,57 +215,58 @@ impl FlagPropagator<'_> {
         rsc: RscIdx,
         first: ActIdx,
         then: ActIdx,
-        pull: UpdateParams,
+        params: UpdateParams,
     ) -> ChangedSides {
         match self.facts.rscs[rsc].kind {
-            ResourceKind::Primitive => self.update_basic(first, then, pull),
-            ResourceKind::Group(_) => self.update_group(first, then, pull),
+            ResourceKind::Primitive => self.update_basic(first, then, params),
+            ResourceKind::Group(_) => self.update_group(first, then, params),
             ResourceKind::Clone(_) | ResourceKind::Bundle(_) => {
-                self.update_collective(first, then, pull)
+                self.update_collective(first, then, params)
             }
         }
     }
 
-    /// Clears a flag of `of` because of `why`, and sets a reason if the two belong to different
+    /// Clears a flag of `action` because of `by`, and sets a reason if the two belong to different
     /// resources.
-    fn clear_flag(&mut self, of: ActIdx, flag: ActionFlags, why: ActIdx) {
-        if !self.plan.get(of).flags.has(flag) {
+    fn clear_flag(&mut self, action: ActIdx, flag: ActionFlags, by: ActIdx) {
+        if !self.plan.get(action).flags.has(flag) {
             return;
         }
-        self.plan.get_mut(of).flags.clear(flag);
-        self.plan.record_consequence(of, flag, why, self.through);
-        let (of_rsc, cause) = (self.plan.get(of).rsc, self.plan.get(why));
-        if of_rsc == cause.rsc || self.plan.get(of).reason.is_some() {
+        self.plan.get_mut(action).flags.clear(flag);
+        self.plan
+            .record_consequence(action, flag, by, self.current_origin);
+        let (of_rsc, cause) = (self.plan.get(action).rsc, self.plan.get(by));
+        if of_rsc == cause.rsc || self.plan.get(action).reason.is_some() {
             return;
         }
-        let word = match flag {
+        let prefix = match flag {
             ActionFlags::RUNNABLE => "unrunnable",
             ActionFlags::OPTIONAL => "required",
             _ => "unmigrateable",
         };
         let task = self.plan.name(cause.task);
         let text = match cause.rsc {
-            Some(rsc) => format!("{word} {} {task}", self.facts.rscs[rsc].id),
-            None => format!("{word} {task}"),
+            Some(rsc) => format!("{prefix} {} {task}", self.facts.rscs[rsc].id),
+            None => format!("{prefix} {task}"),
         };
-        self.plan.get_mut(of).reason = Some(Arc::from(text));
+        self.plan.get_mut(action).reason = Some(Arc::from(text));
     }
 
     /// Applies the basic update rules for one relation kind. rules/actions §14.5
-    fn update_basic(&mut self, first: ActIdx, then: ActIdx, pull: UpdateParams) -> ChangedSides {
+    fn update_basic(&mut self, first: ActIdx, then: ActIdx, params: UpdateParams) -> ChangedSides {
         let (first_was, then_was) = (self.plan.get(first).flags, self.plan.get(then).flags);
-        let counts = |flag: ActionFlags| pull.filter.has(flag);
-        match pull.kind {
+        let applies = |flag: ActionFlags| params.filter.has(flag);
+        match params.kind {
             EdgeKinds::ONE_WAY => self.handle_asymmetric(first, then),
             EdgeKinds::THEN_PULLS if then_was.required() => {
-                if counts(OPT) && pull.flags.required() && first_was.has(OPT) {
+                if applies(OPT) && params.flags.required() && first_was.has(OPT) {
                     self.clear_flag(first, OPT, then);
                 }
-                if pull.flags.has(MIG) && !self.plan.get(then).migratable() {
+                if params.flags.has(MIG) && !self.plan.get(then).migratable() {
                     self.clear_flag(first, MIG, then);
                 }
             }
-            EdgeKinds::PROMOTED_THEN_PULLS if counts(OPT) && then_was.required() => {
+            EdgeKinds::PROMOTED_THEN_PULLS if applies(OPT) && then_was.required() => {
                 let promoted = self
                     .plan
                     .get(then)
@@ -274,7 +279,7 @@ impl FlagPropagator<'_> {
                     }
                 }
             }
-            EdgeKinds::MIG_CHAIN if counts(OPT) => {
+            EdgeKinds::MIG_CHAIN if applies(OPT) => {
                 if !then_was.has(MIG | RUN) {
                     self.clear_flag(first, RUN, then);
                 }
@@ -282,20 +287,20 @@ impl FlagPropagator<'_> {
                     self.clear_flag(first, OPT, then);
                 }
             }
-            EdgeKinds::ELSE_REAL if counts(OPT) && !first_was.runnable() => {
+            EdgeKinds::ELSE_REAL if applies(OPT) && !first_was.runnable() => {
                 self.clear_flag(then, MIG, first);
                 self.plan.get_mut(then).flags.clear(ActionFlags::PSEUDO);
             }
             EdgeKinds::FIRST_GATES
-                if counts(RUN) && then_was.runnable() && !pull.flags.runnable() =>
+                if applies(RUN) && then_was.runnable() && !params.flags.runnable() =>
             {
                 self.clear_flag(then, RUN, first);
                 self.clear_flag(then, MIG, first);
             }
             EdgeKinds::FIRST_PULLS
-                if counts(OPT)
+                if applies(OPT)
                     && then_was.has(OPT)
-                    && pull.flags.required()
+                    && params.flags.required()
                     && !first_was.has(MIG) =>
             {
                 self.clear_flag(then, OPT, first);
@@ -366,16 +371,16 @@ impl FlagPropagator<'_> {
         self.clear_flag(then, RUN, first);
     }
 
-    fn update_group(&mut self, first: ActIdx, then: ActIdx, pull: UpdateParams) -> ChangedSides {
-        let mut changed = self.update_basic(first, then, pull);
+    fn update_group(&mut self, first: ActIdx, then: ActIdx, params: UpdateParams) -> ChangedSides {
+        let mut changed = self.update_basic(first, then, params);
         let action = self.plan.get(then);
         let (Some(rsc), task) = (action.rsc, action.task) else {
             return changed;
         };
         for at in 0..self.plan.now.rscs[rsc].children.len() {
             let member = self.plan.now.rscs[rsc].children[at];
-            if let Some(own) = self.plan.newest(member, task, pull.node) {
-                changed = changed.union(self.update(member, first, own, pull));
+            if let Some(own) = self.plan.newest(member, task, params.node) {
+                changed = changed.union(self.update(member, first, own, params));
             }
         }
         changed
@@ -386,24 +391,24 @@ impl FlagPropagator<'_> {
         &mut self,
         first: ActIdx,
         then: ActIdx,
-        pull: UpdateParams,
+        params: UpdateParams,
     ) -> ChangedSides {
         if self.is_interleaved(first, then) {
-            return self.update_interleaved(first, then, pull);
+            return self.update_interleaved(first, then, params);
         }
-        let mut changed = self.update_basic(first, then, pull);
+        let mut changed = self.update_basic(first, then, params);
         let action = self.plan.get(then);
         let (Some(rsc), task) = (action.rsc, action.task) else {
             return changed;
         };
         for instance in instance::instances(&self.plan, self.facts, rsc) {
-            let Some(own) = self.plan.newest(instance, task, pull.node) else {
+            let Some(own) = self.plan.newest(instance, task, params.node) else {
                 continue;
             };
-            if !derived::effective_flags(&mut self.plan, self.facts, own, pull.node).runnable() {
+            if !derived::effective_flags(&mut self.plan, self.facts, own, params.node).runnable() {
                 continue;
             }
-            let one = self.update(instance, first, own, pull);
+            let one = self.update(instance, first, own, params);
             changed = changed.union(one);
             if one.then {
                 self.process_successors(own);
@@ -427,12 +432,12 @@ impl FlagPropagator<'_> {
             return false;
         }
         let key = self.plan.get(then).key;
-        let decides = if key.is(Task::STOP) || key.is(Task::DEMOTE) {
+        let deciding_rsc = if key.is(Task::STOP) || key.is(Task::DEMOTE) {
             first_rsc
         } else {
             then_rsc
         };
-        self.facts.interleave(decides)
+        self.facts.interleave(deciding_rsc)
     }
 
     /// Applies an interleaved ordering: each instance follows the other collective's instance on
@@ -441,7 +446,7 @@ impl FlagPropagator<'_> {
         &mut self,
         first: ActIdx,
         then: ActIdx,
-        pull: UpdateParams,
+        params: UpdateParams,
     ) -> ChangedSides {
         let mut changed = ChangedSides::default();
         let (Some(first_rsc), Some(then_rsc)) = (self.plan.get(first).rsc, self.plan.get(then).rsc)
@@ -449,18 +454,18 @@ impl FlagPropagator<'_> {
             return changed;
         };
         let first_key = self.plan.get(first).key;
-        let over = |task: Task| task == Task::STOPPED || task == Task::DEMOTED;
+        let is_deactivated = |task: Task| task == Task::STOPPED || task == Task::DEMOTED;
         let current = match first_key {
-            ActionKey::Op(task, 0) | ActionKey::Notify(_, task) => over(task),
+            ActionKey::Op(task, 0) | ActionKey::Notify(_, task) => is_deactivated(task),
             ActionKey::Op(..) => false,
         };
         let first_task = derived::instance_task(&self.plan, self.facts, first_rsc, first);
         let then_task = self.plan.get(then).task;
-        let gates = pull.kind == EdgeKinds::FIRST_GATES || pull.kind == EdgeKinds::FIRST_PULLS;
+        let gates = params.kind == EdgeKinds::FIRST_GATES || params.kind == EdgeKinds::FIRST_PULLS;
         for own in instance::instances(&self.plan, self.facts, then_rsc) {
             let Some(partner) = instance::find_compatible_instance(
                 self.facts,
-                self.place,
+                self.placement,
                 &self.plan.now,
                 first_rsc,
                 own,
@@ -471,7 +476,7 @@ impl FlagPropagator<'_> {
                     changed.then = true;
                     if self.plan.record {
                         let leaves = self.facts.leaves(own).into_iter();
-                        let lost = leaves.map(|leaf| (leaf, first_rsc, self.through));
+                        let lost = leaves.map(|leaf| (leaf, first_rsc, self.current_origin));
                         self.plan.partless.extend(lost);
                     }
                 }
@@ -479,46 +484,49 @@ impl FlagPropagator<'_> {
             };
             let first_is_bundle =
                 matches!(self.facts.rscs[first_rsc].kind, ResourceKind::Bundle(_));
-            let (first_who, first_node) =
+            let (first_target, first_node) =
                 if first_is_bundle && first_task != Task::STOP && first_task != Task::STOPPED {
                     (
                         Some(self.facts.bundled_of(partner).unwrap_or(partner)),
                         None,
                     )
                 } else {
-                    (Some(partner), pull.node)
+                    (Some(partner), params.node)
                 };
             let then_is_bundle = matches!(self.facts.rscs[then_rsc].kind, ResourceKind::Bundle(_));
             let inner = matches!(
                 then_task,
                 Task::PROMOTE | Task::PROMOTED | Task::DEMOTE | Task::DEMOTED
             );
-            let (then_who, then_node) = if then_is_bundle && inner {
+            let (then_target, then_node) = if then_is_bundle && inner {
                 (self.facts.bundled_of(own), None)
             } else {
-                (Some(own), pull.node)
+                (Some(own), params.node)
             };
-            let first_own = first_who.and_then(|who| self.plan.newest(who, first_task, first_node));
-            let then_own = then_who.and_then(|who| self.plan.newest(who, then_task, then_node));
+            let first_own =
+                first_target.and_then(|target| self.plan.newest(target, first_task, first_node));
+            let then_own =
+                then_target.and_then(|target| self.plan.newest(target, then_task, then_node));
             let (Some(first_own), Some(then_own)) = (first_own, then_own) else {
                 continue;
             };
             if self
                 .plan
-                .relate_for(first_own, then_own, pull.kind, self.through)
+                .relate_for(first_own, then_own, params.kind, self.current_origin)
             {
                 changed = ChangedSides {
                     first: true,
                     then: true,
                 };
             }
-            let flags = derived::effective_flags(&mut self.plan, self.facts, first_own, pull.node);
+            let flags =
+                derived::effective_flags(&mut self.plan, self.facts, first_own, params.node);
             let rsc = self.plan.get(then_own).rsc.unwrap_or(own);
             changed = changed.union(self.update(
                 rsc,
                 first_own,
                 then_own,
-                UpdateParams { flags, ..pull },
+                UpdateParams { flags, ..params },
             ));
         }
         changed
@@ -527,15 +535,15 @@ impl FlagPropagator<'_> {
     /// Unassigns a resource that turns out to be unable to run, and updates its actions.
     /// rules/actions §3.6
     fn unassign(&mut self, rsc: RscIdx) -> bool {
-        let mut had = false;
+        let mut was_assigned = false;
         for leaf in self.plan.now.leaves(rsc) {
             let now = &mut self.plan.now.rscs[leaf];
-            had |= now.assigned.take().is_some();
+            was_assigned |= now.assigned.take().is_some();
             now.unassigned = false;
             now.next_role = Role::Stopped;
             self.plan.update_after_unassign(leaf);
         }
-        had
+        was_assigned
     }
 }
 

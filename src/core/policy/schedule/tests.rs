@@ -153,8 +153,8 @@ fn ordering_restarts_the_dependent_and_is_recorded_as_cause() {
         ]
     );
     let through = outcome.causes.consequences.iter().find(|it| {
-        let whom = outcome.whom(it.action).expect("it is in the plan");
-        it.effect == CauseEffect::Required && whom.task == Verb::Start
+        let descriptor = outcome.whom(it.action).expect("it is in the plan");
+        it.effect == CauseEffect::Required && descriptor.task == Verb::Start
     });
     assert_eq!(
         through.and_then(|it| it.constraint.as_deref()),
@@ -186,9 +186,9 @@ fn one_or_more_gate_waits_for_the_group_start_to_begin() {
 #[test]
 fn scheduling_terminates_on_cyclic_orderings() {
     let both = primitive("a") + &primitive("b");
-    let circle =
+    let cycle =
         "<rsc_order id=\"x\" first=\"a\" then=\"b\"/><rsc_order id=\"y\" first=\"b\" then=\"a\"/>";
-    let outcome = decide("", &both, circle, "", &[("a", "h1"), ("b", "h2")]);
+    let outcome = decide("", &both, cycle, "", &[("a", "h1"), ("b", "h2")]);
     assert_eq!(lines(&outcome), [""; 0]);
 }
 
@@ -199,12 +199,12 @@ fn warning_names_contradictory_orderings() {
     let both = primitive("a") + &primitive("b");
     let lost = decide("", &both, orders, "h1", &[("a", "h1"), ("b", "h1")]);
     let texts: Vec<&str> = lost.warnings.iter().map(|it| &*it.text).collect();
-    let circle = texts
+    let cycle = texts
         .iter()
         .find(|text| text.contains("waits for the first of these"));
-    let circle = circle.unwrap_or_else(|| panic!("nothing is said in {texts:?}"));
-    for word in ["a_stop_0", "b_stop_0", "`x`", "`y`"] {
-        assert!(circle.contains(word), "{word} is not in {circle}");
+    let cycle = cycle.unwrap_or_else(|| panic!("nothing is said in {texts:?}"));
+    for expected in ["a_stop_0", "b_stop_0", "`x`", "`y`"] {
+        assert!(cycle.contains(expected), "{expected} is not in {cycle}");
     }
     let quiet = decide(
         "",
@@ -304,10 +304,13 @@ fn every_action_has_a_cause() {
     let outcome = decide("", &both, rules, "h2", &[("db", "h2"), ("web", "h1")]);
     assert!(!outcome.causes.actions.is_empty());
     for action in &outcome.causes.actions {
-        let whom = outcome.whom(action.action).expect("it is in the plan");
-        let led = outcome.causes.consequences.iter();
-        let led = led.clone().any(|it| it.action == action.action);
-        assert!(led || !action.causes.is_empty(), "{whom:?} has no cause");
+        let descriptor = outcome.whom(action.action).expect("it is in the plan");
+        let has_consequence = outcome.causes.consequences.iter();
+        let has_consequence = has_consequence.clone().any(|it| it.action == action.action);
+        assert!(
+            has_consequence || !action.causes.is_empty(),
+            "{descriptor:?} has no cause"
+        );
     }
 }
 
@@ -319,8 +322,8 @@ fn a_node_that_is_configured_twice_is_fenced_once() {
     );
     let cib = read::parse(&text, &crate::xml::Limits::default()).expect("well-formed");
     let outcome = schedule(&cib, &Input::at(1_700_000_000));
-    let kills = outcome.graph.actions().filter(|action| action.kills_node());
-    assert_eq!(kills.count(), 1);
+    let fencings = outcome.graph.actions().filter(|action| action.kills_node());
+    assert_eq!(fencings.count(), 1);
     assert_eq!(crate::graph::check_against(&outcome.graph, &cib), []);
 }
 
@@ -379,10 +382,10 @@ fn resource_blocked_by_colocation_gets_no_monitor() {
         primitive("a"),
         primitive("b")
     );
-    let watched = r#"<primitive id="c" class="ocf" provider="x" type="D"><operations><op id="m" name="monitor"
+    let monitored = r#"<primitive id="c" class="ocf" provider="x" type="D"><operations><op id="m" name="monitor"
         interval="10s"/></operations></primitive>"#;
     let together = r#"<rsc_colocation id="t" rsc="c" with-rsc="a" score="INFINITY"/>"#;
-    let outcome = on_two_nodes(&(group + watched), together, &row("b", "stop", 1), "");
+    let outcome = on_two_nodes(&(group + monitored), together, &row("b", "stop", 1), "");
     let blocked = lines(&outcome);
     assert!(
         blocked
@@ -454,8 +457,8 @@ fn pending_probe_is_not_a_definition_change() {
         )
     };
     let probed = row("a", "monitor", 7);
-    let under_way = on_two_nodes(&primitive("a"), "", &with(-1, 193, -1), &probed);
-    assert_eq!(lines(&under_way), [""; 0]);
+    let pending = on_two_nodes(&primitive("a"), "", &with(-1, 193, -1), &probed);
+    assert_eq!(lines(&pending), [""; 0]);
     // A completed probe without a digest is treated as a definition change.
     let done = on_two_nodes(&primitive("a"), "", &with(0, 0, 6), &probed);
     assert_eq!(
@@ -481,8 +484,8 @@ fn nothing_waits_for_clear_failcount_on_a_lost_node() {
     let keys: Vec<&str> = outcome.graph.actions().map(|a| a.key.as_str()).collect();
     assert!(keys.contains(&"stonith-h1-reboot") && keys.contains(&"gone_stop_0"));
     assert!(!keys.contains(&"gone_clear_failcount_0"));
-    let broken = graph::check(&outcome.graph, None);
-    assert!(broken.is_empty(), "{broken:?}");
+    let violations = graph::check(&outcome.graph, None);
+    assert!(violations.is_empty(), "{violations:?}");
 }
 
 #[test]
@@ -525,6 +528,6 @@ fn no_container_is_moved_into_a_node_of_its_own_bundle() {
     // Only one container can be placed on the single host.
     let places = [place("b-podman-0"), place("b-podman-1")];
     assert_eq!(places, [Some("h1".to_owned()), None]);
-    let broken = graph::check(&outcome.graph, None);
-    assert!(broken.is_empty(), "{broken:?}");
+    let violations = graph::check(&outcome.graph, None);
+    assert!(violations.is_empty(), "{violations:?}");
 }

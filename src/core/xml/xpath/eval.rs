@@ -56,7 +56,7 @@ enum Value {
 /// The evaluation context.
 #[derive(Clone, Copy)]
 struct Context {
-    place: NodePosition,
+    node: NodePosition,
     position: usize,
     size: usize,
 }
@@ -104,23 +104,23 @@ impl<'a> Document<'a> {
 
     pub(super) fn evaluate(&self, expr: &Expr) -> Result<Vec<NodePosition>, EvalError> {
         let context = Context {
-            place: NodePosition::element(0),
+            node: NodePosition::element(0),
             position: 1,
             size: 1,
         };
         self.evaluate_nodes(expr, context)
     }
 
-    pub(super) fn build_match(&self, place: NodePosition) -> Match<'a> {
-        let element = self.items[place.item as usize].element;
+    pub(super) fn build_match(&self, node: NodePosition) -> Match<'a> {
+        let element = self.items[node.item as usize].element;
         let mut path = Vec::new();
-        let mut at = place.item;
+        let mut at = node.item;
         while at > 1 {
             path.push(self.items[at as usize].index as usize);
             at = self.items[at as usize].parent;
         }
         path.reverse();
-        let attribute = (place.attribute as usize).checked_sub(1);
+        let attribute = (node.attribute as usize).checked_sub(1);
         let attribute = attribute.and_then(|index| element.attrs().nth(index));
         Match {
             element,
@@ -194,7 +194,7 @@ impl<'a> Document<'a> {
                 let start = if *absolute {
                     NodePosition::element(0)
                 } else {
-                    context.place
+                    context.node
                 };
                 Value::Nodes(self.walk(vec![start], steps)?)
             }
@@ -234,8 +234,8 @@ impl<'a> Document<'a> {
 
     fn step(&self, from: &[NodePosition], step: &Step) -> Result<Vec<NodePosition>, EvalError> {
         let mut out = Vec::new();
-        for place in from {
-            let mut found = self.candidates(*place, step)?;
+        for node in from {
+            let mut found = self.candidates(*node, step)?;
             for predicate in &step.predicates {
                 found = self.filter(found, predicate)?;
             }
@@ -247,28 +247,28 @@ impl<'a> Document<'a> {
     }
 
     /// Nodes on the axis that pass the test; on reverse axes the nearest first.
-    fn candidates(&self, place: NodePosition, step: &Step) -> Result<Vec<NodePosition>, EvalError> {
-        let item = &self.items[place.item as usize];
+    fn candidates(&self, node: NodePosition, step: &Step) -> Result<Vec<NodePosition>, EvalError> {
+        let item = &self.items[node.item as usize];
         let mut out = Vec::new();
-        let mut offer = |at: u32| {
+        let mut visit = |at: u32| {
             let candidate = &self.items[at as usize];
-            let fits = match &step.test {
+            let is_match = match &step.test {
                 NodeTest::Any => true,
                 NodeTest::Named => at > 0,
                 NodeTest::Name(name) => at > 0 && candidate.element.is(name),
             };
-            if fits {
+            if is_match {
                 out.push(NodePosition::element(at));
             }
         };
-        if place.attribute > 0 {
+        if node.attribute > 0 {
             match step.axis {
                 Axis::SelfNode | Axis::DescendantOrSelf if step.test == NodeTest::Any => {
-                    out.push(place);
+                    out.push(node);
                 }
-                Axis::Parent => offer(place.item),
+                Axis::Parent => visit(node.item),
                 Axis::Ancestor | Axis::AncestorOrSelf => {
-                    self.ancestors(place.item, true, &mut offer)?;
+                    self.ancestors(node.item, true, &mut visit)?;
                 }
                 _ => {}
             }
@@ -276,12 +276,12 @@ impl<'a> Document<'a> {
         }
         match step.axis {
             Axis::Attribute => {
-                if place.item > 0 {
+                if node.item > 0 {
                     self.consume_fuel(item.element.attr_count())?;
                     for (index, (name, _)) in (1u32..).zip(item.element.attrs()) {
                         if !matches!(&step.test, NodeTest::Name(wanted) if wanted != name) {
                             out.push(NodePosition {
-                                item: place.item,
+                                item: node.item,
                                 attribute: index,
                             });
                         }
@@ -289,42 +289,42 @@ impl<'a> Document<'a> {
                 }
             }
             Axis::Child => {
-                let mut at = place.item + 1;
+                let mut at = node.item + 1;
                 while at < item.end {
                     self.consume_fuel(0)?;
-                    offer(at);
+                    visit(at);
                     at = self.items[at as usize].end;
                 }
             }
-            Axis::SelfNode => offer(place.item),
+            Axis::SelfNode => visit(node.item),
             Axis::Parent => {
-                if place.item > 0 {
-                    offer(item.parent);
+                if node.item > 0 {
+                    visit(item.parent);
                 }
             }
             Axis::Descendant | Axis::DescendantOrSelf => {
-                let first = place.item + u32::from(step.axis == Axis::Descendant);
-                self.consume_fuel((item.end - place.item) as usize)?;
-                (first..item.end).for_each(offer);
+                let first = node.item + u32::from(step.axis == Axis::Descendant);
+                self.consume_fuel((item.end - node.item) as usize)?;
+                (first..item.end).for_each(visit);
             }
-            Axis::Ancestor => self.ancestors(place.item, false, &mut offer)?,
-            Axis::AncestorOrSelf => self.ancestors(place.item, true, &mut offer)?,
+            Axis::Ancestor => self.ancestors(node.item, false, &mut visit)?,
+            Axis::AncestorOrSelf => self.ancestors(node.item, true, &mut visit)?,
             Axis::FollowingSibling => {
-                if place.item > 0 {
+                if node.item > 0 {
                     let mut at = item.end;
                     while at < self.items[item.parent as usize].end {
                         self.consume_fuel(0)?;
-                        offer(at);
+                        visit(at);
                         at = self.items[at as usize].end;
                     }
                 }
             }
             Axis::PrecedingSibling => {
-                if place.item > 0 {
+                if node.item > 0 {
                     let mut at = item.parent + 1;
-                    while at < place.item {
+                    while at < node.item {
                         self.consume_fuel(0)?;
-                        offer(at);
+                        visit(at);
                         at = self.items[at as usize].end;
                     }
                     out.reverse();
@@ -337,17 +337,17 @@ impl<'a> Document<'a> {
     fn ancestors(
         &self,
         item: u32,
-        itself: bool,
-        offer: &mut impl FnMut(u32),
+        include_self: bool,
+        visit: &mut impl FnMut(u32),
     ) -> Result<(), EvalError> {
         let mut at = item;
-        if itself {
-            offer(at);
+        if include_self {
+            visit(at);
         }
         while at > 0 {
             self.consume_fuel(0)?;
             at = self.items[at as usize].parent;
-            offer(at);
+            visit(at);
         }
         Ok(())
     }
@@ -359,9 +359,9 @@ impl<'a> Document<'a> {
     ) -> Result<Vec<NodePosition>, EvalError> {
         let size = nodes.len();
         let mut out = Vec::new();
-        for (index, place) in nodes.into_iter().enumerate() {
+        for (index, node) in nodes.into_iter().enumerate() {
             let context = Context {
-                place,
+                node,
                 position: index + 1,
                 size,
             };
@@ -370,7 +370,7 @@ impl<'a> Document<'a> {
                 other => self.is_true(&other),
             };
             if passes {
-                out.push(place);
+                out.push(node);
             }
         }
         Ok(out)
@@ -387,7 +387,7 @@ impl<'a> Document<'a> {
                 Some(argument) => self
                     .evaluate_value(argument, context)
                     .map(|v| self.text_of(&v)),
-                None => Ok(self.text_at(context.place)),
+                None => Ok(self.text_at(context.node)),
             }
         };
         Ok(match function {
@@ -397,11 +397,11 @@ impl<'a> Document<'a> {
                 Value::Number(self.evaluate_nodes(&arguments[0], context)?.len() as f64)
             }
             Function::Name => {
-                let place = match arguments.first() {
+                let node = match arguments.first() {
                     Some(argument) => self.evaluate_nodes(argument, context)?.first().copied(),
-                    None => Some(context.place),
+                    None => Some(context.node),
                 };
-                Value::Text(place.map(|place| self.name_at(place)).unwrap_or_default())
+                Value::Text(node.map(|node| self.name_at(node)).unwrap_or_default())
             }
             Function::String => Value::Text(text(0)?),
             Function::Concat => {
@@ -475,9 +475,9 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn text_at(&self, place: NodePosition) -> String {
-        let element = self.items[place.item as usize].element;
-        match (place.attribute as usize).checked_sub(1) {
+    fn text_at(&self, node: NodePosition) -> String {
+        let element = self.items[node.item as usize].element;
+        match (node.attribute as usize).checked_sub(1) {
             Some(index) => element
                 .attrs()
                 .nth(index)
@@ -487,30 +487,30 @@ impl<'a> Document<'a> {
         }
     }
 
-    fn name_at(&self, place: NodePosition) -> String {
-        let element = self.items[place.item as usize].element;
-        match (place.attribute as usize).checked_sub(1) {
+    fn name_at(&self, node: NodePosition) -> String {
+        let element = self.items[node.item as usize].element;
+        match (node.attribute as usize).checked_sub(1) {
             Some(index) => element
                 .attrs()
                 .nth(index)
                 .map(|(n, _)| n.into())
                 .unwrap_or_default(),
-            None if place.item == 0 => String::new(),
+            None if node.item == 0 => String::new(),
             None => element.tag().into(),
         }
     }
 
-    fn compare(&self, how: Comparison, a: &Value, b: &Value) -> Result<bool, EvalError> {
-        let equality = matches!(how, Comparison::Equal | Comparison::Unequal);
+    fn compare(&self, operator: Comparison, a: &Value, b: &Value) -> Result<bool, EvalError> {
+        let equality = matches!(operator, Comparison::Equal | Comparison::Unequal);
         match (a, b) {
             (Value::Nodes(_), Value::Boolean(_)) | (Value::Boolean(_), Value::Nodes(_)) => {
-                Ok(compare_booleans(how, self.is_true(a), self.is_true(b)))
+                Ok(compare_booleans(operator, self.is_true(a), self.is_true(b)))
             }
             (Value::Nodes(nodes), other) => {
                 self.consume_fuel(nodes.len())?;
-                for place in nodes {
-                    let text = Value::Text(self.text_at(*place));
-                    if self.compare(how, &text, other)? {
+                for node in nodes {
+                    let text = Value::Text(self.text_at(*node));
+                    if self.compare(operator, &text, other)? {
                         return Ok(true);
                     }
                 }
@@ -518,23 +518,23 @@ impl<'a> Document<'a> {
             }
             (other, Value::Nodes(nodes)) => {
                 self.consume_fuel(nodes.len())?;
-                for place in nodes {
-                    let text = Value::Text(self.text_at(*place));
-                    if self.compare(how, other, &text)? {
+                for node in nodes {
+                    let text = Value::Text(self.text_at(*node));
+                    if self.compare(operator, other, &text)? {
                         return Ok(true);
                     }
                 }
                 Ok(false)
             }
             (Value::Boolean(_), _) | (_, Value::Boolean(_)) if equality => {
-                Ok(compare_booleans(how, self.is_true(a), self.is_true(b)))
+                Ok(compare_booleans(operator, self.is_true(a), self.is_true(b)))
             }
             (Value::Text(a), Value::Text(b)) if equality => {
-                Ok((a == b) == (how == Comparison::Equal))
+                Ok((a == b) == (operator == Comparison::Equal))
             }
             _ => {
                 let (a, b) = (self.number_of(a), self.number_of(b));
-                Ok(match how {
+                Ok(match operator {
                     Comparison::Equal => a == b,
                     Comparison::Unequal => a != b,
                     Comparison::Less => a < b,
@@ -547,8 +547,8 @@ impl<'a> Document<'a> {
     }
 }
 
-fn compare_booleans(how: Comparison, a: bool, b: bool) -> bool {
-    match how {
+fn compare_booleans(operator: Comparison, a: bool, b: bool) -> bool {
+    match operator {
         Comparison::Equal => a == b,
         Comparison::Unequal => a != b,
         Comparison::Less => !a & b,

@@ -304,7 +304,7 @@ impl Parser {
     }
 
     fn path(&mut self) -> Result<Expr, ParseError> {
-        let calls = matches!(self.peek(0), Some(Token::Name(name)) if name != "node")
+        let is_call = matches!(self.peek(0), Some(Token::Name(name)) if name != "node")
             && self.peek(1) == Some(&Token::Symbol("("));
         let primary = match self.peek(0) {
             Some(Token::Literal(text)) => Some(Expr::Literal(text.clone())),
@@ -318,7 +318,7 @@ impl Parser {
             let inner = self.or()?;
             self.expect(")")?;
             Some(inner)
-        } else if calls {
+        } else if is_call {
             Some(self.call()?)
         } else {
             None
@@ -438,7 +438,7 @@ impl Parser {
         };
         self.next += 2;
         let known = FUNCTIONS.iter().find(|(known, ..)| *known == name);
-        let (_, function, least, most) =
+        let (_, function, min_arguments, max_arguments) =
             *known.ok_or((at, format!("function `{name}` is not supported")))?;
         let mut arguments = Vec::new();
         if !self.take(")") {
@@ -450,7 +450,7 @@ impl Parser {
             }
             self.expect(")")?;
         }
-        if !(least..=most).contains(&arguments.len()) {
+        if !(min_arguments..=max_arguments).contains(&arguments.len()) {
             return Err((at, format!("`{name}` with {} arguments", arguments.len())));
         }
         Ok(Expr::Call(function, arguments))

@@ -37,7 +37,7 @@ fn read(value: &serde_json::Value) -> Option<Element> {
 }
 
 /// Removes attributes that are not compared: the feature set and update metadata.
-fn bare(mut root: Element) -> Element {
+fn without_metadata(mut root: Element) -> Element {
     for name in [
         "crm_feature_set",
         "cib-last-written",
@@ -58,9 +58,9 @@ fn command(case: &serde_json::Value) -> Option<Command> {
         .filter_map(|arg| arg.as_str())
         .collect();
     let mut command = Command::new(Op::Query, Target::Whole, None);
-    let mut words = args.iter().copied();
-    while let Some(word) = words.next() {
-        match word {
+    let mut arguments = args.iter().copied();
+    while let Some(argument) = arguments.next() {
+        match argument {
             "-Q" => command.op = Op::Query,
             "-M" => {
                 command.op = Op::Modify;
@@ -71,17 +71,17 @@ fn command(case: &serde_json::Value) -> Option<Command> {
             "-D" => command.op = Op::Delete,
             "-E" => command.op = Op::Erase,
             "--upgrade" => command.op = Op::Upgrade,
-            "-o" => command.target = Target::Section(words.next()?.into()),
+            "-o" => command.target = Target::Section(arguments.next()?.into()),
             "-p" => command.input = read(&case["stdin"]),
-            "--xml-text" => command.input = parse(words.next()?, &Limits::CIB).ok(),
+            "--xml-text" => command.input = parse(arguments.next()?, &Limits::CIB).ok(),
             "--xml-file" => {
-                words.next()?;
+                arguments.next()?;
                 command.input = case["files"].as_object()?.values().next().and_then(read);
             }
-            "--user" => command.origin.user = words.next()?.into(),
+            "--user" => command.origin.user = arguments.next()?.into(),
             "--force" | "-V" | "--output-as=xml" | "--score" => {}
-            word if word.starts_with("--xml-text=") => {
-                command.input = parse(word.strip_prefix("--xml-text=")?, &Limits::CIB).ok();
+            argument if argument.starts_with("--xml-text=") => {
+                command.input = parse(argument.strip_prefix("--xml-text=")?, &Limits::CIB).ok();
             }
             _ => return None,
         }
@@ -98,7 +98,7 @@ fn command(case: &serde_json::Value) -> Option<Command> {
 #[test]
 fn results_match_recorded_runs() {
     let Some(cases) = cases() else { return };
-    let (mut run, mut wrong) = (0, Vec::new());
+    let (mut run, mut mismatches) = (0, Vec::new());
     for case in &cases {
         let name = case["name"].as_str().unwrap();
         let (Some(command), Some(cib)) = (command(case), read(&case["cib"]).map(Cib::new)) else {
@@ -115,9 +115,9 @@ fn results_match_recorded_runs() {
             match (found, expected) {
                 (Err(error), _) if i64::from(error.exit().0) == rc => {}
                 (Ok(Some(found)), Some(expected))
-                    if bare(found.clone()) == bare(expected.clone()) => {}
+                    if without_metadata(found.clone()) == without_metadata(expected.clone()) => {}
                 (Ok(Some(_)), None) if rc == 0 => {}
-                (found, _) => wrong.push(format!("{name}: {found:?}")),
+                (found, _) => mismatches.push(format!("{name}: {found:?}")),
             }
             continue;
         }
@@ -127,9 +127,10 @@ fn results_match_recorded_runs() {
             .as_ref()
             .map_or_else(|error| i64::from(error.exit().0), |_| 0);
         let expected = read(&case["cib_after"]).unwrap_or_else(|| cib.root().clone());
-        if exit != rc || bare(applied.cib.root().clone()) != bare(expected) {
+        if exit != rc || without_metadata(applied.cib.root().clone()) != without_metadata(expected)
+        {
             let answer = applied.answer.map_err(|error| error.to_string());
-            wrong.push(format!(
+            mismatches.push(format!(
                 "{name}: {exit} for {rc}, {answer:?}\n{:?}",
                 applied.cib.root()
             ));
@@ -143,9 +144,9 @@ fn results_match_recorded_runs() {
         }
     }
     assert!(
-        run > 40 && wrong.is_empty(),
+        run > 40 && mismatches.is_empty(),
         "{run} run\n{}",
-        wrong.join("\n")
+        mismatches.join("\n")
     );
 }
 

@@ -231,12 +231,12 @@ fn written_entries_are_found_in_the_patch() {
             FailCountOffsets::default(),
         ),
     );
-    let seen = history::written(&first.patch.unwrap());
+    let written = history::written(&first.patch.unwrap());
     assert_eq!(
         (
-            seen.len(),
-            seen[0].node_id.as_str(),
-            seen[0].entry.op.rsc.as_str()
+            written.len(),
+            written[0].node_id.as_str(),
+            written[0].entry.op.rsc.as_str()
         ),
         (1, "1", "a")
     );
@@ -245,12 +245,12 @@ fn written_entries_are_found_in_the_patch() {
         &first.cib,
         &result(&place(), &next, FailCountOffsets::default()),
     );
-    let seen = history::written(&second.patch.unwrap());
+    let written = history::written(&second.patch.unwrap());
     assert_eq!(
-        (seen.len(), seen[0].entry.op.to_string().as_str()),
+        (written.len(), written[0].entry.op.to_string().as_str()),
         (1, "a_stop_0")
     );
-    assert_eq!(seen[0].entry.key, next.key);
+    assert_eq!(written[0].entry.key, next.key);
 }
 
 #[test]
@@ -275,15 +275,19 @@ fn withdrawn_start_leaves_no_active_history() {
     };
     let other = done("b_start_0");
     let before = after(&[done("a_monitor_5000"), done("a_stop_0"), other]);
-    let begun = apply(&before, &pending(&place(), &start)).cib;
-    let stranger = TransitionKey {
+    let with_pending = apply(&before, &pending(&place(), &start)).cib;
+    let other_key = TransitionKey {
         action: 99,
         ..start.key.clone()
     };
-    let kept = apply(&begun, &withdrawn(&place(), &start.op, &stranger)).cib;
-    assert_eq!(kept.root(), begun.root(), "somebody else's");
-    let kept = apply(&before, &withdrawn(&place(), &start.op, &start.key)).cib;
-    assert_eq!(kept.root(), before.root(), "it is not pending any more");
-    let gone = apply(&begun, &withdrawn(&place(), &start.op, &start.key)).cib;
-    assert_eq!(entries(&gone), "b_last_0 start 0:0");
+    let unchanged = apply(&with_pending, &withdrawn(&place(), &start.op, &other_key)).cib;
+    assert_eq!(unchanged.root(), with_pending.root(), "somebody else's");
+    let unchanged = apply(&before, &withdrawn(&place(), &start.op, &start.key)).cib;
+    assert_eq!(
+        unchanged.root(),
+        before.root(),
+        "it is not pending any more"
+    );
+    let withdrawn_cib = apply(&with_pending, &withdrawn(&place(), &start.op, &start.key)).cib;
+    assert_eq!(entries(&withdrawn_cib), "b_last_0 start 0:0");
 }
