@@ -60,7 +60,7 @@ pub enum Bug {
     NeverSuspect,
     /// A node is assumed to have stopped all resources the moment its lease expires.
     StopDeadlineForgotten,
-    /// A node that acted alone rejoins with the same incarnation.
+    /// A node that acted without quorum rejoins with the same incarnation.
     SameIncarnation,
     /// Two operations on a node share a call ID.
     ReuseCallId,
@@ -94,9 +94,10 @@ pub enum Bug {
     TermNotTold,
     /// Writes of a deposed coordinator are committed under its successor.
     OldTermWrites,
-    /// A node that regains its lease keeps using its local copy of the CIB.
+    /// A node that regains its lease keeps using the copy of the CIB that it modified while
+    /// isolated.
     OverlayKept,
-    /// A coordinator receives the peer states before its new authority.
+    /// A coordinator receives the peer states before it learns that it has become the leader.
     PeersTooEarly,
     /// A coordinator is not notified that its node is isolated.
     AloneUntold,
@@ -111,15 +112,16 @@ pub enum Bug {
     TwoNodeStartsAtOnce,
     /// Two-node mode: a fencing attempt with an unknown result counts as successful.
     TwoNodeUnknownIsDead,
-    /// Two-node mode: it is ignored which node has the newer log.
+    /// Two-node mode: a node ignores which of the two has the newer log.
     TwoNodeAnyLog,
-    /// Two-node mode: the response to a peer omits that it has just been proven dead.
+    /// Two-node mode: a node's response to its peer omits that it has just proven that peer dead.
     TwoNodeSilentDecision,
     /// Two-node mode: the survivor keeps its old term.
     TwoNodeOldTerm,
     /// Two-node mode: the survivor acts before its decision is on disk.
     TwoNodeActsBeforeDisk,
-    /// Two-node mode: the survivor announces that its peer votes again before persisting that.
+    /// Two-node mode: the survivor tells its peer that it is a voter again before persisting that
+    /// change.
     TwoNodeWordBeforeDisk,
     /// Lease grants: a restarted voter assumes that its grants have expired.
     PromiseForgotten,
@@ -127,7 +129,7 @@ pub enum Bug {
     PromiseAtOnce,
     /// Lease grants: a voter grants again to a node that it has refused.
     RefusalForgotten,
-    /// Lease grants: a voter assumes that all grants are as long as its own lease.
+    /// Lease grants: a voter assumes that all grants have the same length as its own lease.
     OwnLength,
     /// Lease grants: a refusal never expires.
     OldRefusalCounts,
@@ -154,7 +156,8 @@ pub enum Bug {
     DeadlineIgnored,
     /// Takeover: a run lease does not outlast the loss timeout.
     ShortRunLease,
-    /// Takeover: a service outside its cgroup gets the short grace of a contained one.
+    /// Takeover: a service that runs outside its cgroup gets the short stop timeout of one that
+    /// runs inside it.
     AllContained,
     /// Takeover: a node stops unmanaged resources when its lease ends.
     UnmanagedStopped,
@@ -162,9 +165,10 @@ pub enum Bug {
     AttributesDropped,
     /// Takeover: a restarted daemon with an outdated CIB weakens the guard's stop plan.
     PlanWeakened,
-    /// Takeover: the boot of a node that joined at an older cluster level is not recorded.
+    /// Takeover: the boot ID of a node that joined at an older cluster level is not recorded.
     BootUnrecorded,
-    /// Takeover: a watchdog releases a migration target that has not promised to reset.
+    /// Takeover: a migration target is assumed to have been reset by a watchdog, although it never
+    /// declared one.
     ResetAssumed,
 }
 

@@ -264,7 +264,8 @@ fn may_create(
     if is_path_writable(&own, marked) {
         return true;
     }
-    // Allow scaffolding: an element without content of its own that only wraps permitted elements.
+    // Allow a wrapper element that has no attribute but its id and contains only elements that the
+    // user may create.
     let in_acls = path.starts_with("/cib/configuration/acls") || new.is("acls");
     let has_only_id = new.attrs().all(|(name, _)| name == "id");
     let denied = marked.get(&own).is_some_and(|marks| marks.deny);

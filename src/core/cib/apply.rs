@@ -62,9 +62,10 @@ pub fn apply_to_file(cib: &Cib, command: &Command) -> Applied {
 /// The validation rules for a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValidationMode {
-    /// Our full schema, at the given strictness.
+    /// Systole's full schema, at the given strictness.
     Ours(SchemaStrictness),
-    /// Our schema, but existing content that only we reject is tolerated.
+    /// Systole's schema, but violations that the document already had are tolerated if Pacemaker
+    /// accepts them.
     Inherited,
 }
 
@@ -194,7 +195,7 @@ fn check_version(old: &Element, new: &Element, counters: &CounterUpdate) -> Resu
     Ok(())
 }
 
-// rules/cluster §1.2
+// Increments or sets the version counters after a change. rules/cluster §1.2
 fn update_version_counters(new: &mut Element, patch: &Patch, counters: &CounterUpdate) {
     let mut version = Version::of(new);
     match counters {

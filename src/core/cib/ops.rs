@@ -217,8 +217,8 @@ fn modify(
         Some(path) => section_or_new(root, path),
         None => root,
     };
-    // Fast path: the match is usually a direct child of the section. Look there first for tags that
-    // cannot also occur deeper.
+    // Fast path: for tags that occur only as direct children of the section, look there before
+    // searching the whole subtree.
     let direct = |section: &Element| {
         let candidate = matches!(input.tag(), "node_state" | "tickets" | "node");
         let is_match = |n: &Node| {
@@ -282,7 +282,7 @@ pub(super) fn merge(target: &mut Element, input: &Element, flags: &Flags) {
 struct ChildIndex(Option<BTreeMap<(String, String), usize>>);
 
 impl ChildIndex {
-    /// Number of input children from which an index beats linear search.
+    /// Minimum number of input children for which an index is faster than linear search.
     const MIN_INDEXED_CHILDREN: usize = 16;
 
     fn build(target: &Element, input: &Element) -> Self {

@@ -163,7 +163,7 @@ enum ReferenceTarget {
 
 impl<'a> Checker<'a> {
     fn report(&mut self, element: &Element, problem: impl Into<String>) {
-        // Enough to repair a document, while bounding the response for one that is all errors.
+        // Limits the size of the response for a document with very many errors.
         const MAX_VIOLATIONS: usize = 200;
         if self.violations.len() < MAX_VIOLATIONS {
             self.violations.push(Violation::at(element, problem));

@@ -68,8 +68,9 @@ pub fn to_check(root: &Element) -> Element {
     }
 }
 
-/// Upgrades a document whose configuration predates its declared schema because the original schema
-/// was not recorded. Assumes the newest schema under which it is valid.
+/// Upgrades a document whose configuration is older than its declared schema, which happens when
+/// the original schema was not recorded. Assumes the newest schema under which the document is
+/// valid.
 pub fn recalled(root: &Element) -> Element {
     let is_valid = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
     if is_valid(root) {

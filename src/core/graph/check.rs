@@ -1,9 +1,9 @@
 //! Invariants of every transition graph, checked by code that shares nothing with the policy
 //! engine.
 //!
-//! Most rules have the form "a precedes b". They are collected first and checked together: actions
-//! are sorted topologically, and one pass in that order propagates a reachability bit for 64 of the
-//! `a`s at a time.
+//! Most rules have the form "A precedes B". They are collected first and checked together: actions
+//! are sorted topologically, and each pass in that order computes reachability from 64 of the
+//! preceding actions at once, with one bit for each.
 
 mod active;
 mod promoted;
@@ -153,7 +153,7 @@ fn check_all_rules(
     violations
 }
 
-/// A required ordering, `first` before `then`, as indexes into `ActionIndex::steps`.
+/// A required ordering, `first` before `then`, as indexes into `ActionIndex::actions`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct RequiredOrdering {
     first: usize,
@@ -490,7 +490,7 @@ fn ordered_groups(configuration: &Element) -> Vec<OrderedGroup<'_>> {
 }
 
 /// Whether the element sets `ordered`. The group, its clone or a default can disable ordering,
-/// possibly through a rule; when in doubt the checker reports nothing.
+/// possibly through a rule. The checker does not evaluate rules, so it skips such groups.
 fn sets_ordered_attribute(element: &Element) -> bool {
     element
         .children_named("meta_attributes")
@@ -508,8 +508,8 @@ fn require_group_order(
     members: &OrderedGroup<'_>,
     required: &mut Vec<RequiredOrdering>,
 ) {
-    // An instance whose number is no longer needed belongs to no group instance, so no group stop
-    // accompanies it.
+    // A removed (orphaned) clone instance belongs to no instance of the group, so there is no group
+    // stop to order it.
     let belongs = |number: &str| {
         number.is_empty()
             || !index

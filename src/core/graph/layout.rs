@@ -78,7 +78,7 @@ fn collect_edges(graph: &Graph) -> Vec<(usize, usize)> {
         .collect();
     let mut arrows = Vec::new();
     for (then, synapse) in graph.synapses.iter().enumerate() {
-        // Absent actions are not drawn.
+        // Inputs without a synapse in this graph are not drawn.
         let firsts = synapse.inputs.iter().filter_map(|input| index.get(input));
         arrows.extend(firsts.map(|first| (*first, then)));
     }

@@ -84,7 +84,7 @@ pub struct Action {
     pub id: ActionId,
     /// The component that executes the action.
     pub kind: ActionKind,
-    /// The task to perform (`operation`).
+    /// The task to perform (XML attribute `operation`).
     pub task: Task,
     /// The key `RSC_TASK_INTERVAL`, with the resource id used in the history (`operation_key`).
     pub key: String,
@@ -127,7 +127,7 @@ pub struct RscRef {
     pub id: RscId,
     /// The id with the instance number, if `id` has none.
     pub long_id: Option<RscId>,
-    /// `ocf`, `systemd`, `stonith`, ...
+    /// The agent's class: `ocf`, `systemd`, `stonith`, ...
     pub class: Str,
     /// The provider, for classes that have one.
     pub provider: Option<Str>,
@@ -312,7 +312,7 @@ impl Action {
     }
 }
 
-/// Comparison limited to the length of the prefix.
+/// Compares only as many leading bytes as the prefix has.
 trait ComparePrefix {
     fn cmp_prefix(&self, prefix: &[u8]) -> std::cmp::Ordering;
 }

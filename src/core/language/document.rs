@@ -53,12 +53,12 @@ pub struct Document {
 /// Context shared by the statements of one input, so that their order does not matter.
 #[derive(Clone, Debug, Default)]
 struct BatchContext {
-    /// Members of the groups and clones that the input defines.
+    /// The members of each group and clone that the input defines.
     members: BTreeMap<String, Vec<String>>,
     /// Constraints that the input defines. These are never redirected to a new group or clone.
     constraints: BTreeSet<String>,
-    /// Resources referenced by all other constraints. Scanning these for each group of a large
-    /// input would take minutes.
+    /// Resources referenced by constraints that the input does not define. Precomputed, because
+    /// scanning the constraints for each group of a large input would take minutes.
     constrained: BTreeSet<String>,
 }
 
@@ -84,7 +84,7 @@ impl BatchContext {
         }
     }
 
-    /// Whether the same input removes this member from the collective.
+    /// Whether the input removes this member from the group or clone.
     fn removes_member(&self, collective: &str, member: &str) -> bool {
         let members = self.members.get(collective);
         members.is_some_and(|members| !members.iter().any(|id| id == member))
@@ -322,7 +322,8 @@ impl Document {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             } else if object.place == ObjectSection::Node {
-                // The id's holder may be kept although the input omits it.
+                // The node that has this id may remain in the configuration although the input
+                // omits it, so choose an id that is unused in the old document.
                 old.assign_node_id(&mut object.element, None);
             }
             object

@@ -1,8 +1,8 @@
-//! Lexer that splits text into statements and words. A statement is a logical line: a trailing
-//! backslash joins it with the next. Words are separated by whitespace, and quotes may appear
-//! anywhere in a word (`a="b c"`). Inside double quotes a backslash escapes a quote or a backslash
+//! Lexer that splits text into statements and tokens. A statement is a logical line: a trailing
+//! backslash joins it with the next. Tokens are separated by whitespace, and quotes may appear
+//! anywhere in a token (`a="b c"`). Inside double quotes a backslash escapes a quote or a backslash
 //! and is literal otherwise. `#` starts a comment only at the start of a line, because `#uname` is
-//! a word.
+//! a valid token.
 
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ pub struct StatementToken {
 }
 
 impl StatementToken {
-    /// Creates a word without a source location.
+    /// Creates a token without a source location.
     pub fn bare(text: &str) -> Self {
         StatementToken {
             text: text.to_owned(),
@@ -39,12 +39,12 @@ impl StatementToken {
         Some((&self.text[..at], &self.text[at + 1..]))
     }
 
-    /// Whether the word is exactly this, unquoted.
+    /// Whether the token is unquoted and equals `text`.
     pub fn is(&self, text: &str) -> bool {
         !self.quoted && self.text == text
     }
 
-    /// Returns a substring of an unquoted word as a new word.
+    /// Returns a substring of an unquoted token as a new token.
     pub(crate) fn substring(&self, from: usize, to: usize) -> StatementToken {
         let text = self.text[from..to].to_owned();
         let equals = text.find('=');
@@ -69,8 +69,8 @@ pub struct Statement {
     pub words: Vec<StatementToken>,
     /// Comment lines directly above it, without the `#`.
     pub comments: Vec<String>,
-    /// The raw text after the first word, with continuation lines joined and quotes intact. Used by
-    /// `xml` statements.
+    /// The raw text after the first token, with continuation lines joined and quotes intact. Used
+    /// by `xml` statements.
     pub rest: String,
     /// Byte range in the source.
     pub span: Range<usize>,

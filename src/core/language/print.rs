@@ -160,7 +160,7 @@ fn quote_value(value: &str) -> String {
     out
 }
 
-/// Formats a word for a context, such as a rule, where only whitespace separates words.
+/// Formats a token for a context, such as a rule, where only whitespace separates tokens.
 fn format_token(text: &str) -> String {
     let needs = text.is_empty()
         || text.contains(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\'));
@@ -270,7 +270,7 @@ impl Printer<'_> {
         Some(out)
     }
 
-    /// Description, attribute sets and operations, one per line.
+    /// Prints a resource's description, attribute sets and operations, one per line.
     fn sets_and_operations(&self, element: &Element, out: &mut String, params: &str) -> Option<()> {
         if let Some(text) = element.get("description") {
             out.push_str(&format!(
@@ -326,8 +326,8 @@ impl Printer<'_> {
         self.set_with(set, keyword, false, out)
     }
 
-    /// Prints a set, always with its id if `always_show_id` is true. crmsh derives ids from names, even from
-    /// a node name that is not a valid id.
+    /// Prints an attribute set. `always_show_id` is for nodes whose name is not a valid id, because
+    /// crmsh would derive an invalid set id from that name.
     fn set_with(
         &self,
         set: &Element,
@@ -367,7 +367,7 @@ impl Printer<'_> {
         }
     }
 
-    /// A set of options: one per line.
+    /// Prints a set of cluster options or defaults, one per line.
     fn options(&self, keyword: &str, set: &Element) -> Option<String> {
         // crmsh does not accept a score here.
         if set.has("score") {

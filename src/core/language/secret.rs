@@ -85,7 +85,7 @@ pub fn unknown(name: &str) -> String {
     format!("the value of {name} is masked, and the original value is unknown")
 }
 
-/// The hint for an unknown masked value.
+/// The hint for the error that [`unknown`] returns.
 pub const CURE: &str = "specify the real value: show masks it, crm configure save FILE does not";
 
 /// Whether any value in the element is masked.

@@ -381,7 +381,7 @@ fn parses_shared_values_and_alert_attributes_after_select() {
     );
 }
 
-/// crmsh does the same and reports the constraints that it changed.
+/// crmsh also redirects constraints, and reports those that it changed.
 #[test]
 fn constraints_are_redirected_to_a_new_collective() {
     let three = "primitive fs Dummy\nprimitive db Dummy\nprimitive app Dummy\n";
@@ -459,7 +459,7 @@ fn permissions_are_split_per_object_and_roles_are_normalized() {
         .filter(|part| part.is("acl_permission"))
         .map(Element::attr_count)
         .collect();
-    // Each has an id and a kind in addition to its target.
+    // Each permission has an id and a kind in addition to its target.
     assert_eq!(attribute_counts, [3, 4, 3, 3]);
     assert!(show(&document).contains("c:Master"), "{}", show(&document));
 }

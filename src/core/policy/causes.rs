@@ -21,7 +21,7 @@ pub enum Cause {
         constraint: Str,
         /// The other resource.
         with: RscIdx,
-        /// Whether this is an anti-colocation.
+        /// Whether this is an anti-colocation, that is, has a negative score.
         apart: bool,
     },
     /// A colocation that affects promotion, not location.
@@ -77,7 +77,7 @@ pub enum Cause {
     Removed,
     /// The `score` of the node entry.
     NodeScore,
-    /// A recorded result.
+    /// A failed operation in the history.
     Failure {
         /// The resource that failed.
         rsc: RscIdx,
@@ -128,7 +128,7 @@ pub enum Cause {
         /// The failed resource.
         rsc: RscIdx,
     },
-    /// The resource must first be restarted into a lower role.
+    /// The resource must be restarted although it stays on its node, because its start is required.
     Restart {
         /// The resource.
         rsc: RscIdx,
@@ -142,9 +142,9 @@ pub enum Cause {
         /// The operation's id.
         id: Str,
     },
-    /// A recurring operation is cancelled.
+    /// A recurring operation is cancelled, for the given reason.
     Cancelled(&'static str),
-    /// Failures are cleared.
+    /// Failures are cleared, for the given reason.
     Forget(&'static str),
     /// A node is shutting down.
     Leaving {
@@ -173,16 +173,17 @@ pub enum Cause {
     },
     /// Resource discovery is exclusive to other nodes.
     ExclusiveDiscovery,
-    /// Implied by the kind of resource: instances, bundles, connections.
+    /// A rule that follows from the kind of resource, such as a clone instance, bundle or
+    /// connection. Holds its description.
     Implied(&'static str),
-    /// A condition of the node.
+    /// The state of the node. Holds its description.
     NodeState(&'static str),
     /// The definition differs from the one recorded in the history.
     DefinitionChanged,
 }
 
-/// The implied cause for a resource that is reassigned after an earlier attempt found no node. The
-/// original cause was recorded then.
+/// The text of the [`Cause::Implied`] for a resource that is reassigned after an earlier attempt
+/// found no node. The original cause was recorded during that attempt.
 pub const NO_PLACE: &str = "no eligible node was left for it";
 
 /// One contribution to a resource's node scores.

@@ -71,7 +71,7 @@ fn node_causes(facts: &Facts) -> Vec<(super::NodeIdx, Score, Cause)> {
 
 /// Returns the causes of all actions that are required or have a reason or cause.
 fn action_causes(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
-    // Notes are in creation order; sort them by action so that one pass suffices.
+    // The records are in creation order; sort them by action so that one pass suffices.
     let mut records: Vec<usize> = (0..plan.notes.len()).collect();
     records.sort_by_key(|at| plan.notes[*at].action);
     let mut records = records.into_iter().map(|at| &plan.notes[at]).peekable();

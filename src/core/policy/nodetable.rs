@@ -1,5 +1,5 @@
-//! The allowed-node table A(r) of one resource (rules/placement §2.3): node -> score, probe mode,
-//! count.
+//! The allowed-node table of one resource, called A(r) in rules/placement §2.3. It maps each node
+//! to a score, a probe mode and an instance count.
 //!
 //! The table is dense, with one slot per cluster node. A slot is empty if the node was never added
 //! for this resource; such a node cannot be chosen and is not printed.
@@ -7,7 +7,8 @@
 use super::index::{Idx, NodeIdx};
 use crate::terms::Score;
 
-/// Where a resource may be probed (rules/placement §2.1). Ordered: a constraint only ever raises it.
+/// Where a resource may be probed (rules/placement §2.1). Of two modes for the same node, the later
+/// variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Discovery {
     /// Probed everywhere.
@@ -19,7 +20,7 @@ pub enum Discovery {
     Exclusive,
 }
 
-/// One entry of A(r).
+/// A node's entry in a resource's allowed-node table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AllowedNode {
     /// The resource's score on this node.

@@ -47,7 +47,8 @@ tasks! {
 }
 
 impl Task {
-    /// Returns the plain task for a completion (`running` -> `start`); other tasks are unchanged.
+    /// Returns the task that a completion pseudo-action belongs to (`running` becomes `start`).
+    /// Other tasks are unchanged.
     #[must_use]
     pub fn folded(self) -> Task {
         match self {
@@ -60,7 +61,8 @@ impl Task {
         }
     }
 
-    /// The completed form of a plain task (`start` -> `running`).
+    /// Returns the pseudo-action that marks a task's completion (`start` becomes `running`), if it
+    /// has one.
     #[must_use]
     pub fn completed(self) -> Option<Task> {
         Some(match self {
@@ -73,7 +75,7 @@ impl Task {
         })
     }
 
-    /// The opposite of a user-orderable action. rules/actions §10.1
+    /// Returns the opposite of an action that an ordering constraint can name. rules/actions §10.1
     #[must_use]
     pub fn inverse(self) -> Option<Task> {
         Some(match self {

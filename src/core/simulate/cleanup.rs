@@ -1,7 +1,8 @@
-//! Status cleanup that nodes and the coordinator perform for graph actions.
+//! Status cleanup that the executor and the coordinator perform when they run graph actions.
 //!
-//! crm_simulate skips it, so a single transition matches the recordings (rules/simulation §10.1,
-//! §10.4). A simulation that continued from there would schedule the same action forever.
+//! crm_simulate skips it, so that a single transition matches Pacemaker's recorded results
+//! (rules/simulation §10.1, §10.4). Without it, a simulation of several transitions would schedule
+//! the same action forever.
 
 use super::working_cib::{Error, HistoryRecord, WorkingCib, merge_duplicates};
 use crate::graph::{Action, RscRef};

@@ -111,7 +111,7 @@ impl<'f> KnownResources<'f> {
     }
 }
 
-/// Executes the graph on the draft.
+/// Simulates the execution of the graph and records the results in the working CIB.
 pub fn execute(
     graph: &Graph,
     working_cib: &mut WorkingCib,
@@ -340,7 +340,8 @@ impl GraphRunner<'_> {
     }
 
     /// Returns the resource name and exit status of the failure requested for this action, if any.
-    /// A clone instance has two names; the failure is counted under the one that the request used.
+    /// A clone instance can be named with or without its instance number; the failure is counted
+    /// under the name that the request used.
     fn injected_failure<'a>(
         &self,
         action: &Action,

@@ -12,7 +12,7 @@ use crate::terms::{OpKey, RscId, Verb};
 /// All events to inject; those of each kind are applied in the given order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Injections {
-    /// `have-quorum`, as given.
+    /// The value to set for `have-quorum`, verbatim.
     pub quorum: Option<String>,
     /// The cluster property `have-watchdog`.
     pub watchdog: Option<String>,
@@ -51,7 +51,7 @@ impl Injections {
     }
 }
 
-/// `RESOURCE_TASK_INTERVAL@NODE=RC`
+/// An operation result to inject, written as `RESOURCE_TASK_INTERVAL@NODE=RC`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpSpec {
     /// The operation.
@@ -95,7 +95,7 @@ impl std::str::FromStr for OpSpec {
     }
 }
 
-/// One change that was made.
+/// A change that an injection made to the CIB.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Modification {
     /// Quorum was set.
@@ -110,7 +110,7 @@ pub enum Modification {
     Failing(String),
     /// A ticket changed.
     Ticket {
-        /// `Granting`, `Revoking`, `Standby`, `Activating`.
+        /// The change, as shown in the output: `Granting`, `Revoking`, `Standby` or `Activating`.
         action: &'static str,
         /// The ticket name.
         ticket: String,

@@ -58,7 +58,7 @@ pub struct InvalidAgent {
 }
 
 impl AgentName {
-    /// From the attributes `class`, `provider` and `type`.
+    /// Creates a name from the attributes `class`, `provider` and `type`.
     pub fn new(class: &str, provider: Option<&str>, kind: &str) -> Self {
         Self {
             class: class.into(),

@@ -146,7 +146,8 @@ impl DateTime {
         }
     }
 
-    /// `Sat Nov 21 00:03:17 2026`, in its own offset. // rules/simulation §17.4
+    /// Formats the date like `ctime` (`Sat Nov 21 00:03:17 2026`), in its own offset.
+    /// // rules/simulation §17.4
     pub fn ctime(self) -> String {
         const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
         const MONTHS: [&str; 12] = [
@@ -167,7 +168,8 @@ impl DateTime {
 }
 
 impl DateTime {
-    /// `2026-325 00:03:17Z`: year and day of the year.
+    /// Formats the date as an ISO 8601 ordinal date, with year and day of the year:
+    /// `2026-325 00:03:17Z`.
     pub fn ordinal(self) -> String {
         let t = self.fields();
         format!(
@@ -178,7 +180,8 @@ impl DateTime {
         )
     }
 
-    /// `2026-W47-6 00:03:17Z`: year of the week, week and weekday.
+    /// Formats the date as an ISO 8601 week date, with week-based year, week and weekday:
+    /// `2026-W47-6 00:03:17Z`.
     pub fn week_date(self) -> String {
         let t = self.fields();
         let time_of_day = self.format_time_of_day();
@@ -226,7 +229,7 @@ pub struct Duration {
 }
 
 impl Duration {
-    /// A number of seconds.
+    /// Creates a duration from a number of seconds.
     pub fn from_seconds(seconds: i64) -> Self {
         Self {
             seconds,
@@ -282,7 +285,7 @@ impl Duration {
         }
     }
 
-    /// Seconds, with years of 365 and months of 30 days.
+    /// Returns the approximate length in seconds, assuming 365 days per year and 30 per month.
     pub fn approximate_seconds(&self) -> i64 {
         let days = clamp(self.years)
             .saturating_mul(365)
@@ -332,7 +335,7 @@ fn parse_date_time(text: &str, now: DateTime) -> Option<DateTime> {
     }
 }
 
-/// Days since 1970 of a calendar, ordinal or week date.
+/// Parses a calendar, ordinal or week date into days since 1970-01-01.
 fn parse_date(text: &str) -> Option<i64> {
     let number = |part: &str| -> Option<i64> {
         let is_valid = (1..=6).contains(&part.len()) && part.bytes().all(|b| b.is_ascii_digit());
@@ -478,7 +481,7 @@ fn days_in_month(year: i64, month: u32) -> u32 {
     }
 }
 
-/// Monday = 1.
+/// Returns the weekday of a day since 1970-01-01, with Monday = 1.
 fn weekday_of(days: i64) -> u32 {
     u32::try_from((days + 3).rem_euclid(7) + 1).unwrap_or(1)
 }

@@ -38,7 +38,7 @@ pub fn read(bytes: &[u8]) -> Result<DecodedFile<'_>, DecodeError> {
     if let Some((encoding, bom_length)) = Encoding::for_bom(bytes) {
         return decode_with(encoding, &bytes[bom_length..]).map(without_guess);
     }
-    // All supported files start with an ASCII character.
+    // Detect UTF-16 without a byte order mark: all supported files start with ASCII characters.
     match bytes {
         [0, a, 0, b, ..] if *a > 0 && *b > 0 => {
             return decode_with(UTF_16BE, bytes).map(without_guess);

@@ -8,8 +8,8 @@ use super::Disks;
 /// What a node declares it will do when its run lease expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseExpiryPolicy {
-    /// Whether the node stops its resources. False while its `no-quorum-policy` allows it to
-    /// continue.
+    /// Whether the node stops its resources when its lease expires. False while its
+    /// `no-quorum-policy` allows it to continue.
     pub lets_go: bool,
     /// Additional milliseconds until the watchdog resets a node that has not stopped its resources;
     /// 0 if it has no watchdog.

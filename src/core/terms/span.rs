@@ -64,7 +64,8 @@ pub fn ms_to_s(ms: u64) -> u64 {
     }
 }
 
-/// `1m30s`, `1.500s`, `250ms`. // rules/simulation §17.3
+/// Formats milliseconds for display, such as `1m30s`, `1.500s` or `250ms`.
+/// // rules/simulation §17.3
 pub fn readable(ms: u64) -> String {
     let (days, rest) = (ms / 86_400_000, ms % 86_400_000);
     let (hours, rest) = (rest / 3_600_000, rest % 3_600_000);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 /// A shared string that is cheap to clone.
 pub type Str = Arc<str>;
 
-/// `true on yes y 1` and `false off no n 0`, in any case; `None` for anything else. // rules/input §1.1
+/// Parses a boolean, ignoring case: `true`, `on`, `yes`, `y` and `1` are true; `false`, `off`,
+/// `no`, `n` and `0` are false. Returns `None` for anything else. // rules/input §1.1
 pub fn boolean(text: &str) -> Option<bool> {
     const TRUE: [&str; 5] = ["true", "on", "yes", "y", "1"];
     const FALSE: [&str; 5] = ["false", "off", "no", "n", "0"];
@@ -42,7 +43,8 @@ pub struct ScannedInteger<'a> {
     pub rest: &'a str,
 }
 
-/// Decimal number at the start of the text; white space and a sign may precede, anything may follow. // rules/input §1.2
+/// Parses the decimal number at the start of the text. White space and a sign may precede it, and
+/// anything may follow. // rules/input §1.2
 pub fn scan_integer(text: &str) -> Option<ScannedInteger<'_>> {
     let trimmed = text.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b');
     let (negative, digits) = match trimmed.as_bytes().first() {

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-/// Replaces forbidden characters.
+/// The character that replaces a forbidden one.
 const REPLACEMENT: char = char::REPLACEMENT_CHARACTER;
 
 /// Whether XML 1.0 allows this character.

@@ -330,7 +330,8 @@ impl<'a> Parser<'a> {
             }
         };
         self.values.clear();
-        // Skip the library's duplicate attribute check: a known shape has no duplicates.
+        // Skip quick-xml's duplicate attribute check: names are checked once, when they are added
+        // to the shape trie.
         for (count, attribute) in tag.attributes().with_checks(false).enumerate() {
             let attribute =
                 attribute.map_err(|error| (start + 1, attribute_problem(tag, error)))?;

@@ -24,7 +24,7 @@ pub struct XPath {
 pub struct Match<'a> {
     /// The element. A match of the document node yields the root element.
     pub element: &'a Element,
-    /// Indexes from the root to it, as [`Element::at`] takes them.
+    /// Child indexes from the root to the element, as [`Element::at`] takes them.
     pub path: Vec<usize>,
     /// Name and value, if the match is an attribute.
     pub attribute: Option<(&'a str, &'a str)>,

@@ -56,7 +56,8 @@ pub fn check(cib: &Element) -> Result<(), OverlongChain> {
         .map_or(Ok(()), Err)
 }
 
-/// Top-level resources and their dependencies. Vertices of weight 0 connect sets to each other.
+/// Top-level resources and their dependencies. Auxiliary vertices of weight 0 connect two sets of
+/// resources without needing an edge for every pair.
 #[derive(Default)]
 struct DependencyGraph<'a> {
     vertices: Vec<Vertex<'a>>,

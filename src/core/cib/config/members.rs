@@ -87,8 +87,9 @@ fn is_known_node_type(kind: &str) -> bool {
 }
 
 /// Returns the `<nodes>` section for an imported configuration. Membership does not depend on the
-/// configuration, so the nodes come from `now`. A node with the same name in `new` supplies the
-/// child elements. Remote nodes are configuration and are also taken from `new`.
+/// configuration, so the nodes come from the current section, `now`. A node with the same name in
+/// the imported section, `new`, supplies the child elements. Remote nodes are part of the
+/// configuration and are also taken from `new`.
 pub fn kept(now: &Element, new: Option<&Element>) -> Element {
     let imported_nodes = || new.into_iter().flat_map(|it| it.children_named("node"));
     let is_remote = |node: &Element| {

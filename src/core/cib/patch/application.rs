@@ -52,8 +52,8 @@ impl Patch {
                 }
                 Change::Create { .. } => queue.push(change),
                 Change::Move { path, .. } => {
-                    // Park the node after its siblings so that it does not shift positions until it
-                    // is placed.
+                    // Move the node to the end for now, so that it does not affect the positions of
+                    // its siblings until it is inserted.
                     let indexes =
                         locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
                     let (parent, index) = parent_of(&mut root, &indexes, path)?;

@@ -189,7 +189,8 @@ fn collect_deletions(
     for (index, node) in old_nodes.filter(|(index, _)| !retained.contains(index)) {
         let change = match node {
             Node::Text(_) => continue,
-            // The position after the preceding deletions have been applied.
+            // A comment is identified by its position after the preceding deletions have been
+            // applied.
             Node::Comment(_) => Change::Delete {
                 path: format!("{path}/comment"),
                 position: Some(index - out.len()),

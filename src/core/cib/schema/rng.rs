@@ -194,8 +194,8 @@ impl ContentModel {
         }
     }
 
-    /// Pattern for the agent attributes. Only `ocf` requires a provider. A primitive may use a
-    /// template instead.
+    /// Returns the pattern for the agent attributes. Only `ocf` requires a provider. A primitive
+    /// may use a template instead.
     fn agent_pattern(&self, may_use_template: bool) -> (Vec<&'static str>, Element) {
         let ocf = keyword_pattern("ocf");
         let class = |pattern| {

@@ -40,7 +40,8 @@ fn unparsable_values_that_pacemaker_accepts_only_warn() {
             .problem
             .starts_with("interval is `soon`, it must be a time span")
     );
-    // Members on the first release reject this, so all members must until those are upgraded.
+    // Members that run the first release reject these values, so all members must reject them until
+    // the cluster level is raised.
     assert!(check_replicated(&cib, SchemaStrictness::Lenient).is_empty());
     assert_eq!(check_replicated(&cib, SchemaStrictness::Exact).len(), 2);
 }

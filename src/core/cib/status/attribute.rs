@@ -84,12 +84,12 @@ pub enum FailCountIncrement {
     Infinity,
 }
 
-/// `fail-count-RSC#TASK_INTERVAL`.
+/// Returns the name of an operation's fail count attribute: `fail-count-RSC#TASK_INTERVAL`.
 pub fn fail_count_name(op: &OpKey) -> String {
     format!("fail-count-{}#{}_{}", op.rsc, op.task, op.interval_ms)
 }
 
-/// `last-failure-RSC#TASK_INTERVAL`.
+/// Returns the name of an operation's last-failure attribute: `last-failure-RSC#TASK_INTERVAL`.
 pub fn last_failure_name(op: &OpKey) -> String {
     format!("last-failure-{}#{}_{}", op.rsc, op.task, op.interval_ms)
 }

@@ -111,8 +111,8 @@ fn is_failure(entry: &Entry) -> bool {
 mod tests {
     use super::*;
 
-    /// `db` failed without a fail count, `web` has only a fail count, `ok` is healthy, and `c` has
-    /// a clone-wide fail count.
+    /// Returns a CIB in which `db` failed without a fail count, `web` has only a fail count, `ok`
+    /// is healthy, and `c` has a clone-wide fail count.
     fn cib() -> Cib {
         let op = |rsc: &str, task: &str, interval: u32, rc: u8| {
             format!(

@@ -11,11 +11,11 @@ use crate::{
 pub struct Entry {
     /// The entry's id within the resource.
     pub id: String,
-    /// Resource (by its history id), task and interval.
+    /// The operation key, with the resource id that is used in the history.
     pub op: OpKey,
     /// The call id on the node; -1 while pending.
     pub call_id: i64,
-    /// `op-status`; -1 while pending.
+    /// The execution status (`op-status`); -1 while pending.
     pub status: i32,
     /// Exit status.
     pub rc: i32,
@@ -25,7 +25,7 @@ pub struct Entry {
     pub last_rc_change_s: Option<i64>,
     /// The reason for the failure.
     pub exit_reason: String,
-    /// `op-digest`.
+    /// The digest of the operation's parameters (`op-digest`).
     pub digest: Option<String>,
     /// The node that ran the operation.
     pub on_node: Option<String>,

@@ -22,7 +22,7 @@ pub const PROBE_ALL: &str = "probe-all";
 pub struct NodeIdentity {
     /// `id` of the node and of its state.
     pub id: String,
-    /// `uname`.
+    /// The node name (`uname`).
     pub name: NodeName,
     /// Whether it is a remote or guest node.
     pub remote: bool,
@@ -72,7 +72,7 @@ pub struct NodeState {
     /// When the node's daemon came online; 0 if it is offline. The legacy value `online` is read
     /// as 1.
     pub crmd: Option<i64>,
-    /// `member`, `down`, `pending`, ...
+    /// The join state: `member`, `down`, `pending`, ...
     pub join: Option<String>,
     /// The expected state: `member`, `down`, ...
     pub expected: Option<String>,
@@ -132,9 +132,9 @@ pub struct MembershipUpdate {
     pub in_ccm: Option<i64>,
     /// When the node's daemon came online, in Unix seconds; 0 if it is offline.
     pub crmd: Option<i64>,
-    /// `member` or `down`.
+    /// The join state: `member` or `down`.
     pub join: Option<&'static str>,
-    /// `member`, `down`, `pending`.
+    /// The expected state: `member`, `down` or `pending`.
     pub expected: Option<&'static str>,
 }
 

@@ -19,7 +19,7 @@ use crate::{
 pub struct Execution {
     /// The agent.
     pub agent: AgentName,
-    /// Resource (by its history id), task and interval.
+    /// The operation key, with the resource id that is used in the history.
     pub op: OpKey,
     /// The requesting transition action and the expected exit status.
     pub key: TransitionKey,
@@ -58,11 +58,13 @@ pub struct Execution {
 /// Digests of an operation's parameters. // rules/cluster §13.3
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Digests {
-    /// `op-digest`.
+    /// The digest of all parameters (`op-digest`).
     pub all: String,
-    /// `op-force-restart` and `op-restart-digest`.
+    /// The names of the parameters whose change requires a restart (`op-force-restart`), and their
+    /// digest (`op-restart-digest`).
     pub restart: Option<(String, String)>,
-    /// `op-secure-params` and `op-secure-digest`.
+    /// The names of the private parameters (`op-secure-params`), and the digest of all others
+    /// (`op-secure-digest`).
     pub secure: Option<(String, String)>,
 }
 
@@ -256,10 +258,10 @@ pub fn in_life(node: &NodeIdentity, incarnation: u64) -> Command {
     Command::new(Op::Modify, entry, Some(node.element()))
 }
 
-/// Returns the write for an operation that will not run. It has no effect unless the operation's
-/// entry is still pending. In that case it deletes the resource's history on the node to force a
-/// probe: the pending entry replaced that of the last operation, so the remaining entries (such as
-/// a monitor from before the last stop) would be misleading.
+/// Returns the write that withdraws a pending operation that will not run. It has no effect unless
+/// the operation's entry is still pending. In that case it deletes the resource's history on the
+/// node to force a probe: the pending entry replaced that of the last operation, so the remaining
+/// entries (such as a monitor from before the last stop) would be misleading.
 pub fn withdrawn(node: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Command {
     let below = format!(
         "{}[lrm_rsc_op[@transition-key={} and @op-status='{}']]",

@@ -207,7 +207,8 @@ fn single_instance_primitives(configuration: &Element) -> BTreeMap<&str, Fencing
         return single_instance;
     };
     let templates = resources.children_named("template").any(may_set_requires);
-    // Connection resources and resources inside a container follow the rules of their hosts.
+    // Skip connection resources and resources inside a container, whose recovery depends on that of
+    // their host.
     let hosted = |element: &Element| {
         element.descendants().any(|e| {
             e.get("type") == Some("remote")
@@ -295,7 +296,7 @@ fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
         .map(on_node)
         .any(|node| Some(node) != first)
     {
-        // Entries written by different versions cannot be ordered. // rules/input §21
+        // Entries that differ in `on_node` cannot be ordered reliably. // rules/input §21
         return false;
     }
     for operation in entry.children_named("lrm_rsc_op") {

@@ -12,9 +12,9 @@ use crate::terms::text;
 use crate::xml::Element;
 
 impl Document {
-    /// Deletes an object. The members of a group or clone are kept, and the first one inherits its
-    /// constraints. Those of any other resource are deleted.
-    /// Returns the ids of the other deleted objects.
+    /// Deletes an object. The members of a deleted group or clone are kept, and the first member
+    /// inherits its constraints. The constraints of any other resource are deleted with it. Returns
+    /// the ids of the objects that were deleted as a consequence.
     pub fn delete(&mut self, id: &str) -> Result<Vec<String>, String> {
         let Some((section_kind, element)) = self.find(id) else {
             return Err(format!(
@@ -96,7 +96,8 @@ impl Document {
         }
         if let Some(section) = self.configuration.child_mut("constraints") {
             if let Some(successor) = successor {
-                // The member alone is never promoted, so these could not be satisfied.
+                // A member outside its clone is never promoted, so constraints on promotion could
+                // not be satisfied and are not redirected.
                 let promotable = is_promotable(element);
                 let except: BTreeSet<String> = section
                     .children()

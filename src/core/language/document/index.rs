@@ -8,10 +8,11 @@ use crate::xml::{Element, Node};
 /// Sections that may hold thousands of objects.
 const INDEXED_SECTIONS: [&str; 5] = ["resources", "constraints", "tags", "acls", "alerts"];
 
-/// Maps each name in these sections to the position of the top-level element that has or contains
-/// it.
+/// Maps each id in the indexed sections to the position of the top-level element that has or
+/// contains it.
 ///
-/// Positions ignore removals since the index was built, so later elements need no renumbering.
+/// Stored positions ignore removals since the index was built, so a removal does not renumber the
+/// later elements.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PositionIndex {
     by_name: BTreeMap<(&'static str, String), usize>,
@@ -19,7 +20,8 @@ pub(super) struct PositionIndex {
     removed: Vec<usize>,
 }
 
-/// The only section that loses elements while others are added, as members move into their groups.
+/// The only section from which elements are removed during a load, when members move into their
+/// groups.
 const RESOURCES_SECTION: &str = "resources";
 
 fn indexed_section(tag: &str) -> Option<&'static str> {
@@ -60,7 +62,7 @@ impl PositionIndex {
         }
     }
 
-    /// Converts a current position to an index position, which ignores removals.
+    /// Converts an element's current position to its stored position, which ignores removals.
     fn index_position(&self, section: &str, at: usize) -> usize {
         if section != RESOURCES_SECTION {
             return at;
@@ -76,7 +78,8 @@ impl PositionIndex {
         at + low
     }
 
-    /// Returns the position in the section of the element that `predicate` accepts.
+    /// Returns the position of the section's child that matches the predicate, looking first where
+    /// `id` is indexed.
     pub(super) fn find(
         &self,
         section: &Element,

@@ -1,6 +1,6 @@
-//! Redirects a resource's constraints to the new group or clone that contains it. A constraint on
-//! the member would apply only inside the collective, which could then be placed against the
-//! operator's intent.
+//! Redirects a resource's constraints to the new group or clone that contains it. A constraint left
+//! on the member would not apply to the group or clone as a whole, which could then be placed where
+//! the operator did not intend.
 
 use std::collections::BTreeSet;
 

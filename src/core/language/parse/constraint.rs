@@ -251,7 +251,7 @@ impl ResourceSetParser {
         }
     }
 
-    /// Parses up to the first word that is neither a resource nor set syntax.
+    /// Parses up to the first token that is neither a resource nor set syntax.
     fn parse(
         mut self,
         cursor: &mut Cursor<'_>,
@@ -452,7 +452,8 @@ impl ResourceSetParser {
         })
     }
 
-    /// The two resources of a simple constraint.
+    /// Returns the two resources, each with its role or action, if the constraint needs no resource
+    /// sets.
     fn simple_pair(&self) -> Option<[(&str, Option<&str>); 2]> {
         match self.resources.as_slice() {
             [a, b] if !self.explicit => Some([
@@ -464,7 +465,7 @@ impl ResourceSetParser {
     }
 }
 
-/// Splits adjacent brackets off a word: `(a` becomes `(` and `a`.
+/// Splits leading and trailing brackets off a token: `(a` becomes `(` and `a`.
 fn split_brackets(token: &StatementToken) -> Vec<StatementToken> {
     if token.quoted {
         return vec![token.clone()];

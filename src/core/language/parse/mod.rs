@@ -298,7 +298,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
 
 /// Reduces `id=NAME` after the keyword to `NAME`; crmsh accepts both.
 fn without_id_prefix(tokens: &[StatementToken]) -> Cow<'_, [StatementToken]> {
-    // In these statements the second word is not the object's id.
+    // In these statements the second token is not the object's id.
     const UNNAMED: &[&str] = &[
         "node",
         "property",
@@ -400,7 +400,7 @@ fn infer_defaults_section(set: &Element) -> ObjectSection {
     }
 }
 
-/// A position in a statement's words.
+/// A position in a statement's tokens.
 pub(super) struct Cursor<'a> {
     tokens: &'a [StatementToken],
     at: usize,
@@ -408,12 +408,12 @@ pub(super) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// Returns the next word without consuming it.
+    /// Returns the next token without consuming it.
     pub(super) fn peek(&self) -> Option<&'a StatementToken> {
         self.tokens.get(self.at)
     }
 
-    /// Consumes the next word, which is required.
+    /// Consumes the next token, or fails with an error that says what was `expected`.
     pub(super) fn next(&mut self, expected: &str) -> Result<&'a StatementToken, SyntaxError> {
         let token = self
             .tokens
@@ -423,26 +423,26 @@ impl<'a> Cursor<'a> {
         Ok(token)
     }
 
-    /// Skips the next word.
+    /// Skips the next token.
     pub(super) fn skip(&mut self) {
         self.at += 1;
     }
 
-    /// Consumes the next word if it equals `text`.
+    /// Consumes the next token if it equals `text`.
     pub(super) fn take(&mut self, text: &str) -> bool {
         let found = self.peek().is_some_and(|token| token.is(text));
         self.at += usize::from(found);
         found
     }
 
-    /// Whether the word after the next one equals `text`.
+    /// Whether the token after the next one equals `text`.
     pub(super) fn is_followed_by(&self, text: &str) -> bool {
         self.tokens
             .get(self.at + 1)
             .is_some_and(|token| token.is(text))
     }
 
-    /// Consumes the next word if it is `name=value`, and returns the value.
+    /// Consumes the next token if it is `name=value`, and returns the value.
     pub(super) fn take_pair(&mut self, name: &str) -> Option<&'a str> {
         let (found, value) = self.peek()?.pair()?;
         (found == name).then(|| {
@@ -464,7 +464,7 @@ impl<'a> Cursor<'a> {
         .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
     }
 
-    /// Checks that no words remain.
+    /// Checks that no tokens remain.
     pub(super) fn finish(&self) -> Result<(), SyntaxError> {
         match self.peek() {
             None => Ok(()),
@@ -475,7 +475,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Builds the error for a missing word at the end of the statement.
+    /// Builds the error for a missing token at the end of the statement.
     pub(super) fn missing_token_error(&self, expected: &str) -> SyntaxError {
         let span = match self.tokens.get(self.at.wrapping_sub(1)) {
             Some(last) if self.at >= self.tokens.len() => last.span.end..last.span.end,

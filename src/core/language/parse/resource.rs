@@ -79,8 +79,8 @@ fn parse_agent_name(token: &StatementToken, element: &mut Element) -> Result<(),
     Ok(())
 }
 
-/// Parses the attribute sets and operations after the head. Pairs before any keyword go into a set
-/// with the tag `first`.
+/// Parses the attribute sets and operations that follow a resource's id and agent or members. Pairs
+/// before any keyword go into a set with the tag `first`.
 pub(super) fn parse_sets_and_operations(
     cursor: &mut Cursor<'_>,
     element: &mut Element,

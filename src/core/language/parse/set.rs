@@ -55,7 +55,7 @@ pub(super) fn parse_options(
     Ok(element)
 }
 
-/// One attribute list: `[$id=ID] [SCORE:] [rule ...] name=value...` or `$id-ref=ID`.
+/// Parses one attribute set: `[$id=ID] [SCORE:] [rule ...] name=value...` or `$id-ref=ID`.
 pub(super) fn parse_set(cursor: &mut Cursor<'_>, tag: &str) -> Result<Element, SyntaxError> {
     let mut element = Element::new(tag);
     if let Some(reference) = cursor.take_pair("$id-ref") {
@@ -127,7 +127,7 @@ fn parse_pair_name<'a>(
     }
 }
 
-/// Builds the error for a word that does not start another part of the statement.
+/// Builds the error for a token that does not start another part of the statement.
 pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
     let error = SyntaxError::at(
         token.span.clone(),
@@ -152,7 +152,8 @@ pub fn split_score(word: &str) -> Option<String> {
     (!number.is_empty() && number.bytes().all(|c| c.is_ascii_digit())).then(|| text.to_owned())
 }
 
-/// What follows the word `rule`: `[$id=ID] [$role=ROLE] [SCORE:] EXPRESSION [and|or EXPRESSION ...]` or `$id-ref=ID`.
+/// Parses the tokens after the keyword `rule`: `[$id=ID] [$role=ROLE] [SCORE:] EXPRESSION [and|or
+/// EXPRESSION ...]` or `$id-ref=ID`.
 pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     let mut element = Element::new("rule");
     if let Some(reference) = cursor.take_pair("$id-ref") {

@@ -120,7 +120,7 @@ fn append_date_fields(element: &Element, out: &mut String) {
     }
 }
 
-/// The resources of a constraint, written as two names or as sets.
+/// Appends the resources of a constraint, as plain names or as resource sets.
 pub(super) fn append_resources(
     element: &Element,
     simple: &[(&str, &str)],

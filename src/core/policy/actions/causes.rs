@@ -45,7 +45,8 @@ impl Plan {
         }
     }
 
-    /// Clears a flag because of another action, with no configured constraint involved.
+    /// Clears a flag of `action` because of the action `by`, where no configured constraint is
+    /// involved.
     pub(in super::super) fn clear_flag_because_of(
         &mut self,
         action: ActIdx,
@@ -58,7 +59,7 @@ impl Plan {
         }
     }
 
-    /// Records that an action lost a flag because of another action.
+    /// Records that a flag of `action` was cleared because of the action `by`.
     pub(in super::super) fn record_consequence(
         &mut self,
         action: ActIdx,

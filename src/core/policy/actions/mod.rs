@@ -44,8 +44,9 @@ pub(super) struct ActionScheduler<'a> {
     cause: Option<Cause>,
 }
 
-/// Step 4: schedules the actions. With `record`, the later effects of orderings on actions are
-/// recorded. The order of the calls determines the action ids. rules/actions §2
+/// Step 4 of the scheduler: creates the actions. With `record`, the causes of actions and the later
+/// effects of orderings on them are recorded. The order of the calls below determines the action
+/// ids. rules/actions §2
 #[must_use]
 pub fn plan(facts: &Facts, constraints: &Constraints, placement: &Placement, record: bool) -> Plan {
     let early = state_before_placement(facts, constraints);

@@ -12,7 +12,8 @@ use super::plan::{
 use super::{fencing, request};
 use crate::policy::constraints::GateIdx;
 
-/// Adds all orderings from the constraints, in order. Their gates become pseudo-actions.
+/// Adds all orderings from the constraints, in order, and a pseudo-action for each "one or more"
+/// gate.
 pub(super) fn add_constraint_orderings(plan: &mut Plan, facts: &Facts, constraints: &Constraints) {
     let gates: IdxVec<GateIdx, ActIdx> = IdxVec::from_fn(constraints.gates.len(), |at| {
         let gate = &constraints.gates[at];

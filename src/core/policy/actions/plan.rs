@@ -145,7 +145,8 @@ impl std::ops::BitOr for ActionFlags {
     }
 }
 
-/// A relation as stored on its `then` action. `made` holds the kinds it was created with.
+/// An incoming relation, stored on its `then` action. `original_kinds` holds the kinds that it was
+/// created with.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionInput {
     /// The preceding action.
@@ -161,12 +162,12 @@ pub struct ActionInput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct OrderingOrigin(pub u32);
 
-/// Records that an action lost a flag because of another action, through an ordering.
+/// Records that an ordering cleared a flag of one action because of another.
 #[derive(Clone, Copy, Debug)]
 pub struct FlagChange {
     /// The action that changed.
     pub action: ActIdx,
-    /// The flag it lost.
+    /// The flag that was cleared.
     pub lost: ActionFlags,
     /// The action that caused the change.
     pub by: ActIdx,
@@ -191,7 +192,7 @@ pub struct Action {
     pub meta: NvTable,
     /// Instance attributes of the operation.
     pub extra: NvTable,
-    /// Whether `extra` has been read.
+    /// Whether `extra` has been evaluated.
     pub extra_read: bool,
     /// The prerequisite for running the action.
     pub needs: OpRequirement,
@@ -324,7 +325,7 @@ pub struct Plan {
     tasks: TaskTable,
     /// Orderings not yet expanded into relations, in creation order.
     pub orders: Vec<ActionOrdering>,
-    /// The current state of resources and nodes.
+    /// The state of resources and nodes at this point of scheduling.
     pub now: WorkingState,
     /// The notification pseudo-actions of clones.
     pub notify: Vec<(RscIdx, super::notify::NotifyPseudoActions)>,
@@ -336,8 +337,9 @@ pub struct Plan {
     pub because: Vec<FlagChange>,
     /// The causes that made actions required or unrunnable, in order. Filled only when recording.
     pub notes: Vec<super::causes::CauseRecord>,
-    /// Instances unassigned for lack of a matching instance on their node, with the other resource
-    /// and the ordering's origin. Filled only when recording.
+    /// Instances that were unassigned because an interleaved ordering found no matching instance on
+    /// their node: the instance, the other resource and the ordering's origin. Filled only when
+    /// recording.
     pub partless: Vec<(RscIdx, RscIdx, OrderingOrigin)>,
     /// Whether to record causes.
     pub record: bool,

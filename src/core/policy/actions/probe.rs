@@ -50,7 +50,8 @@ impl ActionScheduler<'_> {
             }
             let now = &self.plan.now.nodes[node];
             if !now.online {
-                // A fenced node runs nothing until a connection succeeds, which clears the mark.
+                // A fenced remote node runs nothing until a connection succeeds, which clears
+                // `node_fenced`, so it need not be fenced again.
                 if self.is_remote(node)
                     && !facts.nodes[node].fenced
                     && let Some(connection) = facts.nodes[node].connection
@@ -143,7 +144,8 @@ impl ActionScheduler<'_> {
             self.probe_primitive(child, node);
         }
         if self.probe_primitive(replica.container, node).is_some() && per_host == 1 {
-            // A container found running excludes the other replicas from its host.
+            // With one replica per host, a container found running excludes the other replicas from
+            // its host, so their starts wait for this probe.
             for other in all
                 .iter()
                 .filter(|other| other.container != replica.container)

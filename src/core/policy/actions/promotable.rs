@@ -9,8 +9,8 @@ impl ActionScheduler<'_> {
     pub(super) fn create_promotable(&mut self, clone: RscIdx) {
         let (mut promotes, mut demotes) = (false, false);
         for instance in self.plan.now.rscs[clone].children.clone() {
-            // Creating the actions a second time is harmless, except that it erases reasons, as in
-            // the recorded results.
+            // Creating the actions a second time is harmless. It only resets their reasons, which
+            // matches Pacemaker's recorded results.
             self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {

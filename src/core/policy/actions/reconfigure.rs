@@ -21,7 +21,8 @@ impl ActionScheduler<'_> {
         let mut by_name: ByName<&str, Vec<RscIdx>> = ByName::default();
         for top in &facts.top {
             for leaf in facts.leaves(*top) {
-                // History entries of plain resources already reference their resource.
+                // History entries of primitives outside clones and bundles are already mapped to
+                // their resource.
                 if facts.is_plain(leaf) {
                     continue;
                 }

@@ -10,10 +10,15 @@ use crate::terms::Role;
 /// The state of the connection to a remote node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConnectionState {
+    /// The connection is not active yet, or is waiting to reconnect after its node was fenced.
     Unknown,
+    /// The connection is active on a healthy host.
     Alive,
+    /// The connection is temporarily unusable: its host is lost, or it is being migrated.
     Resting,
+    /// The connection has failed or lost its host, and will not be recovered.
     Failed,
+    /// The connection is stopped, or will be stopped cleanly.
     Stopped,
 }
 

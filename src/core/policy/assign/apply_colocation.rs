@@ -15,8 +15,8 @@ use crate::terms::{Role, Score};
 type PrimaryNodeScores = Vec<(NodeIdx, Score)>;
 
 impl Assigner<'_> {
-    /// *apply(d, p, c)*: applies a colocation to the dependent. Returns the amount added to the
-    /// dependent's priority. rules/placement §10.3
+    /// Applies a colocation to the dependent. Returns the amount added to the dependent's priority.
+    /// This is *apply(d, p, c)* in rules/placement §10.3
     pub(super) fn apply_colocation(
         &mut self,
         dependent: RscIdx,
@@ -174,7 +174,8 @@ impl Assigner<'_> {
         }
     }
 
-    /// *intersect(d, nodes)*: restricts the dependent to the primary's nodes. rules/placement §10.6
+    /// Restricts the dependent to the primary's nodes. With `merge`, also adds their scores. This
+    /// is *intersect(d, nodes)* in rules/placement §10.6
     fn intersect(
         &mut self,
         dependent: RscIdx,

@@ -8,8 +8,8 @@ use super::Assigner;
 use crate::terms::{Role, Score};
 
 impl Assigner<'_> {
-    /// Assigns a bundle. Deliberately not guarded against running twice: the recorded results
-    /// repeat its score lines in that case. rules/placement §15.5
+    /// Assigns a bundle. Deliberately not guarded against running twice: Pacemaker's recorded
+    /// results repeat the bundle's score lines in that case. rules/placement §15.5
     pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;

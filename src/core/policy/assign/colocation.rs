@@ -80,8 +80,8 @@ impl ColocationCollector<'_> {
         }
     }
 
-    /// Adds the colocations that the collective `from` contributes for `target`, which is the
-    /// collective itself or a descendant.
+    /// Adds the colocations that the collective resource `from` contributes to `target`, which is
+    /// `from` itself or one of its descendants.
     fn contribute(&self, from: RscIdx, target: RscIdx, out: &mut Vec<ColIdx>) {
         match &self.facts.rscs[from].kind {
             ResourceKind::Primitive => {}
@@ -112,7 +112,8 @@ impl ColocationCollector<'_> {
                         }
                     }
                 } else if self.side == ColocationSide::Dependent {
-                    // An earlier unmanaged member does not propagate the group's colocations.
+                    // A member that follows an unmanaged member gets the group's mandatory
+                    // colocations directly, because the unmanaged member does not pass them on.
                     let before = members.iter().take_while(|member| **member != target);
                     if before.clone().any(|member| !self.now.rscs[*member].managed) {
                         for col in self.own(from) {
@@ -272,7 +273,8 @@ impl ColocationValue<'_> {
     }
 }
 
-/// *attr(n, x)*: returns a node's colocation attribute value for a resource. rules/placement §10.4
+/// Returns the value of a colocation's node attribute on a node, as it applies to a resource. This
+/// is *attr(n, x)* in rules/placement §10.4
 pub(super) fn colocation_value<'a>(
     facts: &'a Facts,
     now: &WorkingState,

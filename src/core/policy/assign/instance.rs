@@ -113,8 +113,8 @@ pub(in super::super) fn instance_on_node(
         })
 }
 
-/// *partner(d, P, role)*: returns the instance of `collective` that matches `own`.
-/// rules/placement §13.5
+/// Returns the instance of `collective` that is on the same node as `own`, or on the best node that
+/// `own` could use. This is *partner(d, P, role)* in rules/placement §13.5
 #[must_use]
 pub(in super::super) fn find_compatible_instance(
     facts: &Facts,
@@ -297,8 +297,8 @@ impl Assigner<'_> {
                 .is_some_and(|score| self.is_usable(node, score))
     }
 
-    /// Tries to keep an instance on its current node. It stays only if an instance is still left
-    /// for that node after one is reserved for each node that it prefers.
+    /// Tries to keep an instance on its current node. One of the `free` instances is reserved for
+    /// each node that scores higher; the instance stays only if one is still left after that.
     fn try_keep_on_current_node(
         &mut self,
         collective: RscIdx,

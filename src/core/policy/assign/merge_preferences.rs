@@ -14,7 +14,8 @@ use crate::terms::Score;
 pub(super) struct MergeMode {
     /// Follow "this with" colocations to primaries; otherwise follow colocations to dependents.
     pub(super) this_with: bool,
-    /// A score that would drop a usable node below zero only makes that node a last resort.
+    /// A score that would make a usable node negative sets it to 1 instead, which keeps the node as
+    /// a last resort.
     pub(super) nonneg: bool,
     /// Discard a merge that leaves no usable node.
     pub(super) active: bool,
@@ -80,7 +81,7 @@ impl<'a> BestScores<'a> {
     }
 }
 
-/// Converts a score to a scaling factor, in single precision to match the recorded results.
+/// Converts a score to a scaling factor, in single precision to match Pacemaker's recorded results.
 /// rules/placement §21.1
 #[expect(clippy::cast_precision_loss, reason = "scores are below 2^24")]
 pub(super) fn scaling_factor(score: Score) -> f32 {
@@ -88,7 +89,9 @@ pub(super) fn scaling_factor(score: Score) -> f32 {
 }
 
 impl Assigner<'_> {
-    /// *merge(S, t, T, c, f, mode)*. Starts a new table if `merged` is `None`.
+    /// Merges the node scores of `from`, multiplied by `scale`, into the table of `target`, and
+    /// recurses through the colocations of `from`. Starts a new table if `merged` is `None`. This
+    /// is *merge(S, t, T, c, f, mode)* in the placement rules.
     pub(super) fn merge(
         &mut self,
         from: RscIdx,
@@ -219,7 +222,8 @@ impl Assigner<'_> {
                 .best(target_value)
                 .unwrap_or(Score::MINUS_INFINITY);
             if scale < 0.0 && score < Score::ZERO {
-                // Two negatives yield a positive only if the dependent has no other node.
+                // A negative score times a negative factor would attract the primary to this node.
+                // Allow that only if the dependent has a single usable node.
                 let is_forced = col.zip(colocation).is_some_and(|(col, colocation)| {
                     let usable = self.placement.allowed[colocation.dependent]
                         .iter()
@@ -302,7 +306,7 @@ impl Assigner<'_> {
     }
 }
 
-/// Returns f * s, rounded half away from zero; a non-zero product never rounds to 0.
+/// Returns `scale * score`, rounded half away from zero. A non-zero product never rounds to 0.
 /// rules/placement §10.5.1 step 4
 #[expect(
     clippy::cast_precision_loss,

@@ -31,12 +31,14 @@ use capacity::Capacity;
 use promotable::PromotionScores;
 use state::WorkingState;
 
-/// Result of step 3: the placement of all resources. Immutable once the next step starts.
+/// The placement of all resources: the result of step 3 of the scheduler. Immutable once the next
+/// step starts.
 #[derive(Debug)]
 pub struct Placement {
     /// The state of resources and nodes after assignment.
     pub now: WorkingState,
-    /// The final allowed-node table A(r) of every resource.
+    /// The final allowed nodes and their scores for every resource, called A(r) in the placement
+    /// rules.
     pub allowed: IdxVec<RscIdx, NodeTable>,
     /// The remaining capacity of each node.
     pub capacity: IdxVec<NodeIdx, Capacity>,
@@ -72,7 +74,8 @@ pub(super) struct Assigner<'a> {
     record: bool,
 }
 
-/// Step 3: assigns resources to nodes. With `record`, the source of each score is recorded.
+/// Step 3 of the scheduler: assigns resources to nodes. With `record`, the source of each score is
+/// recorded.
 #[must_use]
 pub fn assign(facts: &Facts, constraints: &Constraints, record: bool) -> Placement {
     let mut assigner = Assigner {
@@ -145,7 +148,8 @@ impl Assigner<'_> {
         self.print_capacities("Remaining");
     }
 
-    /// Assigns a resource of any kind.
+    /// Assigns a resource of any kind. `is_final` is false for a tentative assignment, which does
+    /// not stop a resource that gets no node.
     fn assign(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) -> Option<NodeIdx> {
         match self.facts.rscs[rsc].kind {
             ResourceKind::Primitive => self.assign_primitive(rsc, prefer, is_final),

@@ -128,7 +128,8 @@ impl Assigner<'_> {
         }
     }
 
-    /// Assign(r, n or none). rules/placement §11.4
+    /// Assigns a resource and its descendants to a node, or to none. A `forced` assignment ignores
+    /// the node's score and availability. rules/placement §11.4
     pub(super) fn assign_to_node(
         &mut self,
         rsc: RscIdx,
@@ -184,7 +185,8 @@ impl Assigner<'_> {
         }
     }
 
-    /// *Unassign(r)*. rules/placement §11.4
+    /// Removes the assignment of a resource and its descendants, and frees their capacity.
+    /// rules/placement §11.4
     pub(super) fn unassign(&mut self, rsc: RscIdx) {
         for child in self.placement.now.rscs[rsc].children.clone() {
             self.unassign(child);

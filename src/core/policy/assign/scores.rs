@@ -6,8 +6,8 @@ use super::Assigner;
 use crate::terms::Score;
 
 impl Assigner<'_> {
-    /// *add(r, node, s)*: adds to the children first, then to the resource. A new entry starts with
-    /// the node's base score. rules/placement §2.4
+    /// Adds a score for one node, to the children first and then to the resource. A new entry
+    /// starts with the node's base score. This is *add(r, node, s)* in rules/placement §2.4
     pub(super) fn add_score(&mut self, rsc: RscIdx, node: NodeIdx, score: Score, cause: &Cause) {
         for at in 0..self.placement.now.rscs[rsc].children.len() {
             let child = self.placement.now.rscs[rsc].children[at];
@@ -19,7 +19,7 @@ impl Assigner<'_> {
         self.record_contribution(rsc, Some(node), score, cause);
     }
 
-    /// *add(r, all, s)*: adds the score for every node in the node list. rules/placement §2.4
+    /// Adds a score for every node. This is *add(r, all, s)* in rules/placement §2.4
     pub(super) fn add_score_everywhere(&mut self, rsc: RscIdx, score: Score, cause: &Cause) {
         self.add_score_recursively(rsc, score);
         self.record_contribution(rsc, None, score, cause);
@@ -70,7 +70,8 @@ impl Assigner<'_> {
             .any(|(node, entry)| self.is_usable(node, entry.score))
     }
 
-    /// *available0*: whether the node is available and the score is 0 or more. rules/placement §4.1
+    /// Whether the node is available and the score is 0 or more. This is *available0* in
+    /// rules/placement §4.1
     pub(super) fn is_usable(&self, node: NodeIdx, score: Score) -> bool {
         score >= Score::ZERO && self.placement.now.available(self.facts, node)
     }

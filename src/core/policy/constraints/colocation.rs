@@ -186,7 +186,7 @@ fn colocate_within_set(
         .is_some_and(|ordering| ordering != "group");
     let mut before: Vec<RscIdx> = Vec::new();
     for id in &set.refs {
-        // The rest of the set is skipped.
+        // An unknown resource ends the set; the remaining members are skipped.
         let Some(rsc) = facts.rsc_named(id) else {
             return;
         };
@@ -290,7 +290,7 @@ impl ConstraintReader<'_> {
     }
 
     /// Adds orderings for a mandatory anti-colocation: one resource leaves a node before the other
-    /// arrives. Not covered by the spec; see the cases anti-colocation-order and
+    /// arrives. Not covered by `docs/rules`; see the recorded cases anti-colocation-order and
     /// anti-colocation-promoted.
     fn order_anti_colocation(
         &mut self,

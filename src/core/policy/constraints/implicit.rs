@@ -40,7 +40,8 @@ impl ConstraintReader<'_> {
     }
 }
 
-// rules/actions §8.1, rules/placement §8
+// Adds the implicit orderings, colocations and bans of a primitive. rules/actions §8.1,
+// rules/placement §8
 fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let resource = &facts.rscs[rsc];
@@ -87,6 +88,7 @@ fn add_for_primitive(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     }
 }
 
+// Adds the implicit constraints between a resource and the container that it runs in.
 // rules/actions §8.1 rule 6, rules/placement §8 point 1
 fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: RscIdx) {
     let facts = reader.facts;
@@ -126,7 +128,7 @@ fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: Rs
     reader.implied_colocation(internal::WITH_CONTAINER, rsc, launcher, score, true);
 }
 
-// rules/actions §9.2
+// Adds the implicit constraints between a group and its members. rules/actions §9.2
 fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let group = *facts.rscs[rsc].group().expect("called for groups");
@@ -222,7 +224,7 @@ fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     }
 }
 
-// rules/actions §9.4
+// Adds the implicit orderings between a clone and its instances. rules/actions §9.4
 fn add_for_clone(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let ordered = facts.rscs[rsc]
@@ -281,7 +283,7 @@ fn add_promotion_orderings(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     reader.order_pair(rsc, Task::DEMOTE, rsc, Task::DEMOTED, ORD);
 }
 
-// rules/actions §9.6
+// Adds the implicit constraints between a bundle, its replicas and its clone. rules/actions §9.6
 fn add_for_bundle(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
     let bundle = facts.rscs[rsc].bundle().expect("called for bundles");

@@ -31,7 +31,8 @@ pub struct Location {
     pub rsc: RscIdx,
     /// The role that the constraint is limited to.
     pub role: Option<RoleFilter>,
-    /// The `resource-discovery` mode; can only raise that of the table entries.
+    /// The `resource-discovery` mode. It replaces a node's current mode only if it is greater in
+    /// the order of [`Discovery`].
     pub discovery: Discovery,
     /// Nodes and scores; empty if a rule matches no node.
     pub nodes: Vec<(NodeIdx, Score)>,

@@ -24,7 +24,7 @@ use super::index::{ColIdx, IdxVec, RscIdx};
 use super::task::TaskTable;
 use crate::xml::Element;
 
-/// Result of step 2: all constraints. Immutable once the next step starts.
+/// All constraints: the result of step 2 of the scheduler. Immutable once the next step starts.
 #[derive(Debug, Default)]
 pub struct Constraints {
     /// Location constraints in order of creation: health first, then as configured (rules/placement §6.3; applied in

@@ -274,7 +274,7 @@ pub(super) fn read(reader: &mut ConstraintReader<'_>, element: &Element) {
     }
 }
 
-// rules/actions §10.2
+// Reads an ordering between two resources, without sets or tags. rules/actions §10.2
 fn read_simple(reader: &mut ConstraintReader<'_>, element: &Element, first: RscIdx, then: RscIdx) {
     let facts = reader.facts;
     let id: Str = element.get("id").unwrap_or_default().into();
@@ -325,7 +325,7 @@ fn read_simple(reader: &mut ConstraintReader<'_>, element: &Element, first: RscI
     }
 }
 
-// rules/actions §10.3
+// Reads an ordering that consists of resource sets. rules/actions §10.3
 fn read_sets(reader: &mut ConstraintReader<'_>, element: &Element, sets: &[ResourceSet]) {
     let facts = reader.facts;
     let kind = element.get("kind");
@@ -451,7 +451,8 @@ fn order_between_sets(
         }
         return;
     }
-    // Only an explicit `sequential` applies here. For the inverse ordering, the ends are swapped.
+    // A set is represented by its first or last member only if it explicitly sets `sequential`. For
+    // the inverse ordering, first and last are swapped.
     let end = |set: &ResourceSet, members: &[RscIdx], last: bool| -> Vec<RscIdx> {
         if set.sequential == Some(true) {
             let end = if last {

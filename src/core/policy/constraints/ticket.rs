@@ -54,7 +54,7 @@ pub struct TicketEffect {
 /// The kinds of effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TicketEffectKind {
-    /// Ban the resource from all nodes: add(r, all, -INF).
+    /// Ban the resource from all nodes.
     Ban,
     /// Make the resource unmanaged and blocked.
     Freeze,

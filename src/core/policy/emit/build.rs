@@ -30,8 +30,8 @@ pub fn graph(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Graph {
         .copied()
         .filter(|at| *at > facts.now_s)
         .min();
-    // Preallocate generously: actions are large, unused capacity is free, and notifications are yet
-    // to be added.
+    // Preallocate generously: actions are expensive to move, unused capacity costs nothing, and
+    // notifications are yet to be added.
     let required = plan.required();
     let capacity = required + required / 2 + 64;
     let mut build = Build {
@@ -374,7 +374,7 @@ fn identity(facts: &Facts, plan: &Plan, idx: ActIdx) -> Action {
     );
     action.internal_key = history_key.map(|_| own_key);
     action.by_cib = planned.task == Task::LRM_DELETE;
-    // Other pseudo-actions print no node.
+    // Of the pseudo-actions, only fencing has a node in the graph.
     if let Some(node) = planned
         .node
         .filter(|_| !planned.pseudo() || planned.task == Task::FENCE)

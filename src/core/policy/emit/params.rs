@@ -40,8 +40,8 @@ impl InternedNames {
 }
 
 /// Returns the attributes of an action on node `at`, sorted by name, and separately the parameters
-/// whose names are not valid XML attribute names. Only the resource itself overrides a name that is
-/// already set.
+/// whose names are not valid XML attribute names. For a duplicate name, the value that was added
+/// first wins.
 pub(super) fn action_attributes(
     facts: &Facts,
     plan: &Plan,
@@ -54,7 +54,7 @@ pub(super) fn action_attributes(
     let mut non_xml_names = Pairs::new();
     if let Some(rsc) = action.rsc {
         add_resource_attributes(facts, rsc, names, &mut all);
-        // Enclosing resources take precedence.
+        // Reverse the list, so that the attributes of enclosing resources take precedence.
         all.reverse();
     }
     all.push(names.feature_set());

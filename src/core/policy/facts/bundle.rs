@@ -432,7 +432,7 @@ fn container_element(
     primitive_element(&id, "heartbeat", config.kind, &pairs, "60s", None)
 }
 
-// rules/input §15.6
+// Builds the IP address resource of one replica. rules/input §15.6
 fn ip_element(config: &BundleConfig, address: &str) -> Element {
     let raw = format!("{}-ip-{address}", config.id);
     let id: String = raw
@@ -570,7 +570,8 @@ fn create_connection(
     Ok((connection, node))
 }
 
-// rules/input §15.7
+// Copies `container-attribute-target` to the bundle and its clone, and sets each instance's
+// `external-ip`. rules/input §15.7
 fn finish_bundle(facts: &mut Facts, bundle: RscIdx, clone: Option<RscIdx>, replicas: &[Replica]) {
     let last = replicas.iter().rev().find_map(|replica| replica.child);
     let target = last.and_then(|child| {

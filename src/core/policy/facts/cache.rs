@@ -43,7 +43,8 @@ impl DefinitionInputs {
     fn matches(&self, other: &Self) -> bool {
         let same_defaults = match (&self.op_defaults, &other.op_defaults) {
             (None, None) => true,
-            // Elements that the defaults refer to may have changed.
+            // Defaults that refer to other elements count as changed, because those elements may
+            // have changed.
             (Some(a), Some(b)) => a.ptr_eq(b) && is_self_contained(a),
             _ => false,
         };
@@ -212,8 +213,8 @@ pub(super) struct ParsedNodeHistory {
 #[derive(Debug, Clone)]
 pub(super) struct CachedEntry {
     pub(super) recorded: Arc<ParsedEntry>,
-    /// A second reference to the element, for locality: it is compared for every entry of a large
-    /// history.
+    /// A copy of `recorded.element`, stored here to avoid a cache miss: it is compared for every
+    /// entry of a large history.
     element: Element,
     /// The entry's resource, if the configuration alone determines it.
     pub(super) plain: Option<RscIdx>,

@@ -72,7 +72,7 @@ pub(super) fn unpack(
     clone.max = cap_instances(facts, id.as_str(), "clone-max", clone.max, clone.node_max);
     let rsc = &mut facts.rscs[at];
     rsc.kind = ResourceKind::Clone(clone);
-    // rules/input §11.2
+    // Clone instances have a default stickiness of 1. rules/input §11.2
     rsc.meta.add("resource-stickiness", "1");
     rsc.meta
         .set("globally-unique", if unique { "true" } else { "false" });

@@ -33,7 +33,7 @@ pub(super) fn count_instances(facts: &mut Facts) {
                 continue;
             }
             counts.instances += 1;
-            // rules/input §9.6
+            // A resource is disabled if its `target-role` is Stopped. rules/input §9.6
             if rsc.target_role == Some(Role::Stopped) {
                 counts.disabled += 1;
                 counts.blocked += u32::from(rsc.flags.blocked);

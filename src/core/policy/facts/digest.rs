@@ -165,9 +165,9 @@ impl Facts {
         digests
     }
 
-    /// Returns the digests cached in the entry if they were computed from the same definition. They
-    /// are then still valid, because a definition is re-read whenever its enclosing element or the
-    /// defaults change.
+    /// Returns the digests cached in the entry if they were computed from the same definition, or
+    /// else computes them. Cached digests are still valid, because a definition is re-read whenever
+    /// its enclosing element or the defaults change.
     fn cached_digests(
         &self,
         rsc: RscIdx,
@@ -181,8 +181,8 @@ impl Facts {
         }
         let digests = make();
         if self.has_static_parameters(rsc) {
-            // For an entry cached against an earlier definition, the digests are recomputed each
-            // time until the entry changes.
+            // The cell can be set only once. If it holds the result for an earlier definition, the
+            // digests are recomputed on each run until the entry changes.
             let _ = entry.compared.set(ComparisonResult {
                 spec: Arc::clone(spec),
                 digests: Arc::clone(&digests),

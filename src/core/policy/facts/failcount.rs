@@ -120,7 +120,7 @@ impl Facts {
         }
     }
 
-    // rules/input §25.3
+    // Whether an operation with `on-fail=block` has failed on the node. rules/input §25.3
     fn failure_blocks(&self, rsc: RscIdx, node: NodeIdx, entry: Option<&HistoryOp>) -> bool {
         let resource = &self.rscs[rsc];
         let base = strip_instance_number(resource.id.as_str());

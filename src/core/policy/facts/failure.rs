@@ -151,7 +151,7 @@ fn handle_offline_node(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     }
 }
 
-// rules/input §23.2 step 4
+// Applies the `on-fail` response for a resource's failure on a node. rules/input §23.2 step 4
 fn apply_on_fail(
     facts: &mut Facts,
     rsc: RscIdx,

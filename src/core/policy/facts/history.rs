@@ -47,7 +47,7 @@ struct NodeHistory {
     /// Index of the node's first entry among the entries of all nodes.
     first: usize,
     parsed: ParsedNodeHistory,
-    /// Positions in `written`, and the resource of each.
+    /// For each entry in use, its position in `parsed` and its resource.
     mapped: Vec<(u32, RscIdx)>,
 }
 
@@ -203,7 +203,8 @@ impl ParsedEntry {
             && was("provider") == agent.provider.as_deref()
             && was("type") == Some(&*agent.kind);
         if same {
-            // An already cached definition is kept; that only costs repeating the comparison.
+            // If the cell already holds another definition, it is kept; that only costs repeating
+            // this comparison.
             let _ = self.same_agent.set(Arc::clone(&rsc.spec));
         }
         same
@@ -312,8 +313,8 @@ impl HistoryOp {
             .and_then(|key| key.parse::<TransitionKey>().ok())
             .map_or(-1, |key| key.target_rc);
         let status = small("op-status", -1, 11).filter(|&status| status != 1);
-        // Dropping such a result would hide an active resource or a failed stop.
-        // rules/input §22.1
+        // Derive a missing exit status from `op-status`: dropping such a result would hide an
+        // active resource or a failed stop. rules/input §22.1
         let implied_rc = match status {
             Some(-1) if !element.has("rc-code") => Some(193),
             Some(0) if !element.has("rc-code") => Some(0),
@@ -371,8 +372,8 @@ fn sorted_ops(entry: &Element) -> Vec<HistoryOp> {
     merge_sort(ops)
 }
 
-// The comparison is not a total order, so the result depends on the sorting algorithm.
-// // rules/input §21
+// Sorts operations by age with a merge sort. The comparison is not a total order, so the result
+// depends on the algorithm and the standard sort cannot be used. // rules/input §21
 fn merge_sort(mut ops: Vec<HistoryOp>) -> Vec<HistoryOp> {
     if ops.len() < 2 {
         return ops;
@@ -462,7 +463,8 @@ fn compare_pending(a: &HistoryOp, b: &HistoryOp) -> Ordering {
     }
 }
 
-/// Positions of the start-like operation and of the last successful stop, or -1. // rules/input §21
+/// Returns the positions of the operation that made the resource active and of the last successful
+/// stop, each -1 if there is none. // rules/input §21
 fn active_range(ops: &[HistoryOp]) -> (i32, i32) {
     let (mut start, mut stop, mut role_change, mut monitored) = (-1, -1, -1, -1);
     for (at, op) in (0..).zip(ops) {

@@ -41,7 +41,8 @@ fn try_read_inactive(
     let Some(rsc) = cached.plain.filter(|_| cached.idle) else {
         return false;
     };
-    // The resource needs this update only once, until a non-idle entry for it is read.
+    // Repeating this update changes nothing, so skip it until another kind of entry is read for the
+    // resource.
     if !facts.context.last_read_inactive[rsc] {
         let resource = &mut facts.rscs[rsc];
         let expires = resource.failure_timeout_ms > 0;
@@ -106,7 +107,7 @@ fn read_entry(
     Some(rsc)
 }
 
-// rules/input §29.1
+// Reads an entry's shutdown lock, and requests its removal if it has expired. rules/input §29.1
 fn read_shutdown_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Element) {
     let since = entry
         .get("shutdown-lock")
@@ -121,8 +122,8 @@ fn read_shutdown_lock(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Ele
     }
 }
 
-// Recurring operations that are already active on the node need not be started.
-// // rules/input §23.1 step 4
+// Requests optional actions for the recurring operations that are already active on the node, so
+// that they are not started again. // rules/input §23.1 step 4
 fn request_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &ParsedEntry) {
     let stopped = entry.stopped();
     for (position, op) in (0..).zip(&entry.ops) {
@@ -140,6 +141,7 @@ fn request_recurring(facts: &mut Facts, rsc: RscIdx, node: NodeIdx, entry: &Pars
     }
 }
 
+// Finds the primitive or clone instance that a history entry with this id belongs to.
 // rules/input §20.1
 fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
     let found = match facts.rsc_in_history(id) {
@@ -169,9 +171,9 @@ fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
         found
     };
     let resource = &facts.rscs[found];
-    // If this node also knows the instance under another name, as stopped, use the name with the
-    // more informative history. With the other name, the stop would be recorded there while this
-    // entry stayed active forever. (own rule, rules/input §20.1)
+    // The node may have two entries for this instance, one of them stopped and under another name.
+    // Use the name of this entry: otherwise a stop would be recorded under the other name, and this
+    // entry would stay active forever. (own rule, rules/input §20.1)
     let two_names = |entry: HistoryEntry<'_>| entry.rsc == Some(found);
     if resource.id == *id
         && resource.history_id.is_some()
@@ -306,7 +308,7 @@ fn create_removed_resource(facts: &mut Facts, entry: &Element, id: &str) -> Opti
     Some(rsc)
 }
 
-// rules/input §20.6
+// Links removed resources to the container that their history names. rules/input §20.6
 fn map_launched(facts: &mut Facts, resources: &Element) {
     for entry in resources.children_named("lrm_resource") {
         let (Some(id), Some(container)) = (entry.get("id"), entry.get("container")) else {

@@ -22,8 +22,8 @@ impl MigrationEndpoints {
     }
 }
 
-/// Returns the migration's ends if the entry applies, which requires that it refers to the node
-/// that recorded it.
+/// Returns the migration's source and target, or `None` if the operation was not recorded on the
+/// node that should have run it.
 fn valid_endpoints(
     facts: &Facts,
     state: &EntryState,
@@ -42,6 +42,7 @@ fn valid_endpoints(
         .then_some(ends)
 }
 
+// Processes a successful `migrate_to`, depending on what both nodes have recorded since.
 // rules/input §24.1
 pub(super) fn migrate_to_succeeded(
     facts: &mut Facts,
@@ -107,6 +108,7 @@ fn abort_migration(facts: &mut Facts, rsc: RscIdx) {
     facts.rscs[rsc].flags.migratable = false;
 }
 
+// Processes a failed `migrate_to`, which may have left the resource active on both nodes.
 // rules/input §24.2
 pub(super) fn migrate_to_failed(
     facts: &mut Facts,
@@ -131,6 +133,7 @@ pub(super) fn migrate_to_failed(
     }
 }
 
+// Processes a failed `migrate_from`, which may have left the resource active on both nodes.
 // rules/input §24.3
 pub(super) fn migrate_from_failed(
     facts: &mut Facts,
@@ -176,7 +179,8 @@ impl Facts {
             .collect()
     }
 
-    /// *op(task, node, peer)*: the unique match.
+    /// Returns the resource's recorded operation with this task and migration peer on the node, if
+    /// there is exactly one.
     fn find_recorded_op(
         &self,
         rsc: RscIdx,
@@ -211,14 +215,14 @@ impl Facts {
             .filter(|op| op.rc == Some(0) && op.status == Some(0))
     }
 
-    /// *unknown on node*: the node has no completed operation for the resource.
+    /// Whether the node has no completed operation for the resource.
     fn is_unknown_on(&self, rsc: RscIdx, node: &str) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
             .all(|op| op.rc == Some(193))
     }
 
-    /// *non-monitor after X on node*.
+    /// Whether the node has recorded a start, stop or migration that is newer than `than`.
     fn has_non_monitor_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.recorded_ops(self.rscs[rsc].id.as_str(), node)
             .iter()
@@ -230,7 +234,8 @@ impl Facts {
             })
     }
 
-    /// *not running after X on node*: applies only if there is exactly one monitor entry.
+    /// Whether a monitor newer than `than` found the resource stopped on the node. Applies only if
+    /// there is exactly one monitor entry.
     fn stopped_after(&self, rsc: RscIdx, node: &str, than: &HistoryOp) -> bool {
         self.find_recorded_op(rsc, Verb::Monitor, node, None)
             .is_some_and(|op| {
@@ -238,7 +243,8 @@ impl Facts {
             })
     }
 
-    /// *newer state after (to, from) on node*.
+    /// Whether the node has recorded a state of the resource that is newer than the migration given
+    /// by its `to` and `from` operations.
     fn has_newer_state(
         &self,
         rsc: RscIdx,

@@ -64,8 +64,8 @@ use crate::cib::upgrade;
 use crate::terms::{DateTime, FEATURE_SET, RscId, Score, text};
 use crate::xml::Element;
 
-/// Result of step 1: the current cluster state (rules/input §35). Immutable once the next step
-/// starts.
+/// The current cluster state: the result of step 1 of the scheduler (rules/input §35). Immutable
+/// once the next step starts.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     /// The effective time (rules/input §2).
@@ -80,7 +80,7 @@ pub struct Facts {
     pub feature_set: Str,
     /// All nodes (rules/input §8).
     pub nodes: IdxVec<NodeIdx, Node>,
-    /// The node list: nodes in node-name order (rules/placement §1.2).
+    /// All nodes, sorted by name (rules/placement §1.2).
     pub node_order: Vec<NodeIdx>,
     /// The designated controller (rules/input §8.3).
     pub dc: Option<NodeIdx>,
@@ -88,7 +88,7 @@ pub struct Facts {
     pub rscs: IdxVec<RscIdx, Rsc>,
     /// Nodes where a resource's state is known ("probed", rules/input §23.2).
     pub known: IdxVec<RscIdx, NodeSet>,
-    /// The resource list: top-level resources in list order (rules/placement §1.2).
+    /// The top-level resources, in the order in which they are assigned (rules/placement §1.2).
     pub top: Vec<RscIdx>,
     /// Maps each template to the ids of the resources that use it (rules/input §10).
     pub templates: IndexMap<Str, Vec<Str>>,
@@ -98,7 +98,7 @@ pub struct Facts {
     pub tickets: BTreeMap<Str, Ticket>,
     /// Whether a fence device (or a watchdog) exists (rules/input §9.3, §27.1).
     pub fence_device_known: bool,
-    /// Whether "unfencing is in use" (rules/input §7.3).
+    /// Whether any resource or default provides or requires unfencing (rules/input §7.3).
     pub unfencing: bool,
     /// Actions requested during unpacking, in creation order (rules/input §35).
     pub wishes: Vec<ActionRequest>,
@@ -164,7 +164,8 @@ impl std::clone::Clone for EvaluationContext {
             templates: self.templates.clone(),
             names: self.names.clone(),
             history_names: self.history_names.clone(),
-            // Cached evaluations depend on what is yet to be read, so they are not copied.
+            // These caches depend on the status section, which is yet to be read, so they are not
+            // copied.
             params: Mutex::default(),
             digests: Mutex::default(),
             status: self.status.clone(),
@@ -416,7 +417,8 @@ fn read_status(facts: &mut Facts, cib: &Element) {
     counts::count_instances(facts);
 }
 
-// rules/input §7.3: matches the exact text in any meta-attribute set.
+// Whether any meta-attribute set has `provides` or `requires` with exactly the value `unfencing`.
+// rules/input §7.3
 fn uses_unfencing(resources: &Element, defaults: Option<&Element>) -> bool {
     let enables_unfencing = |pair: &Element| {
         matches!(pair.get("name"), Some("provides" | "requires"))
@@ -463,7 +465,7 @@ fn read_resources(facts: &mut Facts, resources: &Element) {
             Err(error) => {
                 roll_back_resource(facts, before);
                 facts.warn_ignored(error);
-                // Quirk: cluster shells match on this wording.
+                // Quirk: cluster shells match on this wording, so it must not change.
                 facts.warn_ignored(format!(
                     "Ignoring <{}> resource '{}' because configuration is invalid",
                     element.tag(),
@@ -486,7 +488,8 @@ fn roll_back_resource(facts: &mut Facts, before: usize) {
     facts.context.last_read_inactive.truncate(before);
     // Cached parameters would be wrong for the resource that reuses its index.
     facts.context.params = Mutex::default();
-    // A node that it was the connection for reverts to the earlier connection of that name, if any.
+    // If a removed resource was a node's connection, revert to the earlier connection of that name,
+    // if any.
     for node in facts.nodes.indexes() {
         let node_facts = &facts.nodes[node];
         if node_facts

@@ -36,9 +36,10 @@ pub struct Node {
     pub pacemaker_remote: bool,
     /// The connection resource of a Pacemaker Remote node (rules/input §14.3).
     pub connection: Option<RscIdx>,
-    /// Score given to a new entry in an allowed-node table (rules/input §9.4).
+    /// The score that a resource's entry for this node starts with (rules/input §9.4).
     pub base_score: Score,
-    /// Probe mode of a new entry; `Never` for bundle nodes (rules/input §15.5).
+    /// The probe mode that a resource's entry for this node starts with; `Never` for bundle nodes
+    /// (rules/input §15.5).
     pub discovery: Discovery,
     /// Whether the node is online (rules/input §18.3). For remote nodes, assigning the connection
     /// may change this (rules/placement §18.6).
@@ -60,13 +61,13 @@ pub struct Node {
     pub shutdown: bool,
     /// Expected to be a member (rules/input §18.2).
     pub expected_up: bool,
-    /// Seen in the status section (rules/input §18.1, §18.7).
+    /// Whether the node appears in the status section (rules/input §18.1, §18.7).
     pub seen: bool,
     /// A fencing of this remote node is recorded (rules/input §18.1).
     pub fenced: bool,
     /// The host or connection of this remote or guest node must be recovered ("remote reset", rules/input §18.5).
     pub needs_reset: bool,
-    /// Probes allowed (rules/input §18.6).
+    /// Whether resources may be probed on the node (rules/input §18.6).
     pub probes_allowed: bool,
     /// Probed even if startup probes are disabled, because the node rejoined and its history was
     /// cleared. (own rule, rules/input §18.1)
@@ -77,7 +78,7 @@ pub struct Node {
     pub is_dc: bool,
     /// Attributes, permanent and transient merged (rules/input §8.3).
     pub attributes: NvTable,
-    /// Capacity (rules/input §8.3).
+    /// The node's capacity (rules/input §8.3).
     pub utilization: NvTable,
     /// Sum of the priorities of its active resources (rules/input §26).
     pub priority: i64,

@@ -59,8 +59,8 @@ pub(crate) fn collect_blocks(
     found.into_iter().map(|(_, _, block)| block).collect()
 }
 
-// rules/input §4.3, and §3.4 point 1: an `id-ref` pair may use the referenced value under its own
-// name.
+// Reads the name and value of an `nvpair`. An `id-ref` pair may use the referenced value under its
+// own name. rules/input §4.3, and §3.4 point 1
 fn read_pair(pair: &Element, document: &IndexedConfig) -> Option<(Str, Option<Str>)> {
     if pair.tag() != "nvpair" {
         return None;
@@ -106,7 +106,7 @@ pub(crate) fn apply_blocks(
     }
 }
 
-/// `unset or true`: whether the value is absent or parses as true.
+/// Whether the value is absent or parses as true.
 pub(crate) fn unset_or_true(value: Option<&str>) -> bool {
     value.is_none() || text::is_true(value)
 }

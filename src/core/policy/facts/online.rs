@@ -24,7 +24,7 @@ pub(super) fn first_pass(facts: &mut Facts, status: &Element, dc_uuid: Option<&s
     }
 }
 
-// rules/input §17
+// Reads one `ticket_state`. rules/input §17
 fn read_ticket(facts: &mut Facts, element: &Element) {
     let Some(id) = element.get("id") else { return };
     let state: NvTable = element
@@ -139,7 +139,7 @@ fn equals_keyword(given: Option<&str>, keyword: &str) -> bool {
     given.is_some_and(|given| given.eq_ignore_ascii_case(keyword))
 }
 
-// rules/input §18.3
+// Whether a cluster node is online when fencing is disabled. rules/input §18.3
 fn online_without_fencing(facts: &mut Facts, at: NodeIdx, fields: &NodeStateFields<'_>) -> bool {
     if fields.member_s > 0 && fields.online_s == 0 && facts.nodes[at].expected_up {
         mark_unclean(facts, at, "peer is unexpectedly down", false);
@@ -147,7 +147,8 @@ fn online_without_fencing(facts: &mut Facts, at: NodeIdx, fields: &NodeStateFiel
     fields.member_s > 0 && fields.online_s > 0 && equals_keyword(fields.join, "member")
 }
 
-// rules/input §18.3, first match
+// Whether a cluster node is online when fencing is enabled. Also marks it pending or unclean; the
+// first matching case applies. rules/input §18.3
 fn online_with_fencing(facts: &mut Facts, at: NodeIdx, fields: &NodeStateFields<'_>) -> bool {
     let member = fields.member_s > 0;
     if fields.shutdown {
@@ -204,6 +205,7 @@ fn set_pending(node: &mut Node) {
     node.pending = true;
 }
 
+// Whether a member has exceeded `node-pending-timeout` without its daemon coming online.
 // rules/input §18.4
 fn pending_too_long(facts: &Facts, fields: &NodeStateFields<'_>) -> bool {
     let timeout_s = facts.options.node_pending_timeout_s;

@@ -72,7 +72,7 @@ pub(super) fn read_ops(
 }
 
 fn read_op(facts: &mut Facts, state: &mut EntryState, at: usize, op: &HistoryOp) {
-    // rules/input §22.1
+    // Only these operations say anything about the resource's state. rules/input §22.1
     let affects_state = match &op.task {
         Verb::Monitor | Verb::Start | Verb::Stop | Verb::Promote | Verb::Demote => true,
         Verb::MigrateTo | Verb::MigrateFrom => true,
@@ -175,9 +175,10 @@ fn remap_status(facts: &mut Facts, state: &mut EntryState, result: &mut Interpre
             if probe || target == 7 || !facts.rscs[rsc].flags.managed {
                 result.status = EXEC_DONE;
                 facts.rscs[rsc].role = Role::Stopped;
-                // A Stopped-role monitor clears no more failure handling than other successful
-                // operations (rules/input §22.6). By the table in §22.3 it would lift a standby and
-                // be cancelled as a result, which would restore the standby.
+                // A Stopped-role monitor must not clear more failure handling than other successful
+                // operations do (rules/input §22.6). The table in §22.3 would let it lift an
+                // `on-fail=standby`. The monitor would then be cancelled, which would restore the
+                // standby, in an endless loop.
                 let is_stopped_role_monitor = !probe && result.op.interval_ms > 0 && target == 7;
                 if !is_stopped_role_monitor {
                     state.on_fail = OnFail::Ignore;
@@ -249,7 +250,8 @@ fn handle_expired(facts: &mut Facts, state: &EntryState, result: &mut Interprete
     false
 }
 
-// rules/input §22.5
+// Handles a probe that failed because the resource cannot run on the node: treats the resource as
+// stopped and bans it there. rules/input §22.5
 fn handle_masked_probe(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult) {
     update_role(facts, state, result, result.op.target_rc);
     record_failed(facts, state, result);
@@ -313,7 +315,8 @@ pub(super) fn ban_target(facts: &Facts, rsc: RscIdx) -> RscIdx {
     }
 }
 
-// rules/input §22.6 "not connected"
+// Marks a remote node's connection as failed after an operation on that node returned "not
+// connected". rules/input §22.6
 fn handle_connection_lost(facts: &mut Facts, node: NodeIdx) {
     let node_facts = &facts.nodes[node];
     let connection = node_facts
@@ -341,7 +344,8 @@ pub(super) fn failure_cause(
     }
 }
 
-/// Sets the role that follows a start: *active\**. // rules/input §22.6
+/// Sets the role that follows a start: Unpromoted in a promotable clone, otherwise Started.
+/// // rules/input §22.6
 pub(super) fn set_active_role(facts: &mut Facts, rsc: RscIdx) {
     let top = facts.top_of(rsc);
     let role = if facts.rscs[top].flags.promotable {
@@ -414,7 +418,7 @@ fn clear_failure(facts: &mut Facts, state: &mut EntryState) {
     }
 }
 
-// rules/input §22.8
+// Processes an operation that is still pending. rules/input §22.8
 fn handle_pending(facts: &mut Facts, state: &mut EntryState, result: &InterpretedResult) {
     let op = result.op;
     if let Some(last) = &state.last_failure

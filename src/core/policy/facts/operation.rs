@@ -312,7 +312,8 @@ impl Facts {
         table
     }
 
-    // rules/input §16.2, §16.3, §16.6
+    // Builds an operation's meta-attributes, timeout and start delay. rules/input §16.2, §16.3,
+    // §16.6
     fn build_op_settings(
         &self,
         rsc: RscIdx,
@@ -344,7 +345,8 @@ impl Facts {
         }
     }
 
-    /// Performs steps 1 to 4 of building the meta table.
+    /// Merges an operation's meta-attributes from its sets, its `<op>` attributes and the operation
+    /// defaults (steps 1 to 4 of rules/input §16.2).
     fn op_meta_table(
         &self,
         rsc: RscIdx,
@@ -426,7 +428,8 @@ impl Facts {
         table
     }
 
-    // rules/input §16.3
+    // Removes an `on-fail` value that is not valid for the task, and sets the implied value for
+    // demote and `lrm_delete`. rules/input §16.3
     fn validate_on_fail(
         &self,
         rsc: RscIdx,
@@ -523,6 +526,7 @@ impl Facts {
         }
     }
 
+    // Returns the start delay in milliseconds, from `start-delay` or else from `interval-origin`.
     // rules/input §16.2 step 8, §16.6
     fn start_delay(&self, table: &NvTable, interval_ms: u64) -> u64 {
         if let Some(delay) = table.get("start-delay") {

@@ -270,7 +270,7 @@ fn is_integer(value: &str) -> bool {
     matches!(value, "INFINITY" | "+INFINITY" | "-INFINITY") || text::integer(value).is_some()
 }
 
-// rules/input §7.2
+// Returns the effective `no-quorum-policy`. rules/input §7.2
 fn read_quorum_policy(
     lookup: &OptionLookup<'_>,
     fencing_enabled: bool,
@@ -306,8 +306,8 @@ fn read_health_strategy(lookup: &OptionLookup<'_>) -> HealthStrategy {
     }
 }
 
-// rules/input §30: evaluated in the order red, green, yellow; each can use the colours defined
-// before it.
+// Reads the scores of the health colours. They are evaluated in the order red, green, yellow, and
+// each can refer to the colours before it. rules/input §30
 fn read_health_scores(
     options: &mut ClusterOptions,
     lookup: &OptionLookup<'_>,

@@ -13,7 +13,8 @@ use crate::terms::{Role, RscId, Score, Verb};
 
 use super::operation::OpConfig;
 
-/// The kind of a resource, in the order in which the spec compares kinds (rules/placement §2.2).
+/// The kind of a resource, in the order in which the placement rules compare kinds
+/// (rules/placement §2.2).
 #[derive(Debug, Clone, PartialEq)]
 pub enum ResourceKind {
     /// A resource with an agent.
@@ -103,7 +104,7 @@ pub struct Replica {
     pub child: Option<RscIdx>,
 }
 
-/// `class:provider:type`.
+/// A resource agent, `class:provider:type`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Agent {
     /// `ocf`, `systemd`, `lsb`, `service`, `stonith`.
@@ -172,9 +173,9 @@ pub struct ResourceFlags {
     pub unique: bool,
     /// In a promotable clone (rules/input §9.3).
     pub promotable: bool,
-    /// Class stonith.
+    /// A fence device (class `stonith`).
     pub fence_device: bool,
-    /// ocf:pacemaker:remote, for a remote or a guest node (rules/input §9.3).
+    /// The `ocf:pacemaker:remote` connection of a remote or guest node (rules/input §9.3).
     pub connection: bool,
     /// Known only from history, or an instance beyond clone-max (rules/input §13.3, §20.4).
     pub removed: bool,
@@ -248,7 +249,7 @@ pub struct Rsc {
     pub priority: Score,
     /// `resource-stickiness`.
     pub stickiness: Score,
-    /// `migration-threshold`; infinity when unset, 0 = never ban.
+    /// `migration-threshold`: INFINITY if unset; 0 means that failures never ban the resource.
     pub threshold: Score,
     /// `failure-timeout`, or the reconnect interval (rules/input §9.3, §25.2).
     pub failure_timeout_ms: u64,
@@ -266,8 +267,8 @@ pub struct Rsc {
     pub next_role: Role,
     /// Nodes where it is active, in order of discovery (rules/input §26).
     pub active: Vec<NodeIdx>,
-    /// The allowed-node table A(r) (rules/placement §2.3), with the scores from configuration and
-    /// history.
+    /// The allowed nodes with their scores from configuration and history, called A(r) in
+    /// rules/placement §2.3.
     pub allowed: NodeTable,
     /// The container resource that it runs in (rules/input §14.3).
     pub launcher: Option<RscIdx>,
@@ -356,7 +357,8 @@ impl Rsc {
 }
 
 impl super::Facts {
-    /// The topmost ancestor-or-self below any bundle: *top(r)* (rules/placement §2.2).
+    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, stopping below a
+    /// bundle. This is *top(r)* in rules/placement §2.2.
     #[must_use]
     pub fn top_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;
@@ -369,7 +371,8 @@ impl super::Facts {
         at
     }
 
-    /// The topmost ancestor-or-self, bundles included: *root(r)*.
+    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, including bundles. This
+    /// is *root(r)* in the placement rules.
     #[must_use]
     pub fn root_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;

@@ -118,7 +118,7 @@ pub(crate) fn expand_submatches(template: &str, submatches: Option<&[String]>) -
     out
 }
 
-// rules/input §5.2
+// Whether a node attribute expression is satisfied. rules/input §5.2
 fn evaluate_attribute_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let (Some(attribute), Some(operation)) =
         (condition.get("attribute"), condition.get("operation"))
@@ -235,7 +235,7 @@ fn parse_leading_number(text: &str) -> Option<f64> {
     text[..end].parse().ok()
 }
 
-// rules/input §5.3
+// Whether the resource's agent matches an `rsc_expression`. rules/input §5.3
 fn evaluate_rsc_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let given = |name: &str| -> Option<&str> {
         let agent = input.agent?;
@@ -252,7 +252,7 @@ fn evaluate_rsc_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     })
 }
 
-// rules/input §5.4
+// Whether the operation matches an `op_expression`. rules/input §5.4
 fn evaluate_op_expression(condition: &Element, input: &RuleInput<'_>) -> bool {
     let (Some(name), Some((op, interval_ms))) = (condition.get("name"), input.op) else {
         return false;
@@ -286,7 +286,8 @@ impl DateVerdict {
     }
 }
 
-// rules/input §5.5
+// Whether a `date_expression` is satisfied. Also proposes the time of its next change as a recheck
+// time. rules/input §5.5
 fn evaluate_date_expression(
     condition: &Element,
     input: &RuleInput<'_>,

@@ -158,7 +158,7 @@ impl Default for ResourceSpec {
     }
 }
 
-// rules/input §16.1
+// Reads a resource's configured operations. rules/input §16.1
 fn read_ops(facts: &Facts, element: &Element) -> Arc<[OpConfig]> {
     let operations = element.children().find(|child| child.tag() == "operations");
     let Some(operations) = operations.and_then(|found| facts.context.document.resolve(found))
@@ -188,7 +188,8 @@ fn read_ops(facts: &Facts, element: &Element) -> Arc<[OpConfig]> {
     .collect()
 }
 
-// The primitive's children come after the template's, so that its sets win ties. // rules/input §10
+// Returns a primitive merged with its template. The primitive's children come after the template's,
+// so that its sets win ties. // rules/input §10
 fn expand_template(
     facts: &mut Facts,
     configured: &Element,

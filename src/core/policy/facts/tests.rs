@@ -502,7 +502,7 @@ fn stopped_role_monitor_does_not_lift_standby() {
     assert!(in_standby(&rows));
     rows.push(op("monitor", 25_000, 4, 7, 7));
     assert!(in_standby(&rows));
-    // A probe means that the failure was cleaned up.
+    // A later probe shows that the failure was cleaned up.
     rows.push(op("monitor", 0, 5, 7, 7));
     assert!(!in_standby(&rows));
 }

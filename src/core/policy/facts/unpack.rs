@@ -218,7 +218,8 @@ pub(super) fn parse_target_role(text: Option<&str>, promotable: bool) -> Option<
     }
 }
 
-// rules/input §9.5
+// Returns the effective `requires`: the configured value if it is applicable, otherwise the
+// default. rules/input §9.5
 fn resolve_requires(facts: &Facts, at: RscIdx, flags: ResourceFlags) -> Requires {
     let options = &facts.options;
     let given = facts.rscs[at]
@@ -239,7 +240,7 @@ fn resolve_requires(facts: &Facts, at: RscIdx, flags: ResourceFlags) -> Requires
     }
 }
 
-// rules/input §12
+// Creates the members of a group. rules/input §12
 fn unpack_group(
     facts: &mut Facts,
     at: RscIdx,
@@ -253,7 +254,8 @@ fn unpack_group(
     Ok(())
 }
 
-// The agent's standard limits which kinds of clone are possible. // rules/input §1.9, §13.2
+// Checks that the agent's standard supports the kind of clone that contains it. Only OCF agents can
+// be promotable, and only OCF and fence agents can be unique. // rules/input §1.9, §13.2
 fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> {
     let top = facts.top_of(at);
     if facts.rscs[top].spec.tag != ResourceTag::Clone {
@@ -275,7 +277,7 @@ fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> 
         clone::force_anonymous(facts, top, at);
     } else {
         // Quirk: from the second instance on, the other members of a cloned group keep their own
-        // setting. Case: force-anon-clone-max.
+        // `globally-unique` setting (recorded case force-anon-clone-max).
         facts.rscs[at].flags.unique = false;
     }
     Ok(())
@@ -304,7 +306,8 @@ fn set_default_location(facts: &mut Facts, at: RscIdx) {
 }
 
 impl Facts {
-    /// "Location score S for node n": children first, then the resource. // rules/input §9.4
+    /// Adds a location score for one node, to the children first and then to the resource.
+    /// // rules/input §9.4
     pub(super) fn add_location(
         &mut self,
         rsc: RscIdx,

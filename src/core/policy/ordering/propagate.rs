@@ -71,7 +71,7 @@ impl<'a> FlagPropagator<'a> {
         }
     }
 
-    /// Applies all inputs of `then` and propagates the changes.
+    /// Applies all incoming relations of the action `then` and propagates the changes.
     pub(super) fn process(&mut self, then: ActIdx) {
         if self.budget == 0 {
             return;
@@ -189,8 +189,8 @@ impl<'a> FlagPropagator<'a> {
         false
     }
 
-    /// Maps a collective's action to its *completion* action, which is what other resources wait
-    /// for. rules/actions §14.2
+    /// Maps the action of a group, clone or bundle to the pseudo-action that marks its completion
+    /// (`start` to `running`), which is what other resources wait for. rules/actions §14.2
     fn completion_action(&self, first: ActIdx) -> ActIdx {
         let action = self.plan.get(first);
         let Some(rsc) = action.rsc else { return first };

@@ -27,7 +27,8 @@ impl ChangedSides {
     }
 }
 
-/// Parameters of an update: the first action's effective flags, and which of them apply.
+/// Parameters for applying one relation: the first action's effective flags, the flags that the
+/// relation may change, its kind, and the node that it is limited to.
 #[derive(Clone, Copy)]
 struct UpdateParams {
     flags: ActionFlags,

@@ -402,7 +402,7 @@ fn start_that_never_runs_does_not_restart_dependents() {
     let maintenance = r#"<instance_attributes id="i"><nvpair id="i1" name="maintenance" value="true"/></instance_attributes>"#;
     let order = r#"<rsc_order id="x" first="a" then="b"/>"#;
     let both = primitive("a") + &primitive("b");
-    // Being multiply active, it would be restarted if one copy were not on a node in maintenance.
+    // `a` is multiply active, and would be restarted if one copy were not on a node in maintenance.
     let twice = |more: &str| {
         let history = row("a", "start", 0) + more;
         with_a_second_node(maintenance, &both, order, &history, &row("a", "start", 0))

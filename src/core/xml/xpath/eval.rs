@@ -33,7 +33,8 @@ struct IndexedElement<'a> {
     index: u32,
 }
 
-/// An element (attribute 0) or an attribute of it (counted from 1). Ordered as in the document.
+/// Identifies an element (`attribute` is 0) or one of its attributes (numbered from 1). Sorts in
+/// document order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NodePosition {
     item: u32,
@@ -246,7 +247,8 @@ impl<'a> Document<'a> {
         Ok(out)
     }
 
-    /// Nodes on the axis that pass the test; on reverse axes the nearest first.
+    /// Returns the nodes on the step's axis that pass its node test. On reverse axes the nearest
+    /// comes first.
     fn candidates(&self, node: NodePosition, step: &Step) -> Result<Vec<NodePosition>, EvalError> {
         let item = &self.items[node.item as usize];
         let mut out = Vec::new();

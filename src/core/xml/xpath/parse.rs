@@ -12,7 +12,7 @@ pub(super) enum Expr {
     Literal(String),
     Number(f64),
     Call(Function, Vec<Expr>),
-    /// `(...)[..]/path`
+    /// A filter expression, `(EXPR)[PREDICATE]/PATH`.
     Filter(Box<Expr>, Vec<Expr>, Vec<Step>),
     Path {
         absolute: bool,

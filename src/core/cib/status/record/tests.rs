@@ -51,7 +51,7 @@ fn after(executions: &[Execution]) -> Cib {
     })
 }
 
-/// `ID OPERATION STATUS:RC` of all entries.
+/// Formats every history entry as `ID OPERATION STATUS:RC`.
 fn entries(cib: &Cib) -> String {
     let entries = history::of_node(cib, "1");
     let lines = entries
