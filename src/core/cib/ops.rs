@@ -242,7 +242,9 @@ fn modify(
 }
 
 fn merge_at(top: &mut Element, path: &[usize], input: &Element, flags: &Flags) {
-    let found = top.at_mut(path).expect("the element was found there");
+    let found = top
+        .at_mut(path)
+        .expect("the path of a found element is valid");
     merge(found, input, flags);
 }
 
@@ -376,7 +378,7 @@ fn replace(
     let full_path = match section {
         Some(path) if path.last() != Some(&input.tag()) => {
             let top = section_index(root, path).ok_or_else(missing)?;
-            let section = root.at(&top).expect("the section was found there");
+            let section = root.at(&top).expect("the path of a found section is valid");
             let below = find_descendant_path(section, is_match).ok_or_else(missing)?;
             top.into_iter().chain(below).collect::<Vec<_>>()
         }
@@ -384,7 +386,7 @@ fn replace(
     };
     *root
         .at_mut(&full_path)
-        .expect("the element was found there") = input.clone();
+        .expect("the path of a found element is valid") = input.clone();
     Ok(CounterUpdate::Managed)
 }
 
@@ -493,7 +495,7 @@ fn increment_counter(root: &mut Element, counter: &str) {
     let at = COUNTER_ATTRIBUTES
         .iter()
         .position(|name| *name == counter)
-        .expect("it is a counter");
+        .expect("the name is one of the version counters");
     root.set(
         counter,
         &version.counters()[at].saturating_add(1).to_string(),

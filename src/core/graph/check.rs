@@ -578,7 +578,7 @@ mod tests {
             let (what, inputs) = line.split_once("<-").unwrap_or((line, ""));
             let fields: Vec<&str> = what.split_whitespace().collect();
             let [id, kind, task, rsc, node] = fields[..] else {
-                panic!("five words in {line}")
+                panic!("expected five fields in {line}")
             };
             let kind = match kind {
                 "real" => ActionKind::Resource,
@@ -671,7 +671,7 @@ mod tests {
         assert_eq!(
             violations_of("1 real stop a n1 <- 2 \n 2 real stop b n1 <- 1").len(),
             2,
-            "both wait for themselves"
+            "both actions are in the cycle"
         );
         assert_eq!(
             violations_of("1 real stop a n1 <- 7"),

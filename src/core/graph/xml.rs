@@ -381,7 +381,11 @@ mod tests {
     fn graph_round_trips() {
         let graph = read(&parsed(SMALL)).expect("a graph");
         assert_eq!(print::pretty(&write(&graph)), SMALL);
-        assert_eq!(graph.absent.len(), 1, "4 is no step of this graph");
+        assert_eq!(
+            graph.absent.len(),
+            1,
+            "action 4 has no synapse in this graph"
+        );
         assert_eq!(graph.cluster_delay.ms, 180_000);
         assert_eq!(graph.synapses[0].inputs, [ActionId(3), ActionId(4)]);
     }
@@ -407,10 +411,10 @@ mod tests {
 
     #[test]
     fn errors_name_the_invalid_element() {
-        let error = read(&parsed("<cib/>")).expect_err("no graph");
+        let error = read(&parsed("<cib/>")).expect_err("the root is not a graph");
         assert!(error.to_string().contains("`cib`"));
         let text = r#"<transition_graph><synapse id="7"><action_set><rsc_op id="x"/></action_set></synapse></transition_graph>"#;
-        let error = read(&parsed(text)).expect_err("no number");
+        let error = read(&parsed(text)).expect_err("the id is not a number");
         assert_eq!(
             error.to_string(),
             "cannot read an action of synapse 7: `rsc_op` has no valid `id`"

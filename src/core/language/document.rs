@@ -608,7 +608,7 @@ impl Document {
 
     fn resources(&self) -> &Element {
         let resources = self.configuration.child("resources");
-        resources.expect("it was made when it was not there")
+        resources.expect("put_resource creates the resources section")
     }
 
     /// Redirects the constraints on a new collective's members to the collective.
@@ -678,7 +678,7 @@ impl Document {
         };
         let parent = resources
             .at(&path[..path.len() - 1])
-            .expect("a prefix of a path");
+            .expect("a prefix of a valid path is valid");
         let holder = parent.id().unwrap_or_default();
         if path.len() > 1 && holder != collective && !self.batch.removes_member(holder, id) {
             let parent = holder;

@@ -87,7 +87,7 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     }
     if let Some((at, c)) = source.char_indices().find(|(_, c)| !is_xml_char(*c)) {
         let text = format!(
-            "the character {} can't be part of a CIB",
+            "the character {} is not allowed in a CIB",
             c.escape_unicode()
         );
         return Err(SyntaxError::at(at..at + c.len_utf8(), text).cure("remove it"));
@@ -171,7 +171,7 @@ fn tokenize(source: &str, range: Range<usize>) -> Result<Vec<StatementToken>, Sy
             continue;
         }
         if let Some((quote_char, _)) = quote {
-            let token = current.as_mut().expect("a quote opens a word");
+            let token = current.as_mut().expect("an opening quote starts a token");
             token.span.end = at + c.len_utf8();
             if c == quote_char {
                 quote = None;

@@ -171,7 +171,7 @@ mod tests {
         assert!(!text.contains("192.0.2.1"), "{text}");
         assert!(secrets.and("[").is_err());
         let mut restored = masked;
-        unmask(&mut restored, Some(&fence)).expect("known");
+        unmask(&mut restored, Some(&fence)).expect("the original values are known");
         assert_eq!(restored, fence);
     }
 
@@ -179,7 +179,9 @@ mod tests {
     fn secrets_in_patches_are_masked() {
         let old = read(FENCE);
         let mut new = old.clone();
-        let set = new.child_mut("instance_attributes").expect("there");
+        let set = new
+            .child_mut("instance_attributes")
+            .expect("the set exists");
         set.nodes_mut().remove(1);
         set.push(read(
             "<nvpair id=\"f-2\" name=\"passwd\" value=\"correct-horse\"/>",

@@ -34,7 +34,7 @@ fn rejection(text: &str) -> String {
         Err(error) => error,
         Ok(objects) => document
             .put_all(objects, Mode::Create)
-            .expect_err("must be refused"),
+            .expect_err("the statement is rejected"),
     };
     let token = text.get(error.span.clone()).unwrap_or("");
     format!(
@@ -142,7 +142,7 @@ fn syntax_errors_name_the_offending_token() {
         "role r1 deny xpath://nvpair[@name=ip]",
         "rsc_ticket t1 T p1",
     ] {
-        writeln!(out, "{line}\n    {}", rejection(line)).expect("a string takes all");
+        writeln!(out, "{line}\n    {}", rejection(line)).expect("writing to a string cannot fail");
     }
     insta::assert_snapshot!(out);
 }
@@ -221,7 +221,7 @@ fn recorded_configurations_round_trip() {
         assert_eq!(show(&again), shown, "{}", path.display());
         assert!(
             again.configuration() == document.configuration(),
-            "{}: what is given back unchanged changes something",
+            "{}: reloading the shown configuration changed it",
             path.display()
         );
         read += 1;
@@ -251,7 +251,7 @@ fn unchanged_objects_keep_their_original_xml() {
     assert!(text.contains("value=\"2\""), "{text}");
     assert!(
         text.find("id=\"g\"") < text.find("id=\"a\""),
-        "their order decides where nothing else does: {text}"
+        "the order of resources, which breaks ties, is kept: {text}"
     );
 }
 
@@ -342,14 +342,14 @@ proptest! {
     fn printed_primitives_round_trip(element in primitive()) {
         let referenced = std::collections::BTreeSet::new();
         let printed = print_object(ObjectSection::Resource, &element, &referenced, &[]);
-        let read = parse_all(&printed).expect("what we print is readable").remove(0);
+        let read = parse_all(&printed).expect("printed statements parse").remove(0);
         prop_assert!(super::equivalence::is_equivalent(&read.element, &element, &referenced), "{printed}");
     }
 
     #[test]
     fn values_round_trip(value in "[ -~\u{e4}\u{4e00}]{0,20}") {
         let printed = format!("primitive p Dummy params x={}", value_text(&value));
-        let read = parse_all(&printed).expect("a value is readable").remove(0);
+        let read = parse_all(&printed).expect("a printed value parses").remove(0);
         let pair = read.element.child("instance_attributes").and_then(|set| set.child("nvpair"));
         prop_assert_eq!(pair.and_then(|pair| pair.get("value")), Some(value.as_str()));
     }
@@ -369,7 +369,7 @@ fn parses_shared_values_and_alert_attributes_after_select() {
     let pair = document
         .configuration()
         .find_id("app-dir")
-        .expect("the pair has it");
+        .expect("the pair has this id");
     assert_eq!(pair.get("value"), Some("/run/a b"));
     assert!(show(&document).contains(text), "{}", show(&document));
     let alert = "alert a1 \"/bin/true\" \\\n\tselect fencing \\\n\tattributes delay=300";
@@ -439,7 +439,7 @@ fn members_can_move_between_collectives_in_one_edit() {
     let text = "clone everywhere service\ngroup service db fs";
     document
         .put_all(parse_all(text).expect("statements"), Mode::Update)
-        .expect("the clone lets go of fs");
+        .expect("the same input removes fs from the clone");
     let shown = show(&document);
     assert!(
         shown.contains("group service db fs") && shown.contains("clone everywhere service"),

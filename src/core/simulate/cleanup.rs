@@ -208,7 +208,7 @@ mod tests {
             &KnownResources::of(&Facts::default()),
             &[],
         )
-        .expect("one state");
+        .expect("the node has one node_state");
         let state = working_cib.cib().descendants().find(|e| e.is("node_state"));
         let inner = state.into_iter().flat_map(Element::descendants).skip(1);
         let tags = ["nvpair", "lrm_resource", "lrm_rsc_op"];

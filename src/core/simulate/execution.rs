@@ -488,7 +488,7 @@ mod tests {
             let graph = crate::graph::read(&parsed("exp")).expect("a graph");
             let mut working_cib = WorkingCib::new(&parsed("xml"), 0);
             let run = execute(&graph, &mut working_cib, &KnownResources::of(&facts), &[])
-                .expect("one state");
+                .expect("the node has one node_state");
             // Resource names require the facts and are not compared here.
             let without_name = |line: &str| -> Vec<String> {
                 let fields = line.trim().trim_start_matches("* ").split_whitespace();

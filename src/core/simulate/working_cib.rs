@@ -510,7 +510,7 @@ mod tests {
             };
             working_cib
                 .record(("n1", Some("1")), &result)
-                .expect("one state");
+                .expect("the node has one node_state");
             let entries = working_cib
                 .cib()
                 .descendants()
@@ -534,8 +534,11 @@ mod tests {
         let mut working_cib = working_cib(ONE_NODE);
         working_cib
             .record(("n1", Some("1")), &result(&Verb::Start, 0))
-            .expect("one state");
-        let op = working_cib.cib().find_id("db_last_0").expect("still there");
+            .expect("the node has one node_state");
+        let op = working_cib
+            .cib()
+            .find_id("db_last_0")
+            .expect("the entry is kept");
         assert_eq!(
             (op.get("operation"), op.get("call-id")),
             (Some("start"), Some("8"))
@@ -549,7 +552,7 @@ mod tests {
         let mut working_cib = working_cib(ONE_NODE);
         working_cib
             .record(("n1", None), &result(&Verb::Start, 1))
-            .expect("one state");
+            .expect("the node has one node_state");
         let rc = |id: &str| {
             working_cib
                 .cib()
@@ -567,7 +570,7 @@ mod tests {
         let mut working_cib = working_cib(ONE_NODE);
         working_cib
             .record(("guest", Some("guest")), &result(&Verb::Start, 0))
-            .expect("no state yet");
+            .expect("a missing node_state is created");
         let state = working_cib
             .cib()
             .child("status")
@@ -578,7 +581,9 @@ mod tests {
     #[test]
     fn take_down_clears_the_node_status() {
         let mut working_cib = working_cib(ONE_NODE);
-        working_cib.take_down("n1", Some("1")).expect("one state");
+        working_cib
+            .take_down("n1", Some("1"))
+            .expect("the node has one node_state");
         let state = working_cib
             .cib()
             .find_id("1")
@@ -588,7 +593,7 @@ mod tests {
             .cib()
             .child("status")
             .and_then(|s| s.child("node_state"));
-        let state = state.expect("kept");
+        let state = state.expect("the node_state is kept");
         assert_eq!(
             (state.get("in_ccm"), state.has_children()),
             (Some("false"), false)

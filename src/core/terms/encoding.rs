@@ -19,7 +19,7 @@ pub struct DecodedFile<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input is binary.
-    #[error("line {0}: this is not text")]
+    #[error("line {0}: the file contains binary data, not text")]
     Binary(usize),
     /// The content does not match its byte order mark or declaration.
     #[error("the file declares the encoding {0}, but is not valid in it")]

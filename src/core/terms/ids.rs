@@ -138,7 +138,7 @@ impl fmt::Display for Term {
 
 /// Error for a malformed key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a {what}")]
+#[error("`{text}` is not a valid {what}")]
 pub struct InvalidKey {
     what: &'static str,
     text: String,

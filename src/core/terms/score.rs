@@ -28,7 +28,7 @@ impl Score {
     /// Creates a score, clamped to the infinities.
     pub fn new(value: i64) -> Self {
         let limit = i64::from(INFINITY_VALUE);
-        Self(i32::try_from(value.clamp(-limit, limit)).expect("a clamped score fits"))
+        Self(i32::try_from(value.clamp(-limit, limit)).expect("a clamped score fits in an i32"))
     }
 
     /// The number; infinity is 1000000.

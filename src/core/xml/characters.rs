@@ -81,11 +81,12 @@ mod tests {
     fn stored_forbidden_characters_are_replaced_on_load() {
         let stored =
             "\"<a why=\\\"\\u001b[31mno\\\"><!--\\u0007--><b x=\\\"&amp;\\u0000\\\"/></a>\"";
-        let element: Element = serde_json::from_str(stored).expect("it opens");
+        let element: Element = serde_json::from_str(stored).expect("stored data loads");
         let expected = "<a why=\"\u{fffd}[31mno\"><!--\u{fffd}--><b x=\"&amp;\u{fffd}\"/></a>";
         assert_eq!(compact(&element), expected);
         // External input is rejected, with its position.
-        let outside = parse("<a why=\"\u{1b}\"/>", &Limits::CIB).expect_err("no XML");
+        let outside =
+            parse("<a why=\"\u{1b}\"/>", &Limits::CIB).expect_err("invalid XML is rejected");
         assert_eq!(
             outside.to_string(),
             "line 1, column 9: character U+001B is not allowed in XML"

@@ -105,7 +105,7 @@ pub enum Problem {
     Entity(String),
     #[error("&{0}; is not a valid XML character")]
     CharacterReference(String),
-    #[error("a bare & in text; write &amp;")]
+    #[error("unescaped & character; write &amp;")]
     BareAmpersand,
     #[error("character U+{0:04X} is not allowed in XML")]
     Character(u32),
@@ -118,23 +118,23 @@ pub enum Problem {
     OtherEncoding(String),
     #[error("encoding {0} is not supported; convert the document to UTF-8")]
     UnknownEncoding(String),
-    #[error("`{0}` is not a name")]
+    #[error("`{0}` is not a valid XML name")]
     Name(String),
     #[error("attribute {0} of <{1}> is given twice")]
     DuplicateAttribute(String, String),
-    #[error("a bare < in the value of attribute {0}; write &lt;")]
+    #[error("unescaped < in the value of attribute {0}; write &lt;")]
     BareLess(String),
-    #[error("</{found}> where </{expected}> belongs")]
+    #[error("mismatched end tag: found </{found}>, expected </{expected}>")]
     Mismatched { expected: String, found: String },
     #[error("</{0}> has no matching start tag")]
     Unopened(String),
-    #[error("<{0}>, begun in line {1}, is not closed")]
+    #[error("<{0}>, opened on line {1}, is not closed")]
     Unclosed(String, u32),
     #[error("the document has more than one root element")]
     SecondRoot,
-    #[error("text outside of the document's element")]
+    #[error("text is not allowed outside the root element")]
     OutsideText,
-    #[error("no element in the document")]
+    #[error("the document has no root element")]
     Empty,
     #[error("{0}")]
     Syntax(String),
@@ -165,7 +165,8 @@ pub fn parse(text: impl AsRef<[u8]>, limits: &Limits) -> Result<Element, ReadErr
     })?;
     // XML without a declared encoding must be UTF-8, so do not accept a guess.
     if read.guessed_from_line.is_some() {
-        let error = std::str::from_utf8(bytes).expect_err("UTF-8 needs no guess");
+        let error =
+            std::str::from_utf8(bytes).expect_err("the encoding is guessed only for invalid UTF-8");
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
         return Err(locate(&valid, valid.len(), Problem::Encoding));
     }

@@ -124,7 +124,11 @@ mod tests {
         assert!(!preference.is_over(i64::MAX));
         let after =
             ban_with_rule("<date_expression id='d' operation='gt' start='1970-01-01 00:01:00Z'/>");
-        assert!(!read(&after).expect("by its id").is_over(i64::MAX));
+        assert!(
+            !read(&after)
+                .expect("the id marks it as a ban")
+                .is_over(i64::MAX)
+        );
         assert_eq!(
             read("<rsc_location id='near' rsc='db' node='n1' score='1'/>"),
             None

@@ -572,7 +572,7 @@ impl Kind {
             Kind::DurationBetween(min, max) => format!("a time span from {min}ms to {max}ms"),
             Kind::Timeout => "a time span such as 30s, or -1".into(),
             Kind::Percentage => "a percentage such as 80%".into(),
-            Kind::Text => "a text".into(),
+            Kind::Text => "any text".into(),
             Kind::Version => "a version".into(),
             Kind::Choice(keywords) => format!("one of {}", keywords.join(", ")),
         }

@@ -344,7 +344,7 @@ impl ContentModel {
 
     fn attribute_rule(&self, name: &str) -> &'static AttributeRule {
         let rule = self.rules.attributes.iter().find(|rule| rule.name == name);
-        rule.expect("choices are between attributes of the table")
+        rule.expect("the schema table lists every attribute of a choice")
     }
 
     fn required_attribute(&self, name: &str) -> Element {

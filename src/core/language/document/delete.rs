@@ -136,8 +136,10 @@ impl Document {
             .cloned()
             .collect();
         let path = path_to(resources, &id).expect("the object was found");
-        let (last, parent) = path.split_last().expect("a path has steps");
-        let parent = resources.at_mut(parent).expect("a prefix of a path");
+        let (last, parent) = path.split_last().expect("a resource's path is not empty");
+        let parent = resources
+            .at_mut(parent)
+            .expect("a prefix of a valid path is valid");
         parent.nodes_mut().remove(*last);
         let empty =
             !parent.is("resources") && !parent.children().any(|child| is_resource(child.tag()));

@@ -298,8 +298,11 @@ impl ResourceSetParser {
                             Some((begin, from))
                                 if begin.text == expected && self.sets.len() > from => {}
                             Some((begin, _)) if begin.text == expected => {
-                                return Err(SyntaxError::at(piece.span, "an empty set")
-                                    .cure("name at least one resource in it"));
+                                return Err(SyntaxError::at(
+                                    piece.span,
+                                    "the resource set is empty",
+                                )
+                                .cure("name at least one resource in it"));
                             }
                             _ => {
                                 return Err(SyntaxError::at(
@@ -356,7 +359,10 @@ impl ResourceSetParser {
             self.sets.push(set.with_some(self.suffix, suffix));
             self.starts_new_set = false;
         }
-        let set = self.sets.last_mut().expect("a set was just made");
+        let set = self
+            .sets
+            .last_mut()
+            .expect("the current set exists or was just added");
         set.push(Element::new("resource_ref").with("id", name));
         Ok(())
     }

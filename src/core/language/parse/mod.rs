@@ -342,7 +342,7 @@ fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), Synt
     let element = xml::parse(&statement.rest, &Limits::CIB).map_err(|error| {
         SyntaxError::at(
             statement.span.clone(),
-            format!("the XML can't be read: {error}"),
+            format!("cannot parse the XML: {error}"),
         )
     })?;
     let tag = element.tag().to_owned();
@@ -459,7 +459,7 @@ impl<'a> Cursor<'a> {
         }
         Err(SyntaxError::at(
             token.span.clone(),
-            format!("{:?} can't be the id of a {object_kind}", token.text),
+            format!("{:?} is not a valid id for the {object_kind}", token.text),
         )
         .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
     }

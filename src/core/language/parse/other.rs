@@ -121,7 +121,7 @@ pub(super) fn parse_fencing_topology(
                 token.span.clone(),
                 format!("{:?} is not a list of fence devices", token.text),
             )
-            .cure("write NODE: DEVICE[,DEVICE...] ..., without blanks around commas"));
+            .cure("write NODE: DEVICE[,DEVICE...] ..., without spaces around commas"));
         }
         references.extend(
             token
@@ -205,10 +205,10 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
         };
         let mut element = match (name, found.last()) {
             ("attr" | "attribute", Some(last)) if !last.has("attribute") => {
-                found.pop().expect("there is a last one")
+                found.pop().expect("the list has a last element")
             }
             ("tag" | "type", Some(last)) if last.has("attribute") && last.attr_count() == 2 => {
-                found.pop().expect("there is a last one")
+                found.pop().expect("the list has a last element")
             }
             _ => new(),
         };

@@ -69,7 +69,7 @@ fn parse_agent_name(token: &StatementToken, element: &mut Element) -> Result<(),
         [class, rest @ ..] if AGENT_CLASSES.contains(class) => (*class, None, rest.join(":")),
         [provider, kind] => ("ocf", Some(*provider), (*kind).to_owned()),
         [class, ..] => return invalid(format!("{class:?} is not an agent class")),
-        [] => return invalid("an agent is missing".to_owned()),
+        [] => return invalid("the agent name is missing".to_owned()),
     };
     element.set("class", class);
     if let Some(provider) = provider {

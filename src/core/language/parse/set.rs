@@ -135,7 +135,7 @@ pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
     );
     match super::meant(&token.text, SECTION_KEYWORDS.iter().copied()) {
         Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
-        None => error.cure("write name=value, with quotes around a value that has blanks"),
+        None => error.cure("write name=value, with quotes around a value that contains spaces"),
     }
 }
 
@@ -196,10 +196,11 @@ pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
             _ => break,
         };
         if combined.is_some_and(|earlier| earlier != operator) {
-            return Err(
-                SyntaxError::at(token.span.clone(), "\"and\" and \"or\" in one rule")
-                    .cure("write two rules, or nested rules as XML"),
-            );
+            return Err(SyntaxError::at(
+                token.span.clone(),
+                "a rule cannot mix \"and\" and \"or\"",
+            )
+            .cure("write two rules, or nested rules as XML"));
         }
         combined = Some(operator);
         cursor.skip();

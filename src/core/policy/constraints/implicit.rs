@@ -131,7 +131,7 @@ fn add_for_launched(reader: &mut ConstraintReader<'_>, rsc: RscIdx, launcher: Rs
 // Adds the implicit constraints between a group and its members. rules/actions §9.2
 fn add_for_group(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
-    let group = *facts.rscs[rsc].group().expect("called for groups");
+    let group = *facts.rscs[rsc].group().expect("the resource is a group");
     let promotable = facts.rscs[facts.top_of(rsc)].flags.promotable;
     reader.order_pair(rsc, Task::STOP, rsc, Task::STOPPED, GATES);
     reader.order_pair(rsc, Task::STOPPED, rsc, Task::START, ORD);
@@ -286,7 +286,7 @@ fn add_promotion_orderings(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
 // Adds the implicit constraints between a bundle, its replicas and its clone. rules/actions §9.6
 fn add_for_bundle(reader: &mut ConstraintReader<'_>, rsc: RscIdx) {
     let facts = reader.facts;
-    let bundle = facts.rscs[rsc].bundle().expect("called for bundles");
+    let bundle = facts.rscs[rsc].bundle().expect("the resource is a bundle");
     for replica in &bundle.replicas {
         add_for_replica(reader, rsc, replica);
     }

@@ -135,7 +135,7 @@ impl ConstraintReader<'_> {
     fn warn_unknown_resource(&mut self, element: &Element, id: &str) {
         let (tag, own) = (element.tag(), element.get("id").unwrap_or_default());
         self.warn(format!(
-            "{tag} `{own}` names `{id}`, which is not a resource, tag or template"
+            "{tag} `{own}` refers to `{id}`, which is not a resource, tag or template"
         ));
     }
 }

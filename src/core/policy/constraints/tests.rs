@@ -169,6 +169,6 @@ fn constraint_on_unknown_resource_is_skipped_with_a_warning() {
     assert!(parsed.locations.is_empty());
     assert_eq!(
         parsed.warnings[0].text,
-        "rsc_location `x` names `nobody`, which is not a resource, tag or template"
+        "rsc_location `x` refers to `nobody`, which is not a resource, tag or template"
     );
 }

@@ -147,7 +147,7 @@ mod tests {
             .graph
             .actions()
             .any(|action| action.task == crate::terms::Verb::Promote);
-        assert!(promotes, "there is nothing to put in order");
+        assert!(promotes, "the graph has no promotion to check");
         let found = graph::check_against(&outcome.graph, &cib);
         found.iter().map(ToString::to_string).collect()
     }

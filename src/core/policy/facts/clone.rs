@@ -95,7 +95,10 @@ pub(super) fn create_instance(
     spec: &Arc<ResourceSpec>,
 ) -> Result<RscIdx, InvalidResource> {
     let number = u32::try_from(facts.rscs[clone].children.len()).unwrap_or(u32::MAX);
-    let child = spec.children.first().expect("a clone's spec has its child");
+    let child = spec
+        .children
+        .first()
+        .expect("a parsed clone has exactly one child");
     let max_before = facts.clone_max(clone);
     let child = unpack::create_resource(facts, child, Some(clone), Some(number))?;
     facts.rscs[clone].children.push(child);

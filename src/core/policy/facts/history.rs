@@ -127,7 +127,10 @@ impl History {
 
     /// Maps the entry at this position to the resource and returns its index.
     pub(super) fn map_entry(&mut self, position: u32, rsc: RscIdx) -> usize {
-        let node_history = self.nodes.last_mut().expect("begin is called before take");
+        let node_history = self
+            .nodes
+            .last_mut()
+            .expect("begin_node is called before map_entry");
         node_history.mapped.push((position, rsc));
         node_history.first + node_history.mapped.len() - 1
     }

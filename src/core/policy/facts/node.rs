@@ -182,7 +182,7 @@ impl Facts {
 pub(super) fn read(facts: &mut Facts, nodes: &Element, dc_uuid: Option<&str>) {
     for element in nodes.children_named("node") {
         let Some(id) = element.get("id") else {
-            facts.warn("a node without an id was left out: add an id attribute");
+            facts.warn("ignoring a <node> without an id: add an id attribute");
             continue;
         };
         let remote = match element.get("type") {
@@ -191,7 +191,7 @@ pub(super) fn read(facts: &mut Facts, nodes: &Element, dc_uuid: Option<&str>) {
             Some(kind) if kind.eq_ignore_ascii_case("remote") => true,
             Some(kind) => {
                 facts.warn(format!(
-                    "node `{id}` has the unknown type `{kind}`; nodes after it are not read"
+                    "node `{id}` has the unknown type `{kind}`; it and all later nodes are ignored"
                 ));
                 return;
             }

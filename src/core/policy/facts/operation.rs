@@ -169,7 +169,10 @@ pub(super) struct OpSettingsCache(Mutex<Vec<(Task, u64, OpSettings)>>);
 
 impl OpSettingsCache {
     fn get(&self, task: &Task, interval_ms: u64) -> Option<OpSettings> {
-        let tables = self.0.lock().expect("nothing panics while it is held");
+        let tables = self
+            .0
+            .lock()
+            .expect("no code panics while holding the lock");
         let mut same = tables
             .iter()
             .filter(|(known, interval, _)| *interval == interval_ms && known == task);
@@ -177,7 +180,10 @@ impl OpSettingsCache {
     }
 
     fn insert(&self, task: &Task, interval_ms: u64, table: &OpSettings) {
-        let mut tables = self.0.lock().expect("nothing panics while it is held");
+        let mut tables = self
+            .0
+            .lock()
+            .expect("no code panics while holding the lock");
         tables.push((task.clone(), interval_ms, table.clone()));
     }
 }

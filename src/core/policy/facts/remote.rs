@@ -162,7 +162,7 @@ fn link_launcher(facts: &mut Facts, leaf: RscIdx) {
         None => {
             let id = facts.rscs[leaf].id.clone();
             facts.warn(format!(
-                "`{id}` runs in `{container}`, which does not exist"
+                "`{id}` has the container `{container}`, which does not exist"
             ));
         }
     }

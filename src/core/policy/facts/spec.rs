@@ -55,7 +55,7 @@ pub(crate) fn read(
         "group" => ResourceTag::Group,
         "clone" => ResourceTag::Clone,
         "bundle" => ResourceTag::Bundle,
-        other => return Err(format!("`{id}`: {other} is not a kind of resource")),
+        other => return Err(format!("`{id}`: <{other}> is not a resource element")),
     };
     let element = match configured
         .get("template")
@@ -87,7 +87,9 @@ pub(crate) fn read(
                 .find(|child| matches!(child.tag(), "primitive" | "group"));
             match child {
                 Some(child) => children.push(read(facts, child)?),
-                None => invalid_child = Some(format!("clone `{id}` has nothing to clone")),
+                None => {
+                    invalid_child = Some(format!("clone `{id}` contains no primitive or group"))
+                }
             }
         }
         ResourceTag::Primitive | ResourceTag::Bundle => {}
@@ -116,7 +118,7 @@ pub(crate) fn read(
     };
     if tag == ResourceTag::Primitive && (agent.class.is_empty() || agent.kind.is_empty()) {
         return Err(format!(
-            "primitive `{id}` names no agent: give it a class and a type"
+            "primitive `{id}` has no agent: set its class and type"
         ));
     }
     let attributes = element

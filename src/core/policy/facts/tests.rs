@@ -273,9 +273,7 @@ fn pending_fail_count_expiry_sets_recheck_time() {
     let cleared = |facts: &Facts| facts.clears_failcount(facts.top[0], facts.node_order[0]);
     let facts = facts_of(&text.replacen("<lrm ", &counted, 1));
     assert!(!cleared(&facts));
-    let at_s = facts
-        .recheck_by()
-        .expect("time alone will change something");
+    let at_s = facts.recheck_by().expect("the expiry sets a recheck time");
     assert_eq!(at_s, NOW_S + 30);
     let cib = xml::parse(text.replacen("<lrm ", &counted, 1), &Limits::default());
     let later = read(&cib.expect("well-formed"), &Input::at(at_s));
@@ -310,7 +308,7 @@ fn bundle_expands_to_containers_addresses_connections_and_instances() {
             "db:1"
         ]
     );
-    let container = facts.rsc_by_id("b-docker-1").expect("made");
+    let container = facts.rsc_by_id("b-docker-1").expect("the container exists");
     assert_eq!(
         facts.params(container, None).get("run_opts"),
         Some(
@@ -392,9 +390,7 @@ fn invalid_group_member_causes_a_warning_on_every_run() {
     let input = Input::at(NOW_S);
     let first = read_again(&cib, &input, &mut cache).warnings;
     assert!(
-        first
-            .iter()
-            .any(|it| it.text.contains("`b` names no agent")),
+        first.iter().any(|it| it.text.contains("`b` has no agent")),
         "{first:?}"
     );
     assert_eq!(read_again(&cib, &input, &mut cache).warnings, first);
@@ -423,7 +419,7 @@ fn defaults_are_reread_when_a_referenced_set_changes() {
                 .child_mut("meta_attributes")?
                 .child_mut("nvpair")
         })
-        .expect("where the timeout stands");
+        .expect("the timeout nvpair exists");
     pair.set("value", "9s");
     assert_eq!(timeout_ms(&read_again(&cib, &input, &mut cache)), 9_000);
 }
@@ -528,7 +524,9 @@ fn duplicate_bundle_leaves_nodes_linked_to_the_first_bundle() {
         .collect();
     assert_eq!(ids, ["b"]);
     let node = facts.node_by_name("b-0").expect("the bundle's node");
-    let connection = facts.nodes[node].connection.expect("it is reached");
+    let connection = facts.nodes[node]
+        .connection
+        .expect("the node has a connection");
     assert_eq!(facts.root_of(connection), facts.top[0]);
 }
 

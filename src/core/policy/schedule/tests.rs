@@ -25,15 +25,16 @@ fn decide(
     text.push_str(options);
     text.push_str("</cluster_property_set></crm_config><nodes>");
     for (at, name) in nodes.iter().enumerate() {
-        write!(text, "<node id=\"{}\" uname=\"{name}\"/>", at + 1).expect("a string takes all");
+        write!(text, "<node id=\"{}\" uname=\"{name}\"/>", at + 1)
+            .expect("writing to a string cannot fail");
     }
     write!(text, "</nodes><resources><primitive id=\"fence\" class=\"stonith\" type=\"x\"/>{resources}</resources>")
-        .expect("a string takes all");
+        .expect("writing to a string cannot fail");
     write!(
         text,
         "<constraints>{constraints}</constraints><rsc_defaults><meta_attributes id=\"d\"><nvpair id=\"s\" name=\"resource-stickiness\" value=\"10\"/></meta_attributes></rsc_defaults></configuration><status>"
     )
-    .expect("a string takes all");
+    .expect("writing to a string cannot fail");
     for (at, name) in nodes.iter().enumerate() {
         let (in_ccm, crmd) = if *name == lost {
             ("false", "offline")
@@ -45,7 +46,7 @@ fn decide(
             text,
             "<node_state id=\"{id}\" uname=\"{name}\" in_ccm=\"{in_ccm}\" crmd=\"{crmd}\" join=\"member\" expected=\"member\"><lrm id=\"{id}\"><lrm_resources>"
         )
-        .expect("a string takes all");
+        .expect("writing to a string cannot fail");
         for (rsc, _) in running {
             let here = running
                 .iter()
@@ -55,7 +56,7 @@ fn decide(
                 text,
                 "<lrm_resource id=\"{rsc}\" class=\"ocf\" provider=\"x\" type=\"D\"><lrm_rsc_op id=\"{rsc}_last_0\" operation_key=\"{rsc}_{task}_0\" operation=\"{task}\" transition-key=\"1:1:{rc}:u\" transition-magic=\"0:{rc};1:1:{rc}:u\" call-id=\"1\" rc-code=\"{rc}\" op-status=\"0\" interval=\"0\" op-digest=\"f2317cad3d54cec5d7d7aa7d0bf35cf8\"/></lrm_resource>"
             )
-            .expect("a string takes all");
+            .expect("writing to a string cannot fail");
         }
         text.push_str("</lrm_resources></lrm></node_state>");
     }
@@ -128,7 +129,7 @@ fn a_lost_node_is_fenced_before_its_resource_starts_elsewhere() {
         .synapses
         .iter()
         .find(|it| it.action.key == "db_start_0")
-        .expect("it starts again");
+        .expect("db is restarted");
     let before = start
         .inputs
         .iter()
@@ -202,7 +203,7 @@ fn warning_names_contradictory_orderings() {
     let cycle = texts
         .iter()
         .find(|text| text.contains("waits for the first of these"));
-    let cycle = cycle.unwrap_or_else(|| panic!("nothing is said in {texts:?}"));
+    let cycle = cycle.unwrap_or_else(|| panic!("no cycle warning in {texts:?}"));
     for expected in ["a_stop_0", "b_stop_0", "`x`", "`y`"] {
         assert!(cycle.contains(expected), "{expected} is not in {cycle}");
     }
@@ -228,7 +229,7 @@ fn a_chain_of_a_thousand_orderings_needs_little_stack() {
             "<rsc_order id=\"o{0}\" first=\"{0}\" then=\"{1}\"/>",
             pair[0], pair[1]
         )
-        .expect("a string takes all");
+        .expect("writing to a string cannot fail");
     }
     let running: Vec<(&str, &str)> = names.iter().map(|id| (id.as_str(), "h1")).collect();
     let outcome = decide("", &resources, &rules, "", &running);
@@ -275,7 +276,7 @@ fn every_action_of_a_move_records_its_cause() {
     let go = "<rsc_location id=\"go\" rsc=\"db\" node=\"h3\" score=\"INFINITY\"/>";
     let outcome = decide("", db, go, "", &[("db", "h1")]);
     let (rsc, facts) = (
-        outcome.facts.rsc_by_id("db").expect("it is there"),
+        outcome.facts.rsc_by_id("db").expect("db is configured"),
         &outcome.facts,
     );
     let placed = Cause::Placed {
@@ -522,7 +523,9 @@ fn no_container_is_moved_into_a_node_of_its_own_bundle() {
     let place = |id: &str| {
         let container = outcome.facts.rsc_by_id(id).expect("a replica");
         let mut placed = outcome.placed.iter().filter(|(rsc, _)| *rsc == container);
-        let (_, place) = placed.next().expect("every primitive has a place, or none");
+        let (_, place) = placed
+            .next()
+            .expect("every primitive has a placement entry");
         place.map(|node| outcome.facts.nodes[node].name.as_str().to_owned())
     };
     // Only one container can be placed on the single host.

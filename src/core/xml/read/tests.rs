@@ -43,11 +43,14 @@ fn keeps_text_when_configured() {
 #[test]
 fn errors_report_position_and_cause() {
     for (text, expected) in [
-        ("", "line 1, column 1: no element in the document"),
-        ("<a>\n<b></a>", "line 2, column 4: </a> where </b> belongs"),
+        ("", "line 1, column 1: the document has no root element"),
+        (
+            "<a>\n<b></a>",
+            "line 2, column 4: mismatched end tag: found </a>, expected </b>",
+        ),
         (
             "<a>",
-            "line 1, column 4: <a>, begun in line 1, is not closed",
+            "line 1, column 4: <a>, opened on line 1, is not closed",
         ),
         ("</a>", "line 1, column 1: </a> has no matching start tag"),
         (
@@ -56,7 +59,7 @@ fn errors_report_position_and_cause() {
         ),
         (
             "<a/>x",
-            "line 1, column 5: text outside of the document's element",
+            "line 1, column 5: text is not allowed outside the root element",
         ),
         ("<a é='1' é='2'/>", "attribute é of <a> is given twice"),
         (
@@ -74,17 +77,17 @@ fn errors_report_position_and_cause() {
         ),
         (
             "<a b='<'/>",
-            "line 1, column 7: a bare < in the value of attribute b",
+            "line 1, column 7: unescaped < in the value of attribute b",
         ),
         (
             "<a b='x & y'/>",
-            "line 1, column 9: a bare & in text; write &amp;",
+            "line 1, column 9: unescaped & character; write &amp;",
         ),
         (
             "<a b='\u{1}'/>",
             "line 1, column 7: character U+0001 is not allowed",
         ),
-        ("<1/>", "line 1, column 2: `1` is not a name"),
+        ("<1/>", "line 1, column 2: `1` is not a valid XML name"),
         ("<a b=1/>", "in <a>"),
         ("<a b/>", "in <a>"),
         ("<a", "line 1, column 1"),

@@ -124,7 +124,10 @@ pub(super) type ParseError = (usize, String);
 
 pub(super) fn parse(text: &str) -> Result<Expr, ParseError> {
     if text.len() > MAX_EXPRESSION_BYTES {
-        return Err((0, format!("more than {MAX_EXPRESSION_BYTES} bytes")));
+        return Err((
+            0,
+            format!("the expression exceeds {MAX_EXPRESSION_BYTES} bytes"),
+        ));
     }
     let mut parser = Parser {
         tokens: tokenize(text)?,
@@ -168,7 +171,7 @@ fn tokenize(text: &str) -> Result<Vec<(usize, Token)>, ParseError> {
             let inside = &rest[1..];
             let end = inside
                 .find(first)
-                .ok_or((at, "a quote that is not closed".to_string()))?;
+                .ok_or((at, "unterminated string".to_string()))?;
             (Token::Literal(inside[..end].into()), end + 2)
         } else if first.is_ascii_digit() || (first == '.' && digit_follows) {
             let end = rest
@@ -235,7 +238,7 @@ impl Parser {
     fn or(&mut self) -> Result<Expr, ParseError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err((self.offset(), "nested too deep".into()));
+            return Err((self.offset(), "the expression is nested too deeply".into()));
         }
         let mut left = self.and()?;
         while self.take_word("or") {
@@ -395,7 +398,9 @@ impl Parser {
             && self.peek(1) == Some(&Token::Symbol("::"))
         {
             let known = AXES.iter().find(|(known, _)| known == name);
-            axis = known.ok_or((self.offset(), format!("no axis `{name}`")))?.1;
+            axis = known
+                .ok_or((self.offset(), format!("unsupported axis `{name}`")))?
+                .1;
             self.next += 2;
         }
         let at = self.offset();
@@ -451,7 +456,10 @@ impl Parser {
             self.expect(")")?;
         }
         if !(min_arguments..=max_arguments).contains(&arguments.len()) {
-            return Err((at, format!("`{name}` with {} arguments", arguments.len())));
+            return Err((
+                at,
+                format!("`{name}` called with {} arguments", arguments.len()),
+            ));
         }
         Ok(Expr::Call(function, arguments))
     }

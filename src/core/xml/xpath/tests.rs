@@ -108,17 +108,17 @@ fn invalid_expressions_report_errors() {
             "an element, `*` or `@attribute` expected at character 1",
         ),
         ("//a[", "an element"),
-        ("//a[@b='x]", "a quote that is not closed at character 8"),
+        ("//a[@b='x]", "unterminated string at character 8"),
         ("//a]", "unexpected token at character 4"),
         ("foo()", "function `foo` is not supported at character 1"),
-        ("//a[count()]", "`count` with 0 arguments"),
+        ("//a[count()]", "`count` called with 0 arguments"),
         ("1+1", "it evaluates to a value, not elements"),
-        ("following::a", "no axis `following`"),
+        ("following::a", "unsupported axis `following`"),
     ] {
         let found = find(xpath);
         assert!(found.contains(expected), "{xpath}: {found}");
     }
-    assert!(find(&"(".repeat(100)).contains("nested too deep"));
+    assert!(find(&"(".repeat(100)).contains("the expression is nested too deeply"));
 }
 
 #[test]

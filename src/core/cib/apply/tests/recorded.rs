@@ -15,7 +15,7 @@ fn cases() -> Option<Vec<serde_json::Value>> {
     let Ok(cases) = std::fs::read_to_string(format!("{FOLDER}/cibadmin.json")) else {
         let in_ci = std::env::var("CI").as_deref() == Ok("true");
         assert!(!in_ci, "CI=true, and {FOLDER} is missing");
-        eprintln!("skipped: {FOLDER} is not there");
+        eprintln!("skipped: {FOLDER} does not exist");
         return None;
     };
     Some(serde_json::from_str(&cases).unwrap())

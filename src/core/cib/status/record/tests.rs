@@ -281,12 +281,16 @@ fn withdrawn_start_leaves_no_active_history() {
         ..start.key.clone()
     };
     let unchanged = apply(&with_pending, &withdrawn(&place(), &start.op, &other_key)).cib;
-    assert_eq!(unchanged.root(), with_pending.root(), "somebody else's");
+    assert_eq!(
+        unchanged.root(),
+        with_pending.root(),
+        "an entry with another transition key is kept"
+    );
     let unchanged = apply(&before, &withdrawn(&place(), &start.op, &start.key)).cib;
     assert_eq!(
         unchanged.root(),
         before.root(),
-        "it is not pending any more"
+        "an entry that is no longer pending is kept"
     );
     let withdrawn_cib = apply(&with_pending, &withdrawn(&place(), &start.op, &start.key)).cib;
     assert_eq!(entries(&withdrawn_cib), "b_last_0 start 0:0");
