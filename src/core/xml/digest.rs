@@ -61,11 +61,7 @@ struct Md5Writer(Md5);
 
 impl Md5Writer {
     fn hex(self) -> String {
-        let mut out = String::with_capacity(32);
-        for byte in self.0.finalize() {
-            write!(out, "{byte:02x}").expect("writing to a string cannot fail");
-        }
-        out
+        hex::encode(self.0.finalize())
     }
 }
 

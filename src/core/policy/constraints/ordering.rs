@@ -2,7 +2,8 @@
 //! (rules/actions §1.4, §1.5).
 
 use std::fmt;
-use std::ops::{BitOr, BitOrAssign};
+
+use bitflags::bitflags;
 
 use super::ConstraintReader;
 use super::set::{self, ConstraintTarget, ResourceSet};
@@ -24,116 +25,92 @@ typed_index! {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EdgeKinds(u32);
 
-macro_rules! kinds {
-    ($($(#[$doc:meta])* $name:ident = $bit:expr;)*) => {
-        impl EdgeKinds {
-            $($(#[$doc])* pub const $name: Self = Self(1 << $bit);)*
-            const NAMES: &'static [(Self, &'static str)] = &[$((Self::$name, stringify!($name)),)*];
-        }
-    };
-}
-
-kinds! {
-    /// If both are in the graph, `then` waits for `first`.
-    ORD = 0;
-    /// If `first` is required, `then` becomes required.
-    FIRST_PULLS = 1;
-    /// Like `FIRST_PULLS`, but limited to the node of `first`.
-    FIRST_PULLS_LOCAL = 2;
-    /// If `then` is required, `first` becomes required, and also unmigratable if `then` is.
-    THEN_PULLS = 3;
-    /// Like `THEN_PULLS`, but only if the resource of `then` is promoted.
-    PROMOTED_THEN_PULLS = 4;
-    /// If `first` is unrunnable, so is `then`.
-    FIRST_GATES = 5;
-    /// Links the actions of a live migration.
-    MIG_CHAIN = 6;
-    /// If `first` is unrunnable, `then` becomes a real action.
-    ELSE_REAL = 7;
-    /// Orders the stop of a restart before its start.
-    RESTART_STOP = 8;
-    /// A mandatory asymmetric ordering.
-    ONE_WAY = 9;
-    /// `first` counts towards the minimum number of runnable predecessors of `then`.
-    MIN_RUN = 10;
-    /// Orders the start of a bundle's container before the probe of its connection.
-    NESTED_PROBE = 11;
-    /// The actions never run concurrently.
-    SERIAL = 12;
-    /// Applies only if both actions are on the same node.
-    SAME_NODE = 13;
-    /// A utilization ordering.
-    LOAD = 14;
-    /// Applies only if `first` is not migratable.
-    IF_UNMIGRATABLE = 15;
-    /// If `then` is required, `first` is included in the graph.
-    THEN_SHOWS_FIRST = 16;
-    /// If `first` is required and runnable, `then` is included in the graph.
-    FIRST_SHOWS_THEN = 17;
-    /// Exempt from the guest node ordering check.
-    GUEST_OK = 18;
-    /// If `then` is required, `first` becomes optional.
-    THEN_CANCELS = 19;
-    /// Applies only if both actions are on the same node and `first` is required. Used for
-    /// anti-colocations.
-    REQ_SAME_NODE = 20;
+bitflags! {
+    impl EdgeKinds: u32 {
+        /// If both are in the graph, `then` waits for `first`.
+        const ORD = 1 << 0;
+        /// If `first` is required, `then` becomes required.
+        const FIRST_PULLS = 1 << 1;
+        /// Like `FIRST_PULLS`, but limited to the node of `first`.
+        const FIRST_PULLS_LOCAL = 1 << 2;
+        /// If `then` is required, `first` becomes required, and also unmigratable if `then` is.
+        const THEN_PULLS = 1 << 3;
+        /// Like `THEN_PULLS`, but only if the resource of `then` is promoted.
+        const PROMOTED_THEN_PULLS = 1 << 4;
+        /// If `first` is unrunnable, so is `then`.
+        const FIRST_GATES = 1 << 5;
+        /// Links the actions of a live migration.
+        const MIG_CHAIN = 1 << 6;
+        /// If `first` is unrunnable, `then` becomes a real action.
+        const ELSE_REAL = 1 << 7;
+        /// Orders the stop of a restart before its start.
+        const RESTART_STOP = 1 << 8;
+        /// A mandatory asymmetric ordering.
+        const ONE_WAY = 1 << 9;
+        /// `first` counts towards the minimum number of runnable predecessors of `then`.
+        const MIN_RUN = 1 << 10;
+        /// Orders the start of a bundle's container before the probe of its connection.
+        const NESTED_PROBE = 1 << 11;
+        /// The actions never run concurrently.
+        const SERIAL = 1 << 12;
+        /// Applies only if both actions are on the same node.
+        const SAME_NODE = 1 << 13;
+        /// A utilization ordering.
+        const LOAD = 1 << 14;
+        /// Applies only if `first` is not migratable.
+        const IF_UNMIGRATABLE = 1 << 15;
+        /// If `then` is required, `first` is included in the graph.
+        const THEN_SHOWS_FIRST = 1 << 16;
+        /// If `first` is required and runnable, `then` is included in the graph.
+        const FIRST_SHOWS_THEN = 1 << 17;
+        /// Exempt from the guest node ordering check.
+        const GUEST_OK = 1 << 18;
+        /// If `then` is required, `first` becomes optional.
+        const THEN_CANCELS = 1 << 19;
+        /// Applies only if both actions are on the same node and `first` is required. Used for
+        /// anti-colocations.
+        const REQ_SAME_NODE = 1 << 20;
+    }
 }
 
 impl EdgeKinds {
     /// The empty set: a disabled edge.
-    pub const NONE: Self = Self(0);
+    pub const NONE: Self = Self::empty();
 
     /// Whether the set contains all kinds in `other`.
     #[must_use]
     pub const fn has(self, other: Self) -> bool {
-        self.0 & other.0 == other.0
+        self.contains(other)
     }
 
     /// Whether the set contains any kind in `other`.
     #[must_use]
     pub const fn any(self, other: Self) -> bool {
-        self.0 & other.0 != 0
+        self.intersects(other)
     }
 
     /// Whether the set is empty.
     #[must_use]
     pub const fn is_none(self) -> bool {
-        self.0 == 0
+        self.is_empty()
     }
 
     /// Returns the set without the kinds in `other`.
     #[must_use]
     pub const fn without(self, other: Self) -> Self {
-        Self(self.0 & !other.0)
+        self.difference(other)
     }
 
     /// Returns the union; usable in constants.
     #[must_use]
     pub const fn with(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-}
-
-impl BitOr for EdgeKinds {
-    type Output = Self;
-    fn bitor(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-}
-
-impl BitOrAssign for EdgeKinds {
-    fn bitor_assign(&mut self, other: Self) {
-        self.0 |= other.0;
+        self.union(other)
     }
 }
 
 impl fmt::Debug for EdgeKinds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = Self::NAMES
-            .iter()
-            .filter(|(kind, _)| self.has(*kind))
-            .map(|(_, name)| *name)
-            .collect();
+        let names: Vec<&str> = self.iter_names().map(|(name, _)| name).collect();
         f.write_str(if names.is_empty() { "NONE" } else { "" })?;
         f.write_str(&names.join("+"))
     }
