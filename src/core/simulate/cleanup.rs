@@ -218,6 +218,7 @@ mod tests {
 
     const ALL: &str = "f1 f2 f3 db db_old db_last_failure_0 db_monitor_10000 other other_last_0";
 
+    /// By default, cluster events leave the status unchanged (rules/simulation §10.4).
     #[test]
     fn status_is_cleaned_up_only_when_forgets_is_set() {
         use ActionKind::{Cluster, Pseudo, Resource};

@@ -318,8 +318,8 @@ impl Facts {
         table
     }
 
-    // Builds an operation's meta-attributes, timeout and start delay. rules/input §16.2, §16.3,
-    // §16.6
+    // Builds an operation's meta-attributes, timeout and start delay.
+    // rules/input §16.2, §16.3, §16.6
     fn build_op_settings(
         &self,
         rsc: RscIdx,
