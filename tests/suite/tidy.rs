@@ -390,6 +390,10 @@ fn sources_have_no_todo_markers() {
     let mut complaints = Vec::new();
     for source in sources() {
         for (number, line) in source.text.lines().enumerate() {
+            // These tests run in the exploration tier.
+            if line == r#"#[ignore = "takes minutes: .ci/explore"]"# {
+                continue;
+            }
             for word in words.iter().filter(|word| line.contains(**word)) {
                 complaints.push(format!("src/{}:{}: {word}", source.name, number + 1));
             }
