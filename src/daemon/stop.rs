@@ -340,7 +340,7 @@ impl GracefulShutdown<'_> {
         let status = self.executor.picture();
         let mut active: Vec<String> = status.active.iter().map(ToString::to_string).collect();
         if !active.is_empty() {
-            let names = unmanaged.names(&self.raft.local().cib);
+            let names = unmanaged.names(&self.raft.local().cib, self.name);
             active.retain(|rsc| !names.contains(rsc));
         }
         ShutdownSnapshot {
@@ -362,13 +362,27 @@ struct UnmanagedCache {
 }
 
 impl UnmanagedCache {
-    fn names(&mut self, cib: &Cib) -> &[String] {
+    fn names(&mut self, cib: &Cib, node: &NodeName) -> &[String] {
         let now = cib.configuration();
         let same = now.zip(self.configuration.as_ref());
         if !same.is_some_and(|(now, cached)| now.ptr_eq(cached)) {
             let facts = facts::read(cib.root(), &crate::clock::input_at(wall_s()));
             let all = facts.rscs.iter().filter(|rsc| !rsc.flags.managed);
             self.names = all.map(|rsc| rsc.id.to_string()).collect();
+            // The executor knows an instance of an anonymous clone by the name without its number.
+            // Instances on other nodes may differ in whether they are managed.
+            let is_local = |rsc: &&facts::Rsc| {
+                let mut nodes = rsc.active.iter();
+                nodes.any(|active| facts.nodes[*active].name == *node)
+            };
+            let (managed, unmanaged): (Vec<_>, Vec<_>) = facts
+                .rscs
+                .iter()
+                .filter(is_local)
+                .partition(|rsc| rsc.flags.managed);
+            let bases = unmanaged.iter().map(|rsc| rsc.id.base());
+            let bases = bases.filter(|base| managed.iter().all(|rsc| rsc.id.base() != *base));
+            self.names.extend(bases.map(str::to_owned));
             self.configuration = now.cloned();
         }
         &self.names
@@ -390,6 +404,35 @@ mod tests {
 
     fn progress(stops_locally: bool) -> ShutdownProgress {
         ShutdownProgress::new(Mono(0), Duration::from_secs(1200), stops_locally)
+    }
+
+    #[test]
+    fn clone_instance_in_maintenance_is_not_waited_for() {
+        let state = |n: u8| {
+            format!(
+                "<node_state id='{n}' uname='h{n}' in_ccm='true' crmd='online' join='member' \
+                 expected='member'><lrm id='{n}'><lrm_resources><lrm_resource id='web' \
+                 class='ocf' provider='systole' type='Dummy'><lrm_rsc_op id='web_last_0' \
+                 operation='start' call-id='1' rc-code='0' op-status='0' interval='0' \
+                 transition-key='1:1:0:x' transition-magic='0:0;1:1:0:x'/></lrm_resource>\
+                 </lrm_resources></lrm></node_state>"
+            )
+        };
+        let text = format!(
+            "<cib have-quorum='1'><configuration><crm_config/><nodes><node id='1' uname='h1'>\
+             <instance_attributes id='a'><nvpair id='m' name='maintenance' value='true'/>\
+             </instance_attributes></node><node id='2' uname='h2'/></nodes><resources>\
+             <clone id='webs'><primitive id='web' class='ocf' provider='systole' type='Dummy'/>\
+             </clone></resources><constraints/></configuration><status>{}{}</status></cib>",
+            state(1),
+            state(2)
+        );
+        let cib = Cib::parse(text, &crate::xml::Limits::CIB).expect("well-formed");
+        for (node, is_unmanaged) in [("h1", true), ("h2", false)] {
+            let mut cache = UnmanagedCache::default();
+            let names = cache.names(&cib, &node.into());
+            assert_eq!(names.iter().any(|it| it == "web"), is_unmanaged, "{node}");
+        }
     }
 
     #[test]
