@@ -151,6 +151,10 @@ fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
         IpAddr::V4(ip) => u128::from(u32::from(ip)),
         IpAddr::V6(ip) => u128::from(ip),
     };
+    let from_number = |family: IpAddr, number: u128| match family {
+        IpAddr::V4(_) => IpAddr::V4((number as u32).into()),
+        IpAddr::V6(_) => IpAddr::V6(number.into()),
+    };
     let parse = |text: &str| {
         text.parse::<IpAddr>()
             .map_err(|_| AddressRangeError::Unreadable)
@@ -158,12 +162,14 @@ fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
     let (first, count) = if let Some((from, to)) = text.split_once('-') {
         let from = parse(from)?;
         let last = match to.parse::<IpAddr>() {
-            Ok(to) => number(to),
+            Ok(to) if to.is_ipv4() == from.is_ipv4() => number(to),
+            Ok(_) => return Err(AddressRangeError::Unreadable),
             // Only the last part is given: decimal in IPv4, hexadecimal in IPv6.
             Err(_) => {
                 let (radix, bits) = if from.is_ipv4() { (10, 8) } else { (16, 16) };
-                let part =
-                    u128::from_str_radix(to, radix).map_err(|_| AddressRangeError::Unreadable)?;
+                let part = u128::from_str_radix(to, radix).ok();
+                let part = part.filter(|part| part >> bits == 0);
+                let part = part.ok_or(AddressRangeError::Unreadable)?;
                 number(from) >> bits << bits | part
             }
         };
@@ -178,19 +184,18 @@ fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
         let host_bits = bits
             .checked_sub(length)
             .ok_or(AddressRangeError::Unreadable)?;
-        (net, 1_u128.checked_shl(host_bits).unwrap_or(u128::MAX))
+        let count = 1_u128.checked_shl(host_bits).unwrap_or(u128::MAX);
+        (from_number(net, number(net) & !(count - 1)), count)
     } else {
         (parse(text)?, 1)
     };
     if count > MAX_RANGE_ADDRESSES {
         return Err(AddressRangeError::TooLong);
     }
-    let at = |number: u128| match first {
-        IpAddr::V4(_) => IpAddr::V4((number as u32).into()),
-        IpAddr::V6(_) => IpAddr::V6(number.into()),
-    };
     let from = number(first);
-    Ok((0..count).map(|more| at(from + more)).collect())
+    Ok((0..count)
+        .map(|more| from_number(first, from + more))
+        .collect())
 }
 
 /// Returns the lines of a block with current keyword names, omitting settings that are handled
@@ -359,4 +364,18 @@ fn quoted(word: &str) -> String {
         return word.to_owned();
     }
     format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::expand_addresses;
+
+    #[test]
+    fn address_range_stays_within_its_network_and_family() {
+        let first = |text| Some(expand_addresses(text).ok()?.first()?.to_string());
+        assert_eq!(first("192.0.2.7/30").as_deref(), Some("192.0.2.4"));
+        assert!(first("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/126").is_some());
+        assert_eq!(first("192.0.2.250-256"), None);
+        assert_eq!(first("255.255.255.255-::1:0:1"), None);
+    }
 }
