@@ -14,6 +14,8 @@ mod model;
 mod read;
 mod write;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::draft::ImportBuilder;
 use super::note::{BlockSyntaxError, SourceLocation};
 use super::{ImportContext, Source};
@@ -30,6 +32,8 @@ pub(super) fn read(
     }
     let mut hosts = Vec::new();
     let mut assigned: Vec<(String, &str)> = Vec::new();
+    // The ids after `@` that occur in the files, and those that belong to a node.
+    let (mut condition_ids, mut used_ids) = (BTreeMap::new(), BTreeSet::new());
     for source in sources {
         for host in hosts_for_source(source, context)? {
             if let Some((_, other)) = assigned.iter().find(|(known, _)| *known == host.name) {
@@ -44,15 +48,25 @@ pub(super) fn read(
             let tree = blocks::read(
                 &source.file,
                 &source.text,
-                Some(&host.name),
+                Some(&host.config_id),
                 context.include,
             )?;
             let at = SourceLocation::new(&source.file, host.line);
-            builder.note_converted(
-                &at,
-                host.what,
-                format!("the priorities apply to node {}", host.name),
-            );
+            let mut text = format!("the priorities apply to node {}", host.name);
+            if host.what == HOST_CONDITIONS {
+                text += &format!(
+                    "; if that is an id for keepalived -i, import NODE:{}=FILE",
+                    host.name
+                );
+            }
+            builder.note_converted(&at, host.what, text);
+            for (id, line) in &tree.hosts {
+                let at = SourceLocation::new(&source.file, *line);
+                condition_ids.entry(id.clone()).or_insert(at);
+            }
+            // keepalived also compares with the name up to the first dot.
+            used_ids.extend(host.config_id.split('.').next().map(str::to_owned));
+            used_ids.insert(host.config_id);
             for (at, pattern) in &tree.missing {
                 let text = "no matching file was found, so its content is missing: copy the included \
                      directory too, and import again";
@@ -71,15 +85,30 @@ pub(super) fn read(
             assigned.push((host.name, &source.file));
         }
     }
+    for (id, at) in condition_ids
+        .iter()
+        .filter(|(id, _)| !used_ids.contains(*id))
+    {
+        let text = format!(
+            "no imported node has this name or id, so these lines are left out; to assign them to \
+             a node, import NODE:{id}=FILE"
+        );
+        builder.note_no_equivalent(at, format!("lines with @{id}"), text);
+    }
     write::write(&hosts, context.alerts, builder)
 }
 
 /// A node that a file applies to, and how that was determined.
 struct SourceHost {
     name: String,
+    /// The word that selects the node's `@` lines, as given to `keepalived -i`.
+    config_id: String,
     line: u32,
     what: &'static str,
 }
+
+/// How a node was determined if `@` lines name it.
+const HOST_CONDITIONS: &str = "lines with @";
 
 /// Router ids from sample configurations, which are not host names.
 const SAMPLE_ROUTER_IDS: &[&str] = &[
@@ -96,17 +125,26 @@ fn hosts_for_source(
 ) -> Result<Vec<SourceHost>, BlockSyntaxError> {
     let host = |name: &str, line, what| SourceHost {
         name: name.to_owned(),
+        config_id: name.to_owned(),
         line,
         what,
     };
     if let Some(node) = &source.node {
-        return Ok(vec![host(node, 1, "node given on the command line")]);
+        let (name, id) = node.split_once(':').unwrap_or((node, node));
+        if name.is_empty() || id.is_empty() {
+            let text = format!("{node}: the node name or the id is missing");
+            return Err(BlockSyntaxError::new(&source.file, 1, text).cure("write NODE:ID=FILE"));
+        }
+        return Ok(vec![SourceHost {
+            config_id: id.to_owned(),
+            ..host(name, 1, "node given on the command line")
+        }]);
     }
     let tree = blocks::read(&source.file, &source.text, None, context.include)?;
     if !tree.hosts.is_empty() {
         let named = tree.hosts.iter();
         return Ok(named
-            .map(|(name, line)| host(name, *line, "lines with @"))
+            .map(|(name, line)| host(name, *line, HOST_CONDITIONS))
             .collect());
     }
     let globals = tree.items.iter().filter(|item| item.is("global_defs"));

@@ -496,3 +496,29 @@ fn default_interface_applies_to_instances_without_one() {
     assert!(text(&read).contains("nic=eth1"));
     assert_eq!(verdicts(&read, "default_interface"), ["7 became"]);
 }
+
+const LOW_PRIORITY: &str = "vrrp_script web {\n script /bin/true\n weight -150\n}
+vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51
+@high priority 100\n@low priority 90
+ track_script {\n web\n }\n virtual_ipaddress {\n 192.0.2.10/24\n }\n}\n";
+
+#[test]
+fn weights_never_ban_a_host() {
+    let sources = [keepalived_source(None, "f", LOW_PRIORITY)];
+    let result = import(&sources, &default_context()).expect("the file is valid");
+    let text = result.text().expect("the result is valid");
+    assert!(
+        text.contains("61: #uname eq high or #uname eq low"),
+        "{text}"
+    );
+}
+
+#[test]
+fn config_id_selects_the_lines_of_a_node() {
+    let sources = [keepalived_source(Some("lb1:low"), "f", LOW_PRIORITY)];
+    let result = import(&sources, &default_context()).expect("the file is valid");
+    let text = result.text().expect("the result is valid");
+    assert!(text.contains("90: lb1"), "{text}");
+    let notes = format!("{:?}", result.notes);
+    assert!(notes.contains("NODE:high=FILE") && !notes.contains("NODE:low"));
+}

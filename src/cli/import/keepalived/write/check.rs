@@ -55,6 +55,46 @@ fn rules(track: &Track) -> Vec<(&'static str, String)> {
     vec![("", format!("{score}: {attribute} eq {value}"))]
 }
 
+/// Returns the largest number of points that a tracked check can subtract without being a fault.
+fn max_penalty(track: &Track) -> i64 {
+    let weight = i64::from(track.weight);
+    match track.check {
+        TrackedCheck::File(_, 0) => 0,
+        TrackedCheck::File(..) => 253,
+        _ if track.reverse => weight.max(0),
+        _ => (-weight).max(0),
+    }
+}
+
+/// Raises the scores of all hosts equally if weights could take one below 1. keepalived's priority
+/// stops at 1, whereas a negative score would ban the host.
+fn write_score_offset(
+    unit: &FailoverUnit<'_>,
+    name: &str,
+    tracks: &[(&str, &Track)],
+    builder: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let shortfalls = unit.instances().map(|(host, instance)| {
+        let own = tracks.iter().filter(|(name, _)| *name == host.name);
+        let penalty: i64 = own.map(|(_, track)| max_penalty(track)).sum();
+        1 + penalty - i64::from(instance.priority.1)
+    });
+    let Some(offset) = shortfalls.max().filter(|offset| *offset > 0) else {
+        return Ok(());
+    };
+    let names: BTreeSet<&str> = unit
+        .instances()
+        .map(|(host, _)| host.name.as_str())
+        .collect();
+    let condition = |name: &&str| format!("#uname eq {}", value_text(name));
+    let hosts = names.iter().map(condition).collect::<Vec<_>>().join(" or ");
+    let location = unique_id(&format!("{name}-offset"), builder);
+    builder.add_statement(
+        unit.at,
+        &format!("location {location} {name} rule {offset}: {hosts}"),
+    )
+}
+
 impl<'m> Checks<'m> {
     /// Generates the location rules of a failover unit. Checks that are identical on all its hosts
     /// need no host condition.
@@ -85,6 +125,8 @@ impl<'m> Checks<'m> {
                 per_host.push((host, track));
             }
         }
+        let tracks: Vec<_> = found.iter().flat_map(|(_, it)| it).copied().collect();
+        write_score_offset(unit, name, &tracks, builder)?;
         for (check, per_host) in found {
             let first = per_host[0].1;
             let (_, tracking_hosts) = self
