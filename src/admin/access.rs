@@ -88,6 +88,10 @@ pub trait Access {
     /// Sets the comment recorded in the configuration history for subsequent changes.
     fn comment_on(&mut self, _: &str) {}
 
+    /// Limits the time to wait for each response from a daemon.
+    #[doc(hidden)]
+    fn set_timeout(&mut self, _: Duration) {}
+
     /// Applies the difference between two locally computed CIB versions as a patch, which may
     /// include status. Fails if the same part was modified concurrently.
     fn apply_patch(&mut self, old: &Element, new: &Element) -> Result<bool, Failure> {
@@ -185,8 +189,15 @@ impl FileAccess {
                 format!("failed to read the CIB file {display_path}: {error}"),
             )
         })?;
-        let cib = Cib::parse(&bytes, &Limits::CIB)
-            .map_err(|error| Failure::new(CrmExit::DATA, format!("{display_path}: {error}")))?;
+        let mut root = Cib::parse(&bytes, &Limits::CIB)
+            .map_err(|error| Failure::new(CrmExit::DATA, format!("{display_path}: {error}")))?
+            .into_root();
+        // Like Pacemaker, treat a missing status section as empty: the schema requires one, so
+        // every write would be rejected.
+        if root.is("cib") && root.child("status").is_none() {
+            root.push(Element::new("status"));
+        }
+        let cib = Cib::new(root);
         self.cached = Some(cib.clone());
         Ok(cib)
     }
@@ -369,6 +380,8 @@ struct DaemonAccess {
     comment: String,
     /// The impersonated user; `None` if the socket's peer credentials identify the caller.
     credential: Option<UserCredential>,
+    /// The caller's replacement for [`RESPONSE_TIMEOUT`].
+    timeout: Option<Duration>,
 }
 
 impl DaemonAccess {
@@ -379,6 +392,7 @@ impl DaemonAccess {
             write_seq: 0,
             comment: String::new(),
             credential: None,
+            timeout: None,
         }
     }
 
@@ -394,12 +408,18 @@ impl DaemonAccess {
     }
 
     fn call(&self, request: AdminRequest) -> Result<AdminResponse, Failure> {
-        let response = rpc::call_blocking(
-            &self.socket,
-            &self.with_impersonation(request),
-            RESPONSE_TIMEOUT,
-        )
-        .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
+        let limit = self.timeout.unwrap_or(RESPONSE_TIMEOUT);
+        let started_at = clock::Mono::now();
+        let to_failure = |error: rpc::Error| {
+            let waited = Duration::from_millis(clock::Mono::now().since(started_at));
+            if self.timeout.is_some() && waited >= limit {
+                return Failure::new(CrmExit::TIMEOUT, error.to_string())
+                    .cure("a requested change may still take effect");
+            }
+            Failure::new(error.exit(), error.to_string())
+        };
+        let response = rpc::call_blocking(&self.socket, &self.with_impersonation(request), limit)
+            .map_err(to_failure)?;
         match response {
             AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
             response => Ok(response),
@@ -467,7 +487,8 @@ impl Access for DaemonAccess {
     fn whole(&mut self) -> Result<(Cib, Option<ClusterStatus>), Failure> {
         let requests =
             [query_request(), AdminRequest::Status].map(|request| self.with_impersonation(request));
-        let responses = rpc::call_all_blocking(&self.socket, &requests, RESPONSE_TIMEOUT)
+        let limit = self.timeout.unwrap_or(RESPONSE_TIMEOUT);
+        let responses = rpc::call_all_blocking(&self.socket, &requests, limit)
             .map_err(|error| Failure::new(error.exit(), error.to_string()))?;
         let [cib, status] = <[AdminResponse; 2]>::try_from(responses)
             .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
@@ -521,6 +542,10 @@ impl Access for DaemonAccess {
 
     fn comment_on(&mut self, text: &str) {
         text.clone_into(&mut self.comment);
+    }
+
+    fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = Some(timeout);
     }
 
     fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {
@@ -651,6 +676,32 @@ mod tests {
         assert_eq!(failure.exit, CrmExit::INSUFFICIENT_PRIV);
         let names_sections = failure.message.contains("(crm_config, constraints)");
         assert!(names_sections, "{}", failure.message);
+    }
+
+    #[test]
+    fn file_without_status_is_writable() {
+        let dir = tempfile::tempdir().expect("directory is accessible");
+        let path = dir.path().join("cib.xml");
+        let mut root = Cib::empty().into_root();
+        root.retain_children(|section| !section.is("status"));
+        fs::write(&path, write::pretty(&root)).expect("the file is written");
+        let added = edit(&mut FileAccess::new(&path), |root| {
+            let nodes = root.child_or_new("configuration").child_or_new("nodes");
+            nodes.push(Element::new("node").with("id", "1").with("uname", "n1"));
+            Ok(())
+        });
+        assert!(added.expect("the change is valid"));
+    }
+
+    #[test]
+    fn unresponsive_daemon_times_out() {
+        let dir = tempfile::tempdir().expect("directory is accessible");
+        let socket = dir.path().join("socket");
+        let _listener = std::os::unix::net::UnixListener::bind(&socket).expect("a socket");
+        let mut access = DaemonAccess::new(socket);
+        access.set_timeout(Duration::from_millis(50));
+        let failure = access.cib().expect_err("nothing responds");
+        assert_eq!(failure.exit, CrmExit::TIMEOUT, "{failure}");
     }
 
     #[test]
