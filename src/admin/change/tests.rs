@@ -396,7 +396,7 @@ impl Access for ConvergingCluster {
 
 #[test]
 fn a_clone_restarts_on_one_node_only() {
-    use crate::ops::{moves, restart::restart_on};
+    use crate::ops::{moves, restart::restart_within};
     let mut cluster = cluster();
     let text = "primitive web ocf:systole:Dummy\nclone webs web\n";
     load(&mut cluster, text, LoadMode::Update);
@@ -405,10 +405,11 @@ fn a_clone_restarts_on_one_node_only() {
     let before = configuration(&cluster.0);
     for id in ["webs", "web"] {
         cluster.1.clear();
-        restart_on(&mut cluster, id, "n2").expect("it runs there");
+        restart_within(&mut cluster, id, Some("n2"), None).expect("it runs there");
         assert_eq!(cluster.1, [vec!["n1"], vec!["n1", "n2"]]);
         assert_eq!(configuration(&cluster.0), before);
     }
-    let rejected = restart_on(&mut cluster, "vip", "n2").expect_err("it runs on n1");
+    let rejected =
+        restart_within(&mut cluster, "vip", Some("n2"), None).expect_err("it runs on n1");
     assert_eq!(rejected.exit, CrmExit::NO_SUCH);
 }

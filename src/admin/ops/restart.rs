@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::{
     access::{Access, edit},
-    clock,
+    clock::Mono,
     failure::Failure,
     policy::facts::Facts,
     terms::CrmExit,
@@ -23,18 +23,43 @@ use super::{
 
 /// Restarts resources together. Fails with the reason if they are not running afterwards.
 pub fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
+    restart_before(access, ids, None)
+}
+
+/// Restarts a resource, optionally on one node only. `timeout_ms` limits the stop and the start
+/// together; without it, each may take ten minutes.
+pub fn restart_within(
+    access: &mut dyn Access,
+    id: &str,
+    node: Option<&str>,
+    timeout_ms: Option<u64>,
+) -> Result<(), Failure> {
+    let deadline = timeout_ms.map(|ms| Mono::now().plus(ms));
+    match node {
+        Some(node) => restart_on(access, id, node, deadline),
+        None => restart_before(access, &[id.to_owned()], deadline),
+    }
+}
+
+fn restart_before(
+    access: &mut dyn Access,
+    ids: &[String],
+    deadline: Option<Mono>,
+) -> Result<(), Failure> {
+    let is_stopped = |facts: &Facts, id: &str| running_on(facts, id).is_none();
+    let is_started = |facts: &Facts, id: &str| running_on(facts, id).is_some();
     require_live(access)?;
     let before = SavedTargetRoles::record(access.cib()?.root(), ids)?;
     let deferral = DeferredTermination::begin();
     let stopped = before
         .stop(access)
-        .and_then(|()| wait_until_stopped(access, ids));
+        .and_then(|()| wait_until(access, ids, "stop", deadline, is_stopped));
     // Restore the target roles even if the stop failed.
     let edited = before.restore(access);
     drop(deferral);
     stopped
         .and(edited)
-        .and_then(|()| wait_until_started(access, ids))
+        .and_then(|()| wait_until(access, ids, "start", deadline, is_started))
 }
 
 fn require_live(access: &dyn Access) -> Result<(), Failure> {
@@ -47,7 +72,12 @@ fn require_live(access: &dyn Access) -> Result<(), Failure> {
 
 /// Restarts a resource on one node. For a clone, a bundle or one of their members, the instance on
 /// that node is stopped by a temporary ban, and the other instances keep running.
-pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), Failure> {
+fn restart_on(
+    access: &mut dyn Access,
+    id: &str,
+    node: &str,
+    deadline: Option<Mono>,
+) -> Result<(), Failure> {
     let cib = access.cib()?;
     let facts = facts_of(&cib);
     let rsc = require_resource(&facts, &cib, id)?;
@@ -60,12 +90,13 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
         return Err(Failure::new(CrmExit::NO_SUCH, message));
     }
     if !is_cloned {
-        return restart(access, &[id.to_owned()]);
+        return restart_before(access, &[id.to_owned()], deadline);
     }
     require_live(access)?;
     let active = active_nodes(&facts, &top).len();
     // The ban expires in case this process is killed.
-    let expiry = moves::expiry_after(WAIT_TIMEOUT_MS / 1_000);
+    let remaining_ms = deadline.map_or(0, |deadline| deadline.since(Mono::now()));
+    let expiry = moves::expiry_after(remaining_ms.max(WAIT_TIMEOUT_MS) / 1_000);
     let mut ban = moves::build_move_constraint(&top, node, false, Some(&expiry));
     mark_as_temporary(&mut ban);
     let set_ban = |access: &mut dyn Access, is_on: bool| {
@@ -83,7 +114,8 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     let ids = [top];
     let has_left = |facts: &Facts, id: &str| !active_nodes(facts, id).contains(&node);
     let deferral = DeferredTermination::begin();
-    let stopped = set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", has_left));
+    let stopped =
+        set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", deadline, has_left));
     let lifted = set_ban(access, false);
     drop(deferral);
     // With more nodes than instances, the instance may have started on another node, so compare the
@@ -91,7 +123,7 @@ pub fn restart_on(access: &mut dyn Access, id: &str, node: &str) -> Result<(), F
     let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
     stopped
         .and(lifted)
-        .and_then(|_| wait_until(access, &ids, "start", is_complete))
+        .and_then(|_| wait_until(access, &ids, "start", deadline, is_complete))
 }
 
 /// Changes the ids of a ban, so that it does not replace an operator's ban for the same node.
@@ -148,29 +180,18 @@ impl SavedTargetRoles {
     }
 }
 
-/// Maximum time to wait for a stop or a start.
+/// Default time to wait for a stop or a start.
 const WAIT_TIMEOUT_MS: u64 = 600_000;
-
-fn wait_until_stopped(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    wait_until(access, ids, "stop", |facts, id| {
-        running_on(facts, id).is_none()
-    })
-}
-
-fn wait_until_started(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
-    wait_until(access, ids, "start", |facts, id| {
-        running_on(facts, id).is_some()
-    })
-}
 
 /// Waits until `condition` holds for all resources. Fails early if the cluster becomes idle first.
 fn wait_until(
     access: &mut dyn Access,
     ids: &[String],
     what: &str,
+    deadline: Option<Mono>,
     condition: impl Fn(&Facts, &str) -> bool,
 ) -> Result<(), Failure> {
-    let deadline = clock::Mono::now().plus(WAIT_TIMEOUT_MS);
+    let deadline = deadline.unwrap_or_else(|| Mono::now().plus(WAIT_TIMEOUT_MS));
     let mut waiting = InterruptibleWait::begin();
     let mut idle_polls = 0;
     loop {
@@ -188,8 +209,8 @@ fn wait_until(
         };
         let why = if idle_polls >= MAX_IDLE_POLLS {
             "the cluster is idle"
-        } else if clock::Mono::now() >= deadline {
-            "timed out after 10 minutes"
+        } else if Mono::now() >= deadline {
+            "timed out"
         } else {
             waiting.show_progress(&format!("{what} of {busy}"));
             waiting.pause(Duration::from_millis(100))?;

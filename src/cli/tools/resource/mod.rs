@@ -371,10 +371,8 @@ fn restart(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
         let message = format!("{id} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(CrmExit::NO_SUCH, message));
     }
-    match &options.node {
-        Some(node) => restart::restart_on(&mut *tool.access, &id, node),
-        None => restart::restart(&mut *tool.access, &[id]),
-    }
+    let timeout_ms = options.timeout_ms.filter(|ms| *ms > 0);
+    restart::restart_within(&mut *tool.access, &id, options.node.as_deref(), timeout_ms)
 }
 
 /// `--cleanup` and `--refresh`.
