@@ -106,6 +106,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "wait" => options.wait = parse_wait(&given)?,
             "utilization" => options.utilization = true,
             "output-as" => tool.set_output_format(&given)?,
+            "output-to" => tool.redirect_output(&given)?,
             _ => {}
         }
     }

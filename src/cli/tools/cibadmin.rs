@@ -70,13 +70,32 @@ Commands:
   -6, --md5-sum-versioned   Print the on-the-wire digest of the input
 
 Input:
-  -x, --xml-file=FILE  -X, --xml-text=TEXT  -p, --xml-pipe
+  -x, --xml-file=FILE  Read XML from this file
+  -X, --xml-text=TEXT  XML given as a string
+  -p, --xml-pipe       Read XML from standard input
 
 Target:
-  -o, --scope=SECTION  -A, --xpath=PATH
+  -o, --scope=SECTION  Operate on this section
+  -A, --xpath=PATH     Operate on the matches of this XPath
 
 Other options:
-  -f, --force  -c, --allow-create  --score  -n, --no-children  -l, --local
+  -?, --help           Show this help
+  -$, --version        Show the version
+  -f, --force          Proceed even if it is unsafe
+  -c, --allow-create   With --modify: create the element if it is missing
+      --score          Expand NAME++ and NAME+=N
+  -n, --no-children    Show the matching element without its children
+  -e, --node-path      With --xpath: show the paths of the matches
+  -U, --user=USER      Apply the ACLs of this user
+  -S, --show-access    With --user: annotate the CIB with the user's permissions
+  -t, --timeout=TIME   How long to wait for the daemon (default: 120s)
+      --output-as=FORMAT  Output format: text, xml or none
+      --output-to=FILE    Write the output to this file; - is standard output
+  -V, --verbose        Ignored; the tools write no debug log
+  -s, --sync-call      Ignored; every call waits for its result
+  -l, --local          Ignored; writes are always replicated, and an isolated node reads its own copy
+  -N, --node=NODE      Ignored; every node with quorum serves the same CIB
+  -I, --call-id=ID     Ignored; a call is never completed asynchronously
 
 Examples:
   cibadmin -Q -o resources
@@ -339,6 +358,7 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
             "user" => options.user = value,
             "node-path" => options.paths = true,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             "help" => {
                 write!(tool.out, "{HELP}")?;
                 return Ok(None);
@@ -369,10 +389,12 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
                 options.xpath = Some(value);
                 options.section = None;
             }
+            "timeout" => tool.set_timeout(&value),
             "force" => options.force = true,
             "allow-create" => options.flags.can_create = true,
             "score" => options.flags.score = true,
             "no-children" => options.flags.no_children = true,
+            // The help says why the other options have no effect.
             _ => {}
         }
     }

@@ -45,8 +45,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "quiet" => quiet = true,
             "bash-export" => export = true,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             "nodes" => command = Some((name, parser.take_optional().unwrap_or_default())),
-            "verbose" | "timeout" | "ipc-name" => {}
+            "timeout" => tool.set_timeout(&value),
+            "verbose" | "ipc-name" => {}
             _ => command = Some((name, value)),
         }
     }

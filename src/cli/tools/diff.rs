@@ -26,6 +26,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('p', "patch", true),
     ('c', "cib", false),
     ('u', "no-version", false),
+    ('s', "stdin", false),
     ('\0', "output-as", true),
 ];
 
@@ -60,9 +61,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "new" => options.new = Some(Input::File(value)),
             "new-string" => options.new = Some(Input::Text(value)),
             "patch" => options.patch = Some(Input::File(value)),
+            "stdin" => {
+                let text = "--stdin is not supported: standard input holds only one document";
+                return Err(Failure::usage(text).cure("use - as the file name for one of the two"));
+            }
             "cib" => options.as_cib = true,
             "no-version" => options.no_version = true,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }

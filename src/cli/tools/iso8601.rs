@@ -93,6 +93,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "week" => options.format = DateFormat::Week,
             "local" => options.local = true,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }

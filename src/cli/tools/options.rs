@@ -6,6 +6,26 @@ use crate::failure::Failure;
 
 use super::{option_help, tool::Tool};
 
+/// An option: short name (or NUL), long name, whether a value follows.
+type OptionSpec<'a> = (char, &'a str, bool);
+
+/// Options that every tool with `--output-as` has.
+const OUTPUT_OPTIONS: &[OptionSpec<'static>] =
+    &[('\0', "output-to", true), ('\0', "text-fancy", false)];
+
+/// Returns the options that a tool has without declaring them.
+fn implied_options(spec: &[OptionSpec<'_>]) -> Vec<OptionSpec<'static>> {
+    let declares = |name: &str| spec.iter().any(|(_, long, _)| *long == name);
+    let mut implied = Vec::new();
+    if declares("help") && !spec.iter().any(|(short, ..)| *short == 'h') {
+        implied.push(('h', "help", false));
+    }
+    if declares("output-as") {
+        implied.extend(OUTPUT_OPTIONS.iter().filter(|(_, long, _)| !declares(long)));
+    }
+    implied
+}
+
 /// Prints the `--version` output; clients parse the second word.
 pub(crate) fn version(tool: &mut Tool) -> Result<(), Failure> {
     Ok(writeln!(
@@ -26,7 +46,7 @@ pub(crate) fn help(
         tool.out,
         "{name} - {what}\n\nUsage: {name} [OPTIONS]\n\nOptions:"
     )?;
-    for (short, long, value) in options {
+    for (short, long, value) in options.iter().chain(&implied_options(options)) {
         let short = if *short == '\0' {
             "    ".to_owned()
         } else {
@@ -75,6 +95,16 @@ impl<'a> OptionParser<'a> {
 
     /// Returns the next option's long name and value.
     pub(crate) fn next(&mut self) -> Result<Option<(&'a str, String)>, Failure> {
+        loop {
+            match self.next_option()? {
+                // There is only one text layout.
+                Some(("text-fancy", _)) => {}
+                option => return Ok(option),
+            }
+        }
+    }
+
+    fn next_option(&mut self) -> Result<Option<(&'a str, String)>, Failure> {
         self.attached = None;
         while let Some(word) = self.words.get(self.at).cloned() {
             self.at += 1;
@@ -96,17 +126,7 @@ impl<'a> OptionParser<'a> {
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (text, None),
         };
-        let exact = self.spec.iter().find(|(_, long, _)| *long == name);
-        let similar: Vec<_> = self
-            .spec
-            .iter()
-            .filter(|(_, long, _)| long.starts_with(name))
-            .collect();
-        let found = match (exact, similar.as_slice()) {
-            (Some(found), _) => found,
-            (None, [found]) => *found,
-            _ => return Err(Failure::usage(format!("unknown option --{name}")).cure("see --help")),
-        };
+        let found = self.find_long(name)?;
         match (found.2, value) {
             (true, Some(value)) => Ok((found.1, value)),
             (true, None) => Ok((found.1, self.take_value(found.1)?)),
@@ -119,11 +139,45 @@ impl<'a> OptionParser<'a> {
         }
     }
 
+    /// Resolves a long name or its abbreviation.
+    fn find_long(&self, name: &str) -> Result<OptionSpec<'a>, Failure> {
+        // Pacemaker's tools split their help into groups, such as `--help-output`.
+        let name = if name.starts_with("help-") {
+            "help"
+        } else {
+            name
+        };
+        let implied: Vec<OptionSpec<'a>> = implied_options(self.spec);
+        if let Some(found) = self.spec.iter().chain(&implied).find(|it| it.1 == name) {
+            return Ok(*found);
+        }
+        // Implied options never make an abbreviation of a declared one ambiguous.
+        for options in [self.spec, implied.as_slice()] {
+            let mut similar = options.to_vec();
+            similar.retain(|(_, long, _)| long.starts_with(name));
+            // An option with several short names is listed once for each.
+            similar.sort_by_key(|(_, long, _)| *long);
+            similar.dedup_by_key(|(_, long, _)| *long);
+            match similar[..] {
+                [] => {}
+                [found] => return Ok(found),
+                _ => {
+                    let names: Vec<&str> = similar.iter().map(|(_, long, _)| *long).collect();
+                    return Err(Failure::usage(format!("ambiguous option --{name}"))
+                        .cure(format!("use one of --{}", names.join(", --"))));
+                }
+            }
+        }
+        Err(Failure::usage(format!("unknown option --{name}")).cure("see --help"))
+    }
+
     fn parse_short(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
         let mut chars = text.chars();
         let name = chars.next().unwrap_or_default();
         let rest = chars.as_str();
-        let Some(found) = self.spec.iter().find(|(short, _, _)| *short == name) else {
+        let implied = implied_options(self.spec);
+        let mut known = self.spec.iter().copied().chain(implied);
+        let Some(found) = known.find(|(short, _, _)| *short == name) else {
             return Err(Failure::usage(format!("unknown option -{name}")).cure("see --help"));
         };
         if !found.2 {
@@ -165,5 +219,40 @@ impl<'a> OptionParser<'a> {
         let value = self.words.get(self.at).cloned();
         self.at += 1;
         value.ok_or_else(|| Failure::usage(format!("--{name} needs a value")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OPTIONS: &[OptionSpec<'static>] = &[
+        ('?', "help", false),
+        ('q', "quiet", false),
+        ('G', "query", false),
+        ('Q', "quiet", false),
+        ('\0', "output-as", true),
+    ];
+
+    fn parse(word: &str) -> Result<&'static str, String> {
+        let option = OptionParser::new(OPTIONS, &[word.to_owned()]).next();
+        let option = option.map_err(|failure| failure.message)?;
+        Ok(option.map_or("", |(name, _)| name))
+    }
+
+    #[test]
+    fn resolves_abbreviations() {
+        assert_eq!(parse("--qui"), Ok("quiet"));
+        assert_eq!(parse("--qu"), Err("ambiguous option --qu".to_owned()));
+        assert_eq!(parse("--x"), Err("unknown option --x".to_owned()));
+        assert_eq!(parse("--output=xml"), Ok("output-as"));
+        assert_eq!(parse("--output-t=-"), Ok("output-to"));
+    }
+
+    #[test]
+    fn accepts_every_form_of_help() {
+        for word in ["-h", "-?", "--help-output", "--he"] {
+            assert_eq!(parse(word), Ok("help"), "{word}");
+        }
     }
 }

@@ -40,6 +40,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "date" => date = Some(value),
             "rule" => rules.push(value),
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }

@@ -74,6 +74,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "all" => options.all = true,
             "validate-with" => options.schema = Some(value),
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             "verbose" => {}
             _ => command = Some((name, value)),
         }

@@ -59,6 +59,9 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
     ('\0', "output-to", true),
     ('\0', "text-fancy", false),
+    ('\0', "html-cgi", false),
+    ('\0', "html-stylesheet", true),
+    ('\0', "html-title", true),
 ];
 
 /// Default timeout per device. // rules/cluster §16.3
@@ -221,7 +224,11 @@ impl StonithAdminArgs {
             "cleanup" => self.cleanup = true,
             "broadcast" => self.broadcast = true,
             "as-node-id" => self.by_id = true,
-            "text-fancy" => {}
+            "html-cgi" | "html-stylesheet" | "html-title" => {
+                let text = format!("--{name} is not supported: this tool has no HTML output");
+                return Err(Failure::usage(text)
+                    .cure("crm_mon --output-as=html --fence-history shows the fencing history"));
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -247,9 +254,19 @@ fn check_reply(reply: Reply, failed: impl Fn(CrmExit, String) -> Failure) -> Res
     }
 }
 
+/// Whether there was no usable device.
+fn lacks_device(why: &fencer::Failure) -> bool {
+    match why {
+        fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => true,
+        // An exhausted topology reports its cause as text.
+        fencer::Failure::Failed(text) => text.contains("(no node can use device '"),
+        _ => false,
+    }
+}
+
 fn failure_exit_code(why: &fencer::Failure) -> CrmExit {
     match why {
-        fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => CrmExit::NO_SUCH,
+        why if lacks_device(why) => CrmExit::NO_SUCH,
         fencer::Failure::TimedOut(_) => CrmExit::TIMEOUT,
         _ => CrmExit::ERROR,
     }
@@ -258,9 +275,7 @@ fn failure_exit_code(why: &fencer::Failure) -> CrmExit {
 /// Formats a fencer failure; clients match on the first words.
 fn failure_text(why: &fencer::Failure) -> String {
     match why {
-        fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => {
-            format!("No such device ({why})")
-        }
+        why if lacks_device(why) => format!("No such device ({why})"),
         fencer::Failure::TimedOut(_) => format!("Timer expired ({why})"),
         why => format!("No data available ({why})"),
     }
@@ -550,4 +565,19 @@ fn print_last_fenced(
             .with("when", &when),
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topology_without_usable_device_exits_with_no_such() {
+        let exit = |cause: &str| {
+            let text = format!("All topology levels failed ({cause})");
+            failure_exit_code(&fencer::Failure::Failed(text))
+        };
+        assert_eq!(exit("no node can use device 'pdu'"), CrmExit::NO_SUCH);
+        assert_eq!(exit("the agent failed"), CrmExit::ERROR);
+    }
 }

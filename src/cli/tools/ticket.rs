@@ -81,7 +81,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Failure> {
     let mut parser = OptionParser::new(OPTIONS, args);
     let mut options = TicketArgs::default();
-    let mut pending_name: Option<String> = None;
+    // `--set-attr` and `--attr-value` form a pair, in either order.
+    let (mut pending_name, mut pending_value) = (None::<String>, None::<String>);
     while let Some((name, value)) = parser.next()? {
         let mut set = |name: &str, value: &str| {
             options
@@ -113,18 +114,19 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Fa
                     return Err(missing_value_error(&name));
                 }
             }
-            // A value belongs to the preceding name.
-            "attr-value" => {
-                if let Some(name) = pending_name.take() {
-                    set(&name, &value);
-                }
-            }
+            "attr-value" => pending_value = Some(value),
             "delete-attr" => options.changes.push((value, None)),
             "default" => options.default = Some(value),
             "force" => options.force = true,
             "ticket" => options.ticket = Some(value),
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
+        }
+        if pending_value.is_some()
+            && let Some(name) = pending_name.take()
+        {
+            options.changes.push((name, pending_value.take()));
         }
     }
     match pending_name {

@@ -4,7 +4,7 @@
 //! both; the envelope with the exit code is written once, at the end.
 //! (rules/simulation §15)
 
-use std::io::Write;
+use std::{io::Write, time::Duration};
 
 use crate::{
     access::Access,
@@ -12,7 +12,7 @@ use crate::{
     failure::Failure,
     out::OutputWriter,
     show,
-    terms::CrmExit,
+    terms::{CrmExit, span},
     xml::{Element, write},
 };
 
@@ -94,6 +94,14 @@ impl Tool {
         })?;
         self.out = OutputWriter::to(file);
         Ok(())
+    }
+
+    /// Applies the value of `--timeout`. As in Pacemaker, zero or an invalid value keeps the
+    /// default.
+    pub(crate) fn set_timeout(&mut self, value: &str) {
+        if let Ok(ms @ 1..) = span::parse_ms(value) {
+            self.access.set_timeout(Duration::from_millis(ms));
+        }
     }
 
     /// Whether XML output was requested.

@@ -116,11 +116,11 @@ const LONG_OPTIONS: [(&str, char, bool); 38] = [
     ("profile", 'P', true),
     ("repeat", 'N', true),
     ("help", 'h', false),
-    ("help-all", 'h', false),
     ("version", '$', false),
     ("output-as", '\u{1}', true),
     ("output-to", '\u{2}', true),
     ("save-svg", '\u{3}', true),
+    ("text-fancy", '\u{4}', false),
 ];
 
 impl Options {
@@ -148,6 +148,12 @@ impl Options {
                 let (name, attached) = match name.split_once('=') {
                     Some((name, value)) => (name, Some(OsString::from(value))),
                     None => (name, None),
+                };
+                // Pacemaker splits its help into groups, such as `--help-output`.
+                let name = if name.starts_with("help-") {
+                    "help"
+                } else {
+                    name
                 };
                 let unknown = || UsageError::Unknown(format!("--{name}"));
                 let (_, letter, takes_value) = LONG_OPTIONS
@@ -212,7 +218,8 @@ impl Options {
             'U' => self.utilization = true,
             'A' => self.attributes = true,
             'c' => self.failcounts = true,
-            'j' => {}
+            // Pending operations are always shown, and there is only one text layout.
+            'j' | '\u{4}' => {}
             'Q' => self.quiet = true,
             'V' => self.verbose += 1,
             't' => self.date = Some(text()),

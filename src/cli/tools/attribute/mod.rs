@@ -124,6 +124,7 @@ fn run_with_presets(
             "list-options" => options.list = Some(value),
             "all" => options.all = true,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }

@@ -53,6 +53,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "exit" => numbering = CodeScheme::Exit,
             "rc" => numbering = CodeScheme::Return,
             "output-as" => tool.set_output_format(&value)?,
+            "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
     }

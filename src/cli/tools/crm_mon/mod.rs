@@ -262,7 +262,7 @@ impl CrmMonArgs {
             "external-agent" => self.agent = Some(value),
             "external-recipient" => self.recipient = value,
             "watch-fencing" => self.watch_fencing = true,
-            // `pending`, `verbose` and `text-fancy` have no effect.
+            // `pending` and `verbose` have no effect.
             _ => {}
         }
         Ok(())
