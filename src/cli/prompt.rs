@@ -87,6 +87,89 @@ pub(crate) fn name_of(level: &ShellLevel) -> Option<&'static str> {
 struct PromptState {
     level: Option<&'static str>,
     done: bool,
+    /// Statements that refer to objects which do not exist yet, in input order.
+    postponed: Vec<PostponedStatement>,
+}
+
+/// A configuration statement that is applied once the objects it refers to exist.
+#[derive(Debug)]
+struct PostponedStatement {
+    /// The keyword and the id.
+    key: Vec<String>,
+    text: String,
+    /// The line number in a script.
+    line: Option<usize>,
+}
+
+/// Whether a statement failed only because it refers to an undefined object.
+fn is_dangling_reference(failure: &Failure) -> bool {
+    let mentions = |kind: &&str| {
+        failure
+            .message
+            .contains(&format!(": there is no {kind} \""))
+    };
+    failure.exit == CrmExit::CONFIG && ["resource", "template", "role"].iter().any(mentions)
+}
+
+fn at_line(line: Option<usize>, mut failure: Failure) -> Failure {
+    if let Some(number) = line {
+        failure.message = format!("line {number}: {}", failure.message);
+    }
+    failure
+}
+
+impl PromptState {
+    /// Applies a statement, or postpones it: the order of statements is free until the commit.
+    fn define(
+        &mut self,
+        shell: &mut Shell,
+        text: &str,
+        line: Option<usize>,
+    ) -> Result<(), Failure> {
+        let key: Vec<String> = text.split_whitespace().take(2).map(str::to_owned).collect();
+        if line.is_none() {
+            // An interactive user corrects a statement by typing it again.
+            self.postponed.retain(|statement| statement.key != key);
+        }
+        match configure::apply_statement(shell, text) {
+            Err(failure) if is_dangling_reference(&failure) => {
+                if line.is_none() {
+                    shell.warn(&format!(
+                        "{}; define it before the commit, or correct the statement",
+                        failure.message
+                    ));
+                }
+                let text = text.to_owned();
+                self.postponed.push(PostponedStatement { key, text, line });
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Applies the postponed statements whose references now resolve. If `is_final`, the others are
+    /// discarded, and the error of the first is returned.
+    fn apply_postponed(&mut self, shell: &mut Shell, is_final: bool) -> Result<(), Failure> {
+        loop {
+            let before = self.postponed.len();
+            let mut first_failure = None;
+            self.postponed.retain(|statement| {
+                let Err(failure) = configure::apply_statement(shell, &statement.text) else {
+                    return false;
+                };
+                first_failure.get_or_insert(at_line(statement.line, failure));
+                true
+            });
+            match first_failure {
+                Some(_) if self.postponed.len() < before => {}
+                Some(failure) if is_final => {
+                    self.postponed.clear();
+                    return Err(failure);
+                }
+                _ => return Ok(()),
+            }
+        }
+    }
 }
 
 /// Runs commands from a file or standard input. Stops at the first error without committing pending
@@ -114,22 +197,21 @@ fn run_script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> R
     shell.deferred = true;
     // Batch mode never prompts, even if started from a terminal.
     shell.person = false;
-    let mut state = PromptState { level, done: false };
+    let mut state = PromptState {
+        level,
+        ..PromptState::default()
+    };
+    let (mut number, mut counted_to) = (1, 0);
     for line in &lines {
-        run_statement(shell, &mut state, line, &source[line.span.clone()]).map_err(
-            |mut failure| {
-                let number = source[..line.span.start].lines().count()
-                    + usize::from(
-                        line.span.start == 0 || source[..line.span.start].ends_with('\n'),
-                    );
-                failure.message = format!("line {number}: {}", failure.message);
-                failure
-            },
-        )?;
+        number += source[counted_to..line.span.start].matches('\n').count();
+        counted_to = line.span.start;
+        let text = &source[line.span.clone()];
+        run_statement(shell, &mut state, line, text, Some(number))?;
         if state.done {
             break;
         }
     }
+    state.apply_postponed(shell, true)?;
     commit_on_leave(shell)
 }
 
@@ -145,8 +227,35 @@ fn commit_on_leave(shell: &mut Shell) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs one line: enters or leaves a level, or runs a command.
+/// Runs one line. `number` is its line number in a script.
 fn run_statement(
+    shell: &mut Shell,
+    state: &mut PromptState,
+    line: &Statement,
+    source: &str,
+    number: Option<usize>,
+) -> Result<(), Failure> {
+    let has_level = line.words.first().is_some_and(|word| word.is("configure"));
+    let command = line.words.get(usize::from(has_level));
+    let command = command.filter(|_| has_level || state.level == Some("configure"));
+    let result = match command {
+        // Parse configuration statements from the source text, to keep quotes and positions.
+        Some(word) if configure::is_statement(&word.text) => {
+            state.define(shell, &source[word.span.start - line.span.start..], number)
+        }
+        _ => {
+            // These commands neither commit nor leave the level.
+            let may_wait = ["show", "load", "edit", "diff", "help", "ls", "?"];
+            let may_wait = command.is_some_and(|word| may_wait.contains(&word.text.as_str()));
+            state.apply_postponed(shell, !may_wait)?;
+            run_command(shell, state, line, source)
+        }
+    };
+    result.map_err(|failure| at_line(number, failure))
+}
+
+/// Enters or leaves a level, or runs a command.
+fn run_command(
     shell: &mut Shell,
     state: &mut PromptState,
     line: &Statement,
@@ -199,21 +308,6 @@ fn run_statement(
     let is_level_command = level.is_some_and(|level| has_command(level, &words[0]));
     if let Some(level) = level.filter(|_| is_level_command || !is_top_level) {
         words.insert(0, level.to_owned());
-    }
-    // Parse configuration statements from the source text, to keep quotes and positions.
-    let name = if words[0] == "configure" {
-        words.get(1)
-    } else {
-        None
-    };
-    if name.is_some_and(|name| configure::is_statement(name)) {
-        let from = if line.words[0].is("configure") {
-            line.words[1].span.start
-        } else {
-            line.words[0].span.start
-        };
-        let text = &source[from - line.span.start..];
-        return configure::apply_statement(shell, text);
     }
     match parse_line(&words) {
         Ok(line) => dispatch::run(shell, line),
@@ -362,7 +456,10 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
         // There is no history file on first use.
         let _ = editor.load_history(history);
     }
-    let mut state = PromptState { level, done: false };
+    let mut state = PromptState {
+        level,
+        ..PromptState::default()
+    };
     loop {
         if state.done {
             match prompt_on_leave(shell) {
@@ -415,9 +512,9 @@ fn run_line(shell: &mut Shell, state: &mut PromptState, line: &str) {
     let result = statements(line)
         .map_err(|error| Failure::syntax(error, line, CrmExit::USAGE))
         .and_then(|found| {
-            found
-                .iter()
-                .try_for_each(|found| run_statement(shell, state, found, &line[found.span.clone()]))
+            found.iter().try_for_each(|found| {
+                run_statement(shell, state, found, &line[found.span.clone()], None)
+            })
         });
     if let Err(failure) = result {
         shell.fail(&failure);
