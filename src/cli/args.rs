@@ -10,6 +10,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 mod cluster;
 mod configure;
 mod crmsh;
+mod crmsh_forms;
 mod lazy;
 mod migration;
 mod operate;
@@ -19,6 +20,7 @@ pub use configure::{ConfigureCommand, DefinitionArgs};
 pub use crmsh::{
     HistoryArgs, HistoryCommand, MaintenanceCommand, RaCommand, SecretArgs, SiteCommand, TraceArgs,
 };
+pub(crate) use crmsh_forms::rewrite_crmsh_forms;
 pub use lazy::LazySubcommand;
 pub use migration::{ImportArgs, WatchArgs};
 pub use operate::{
@@ -640,7 +642,7 @@ pub struct ExplainArgs {
 
 /// Parses a shell line into a command.
 pub(crate) fn parse_line(words: &[String]) -> Result<ShellLine, clap::Error> {
-    let matches = ShellLine::command().try_get_matches_from(words)?;
+    let matches = ShellLine::command().try_get_matches_from(rewrite_crmsh_forms(words)?)?;
     ShellLine::from_arg_matches(&matches)
 }
 

@@ -15,7 +15,7 @@ use crate::{
 };
 
 use super::{
-    args::{CrmArgs, ShellLine},
+    args::{CrmArgs, ShellLine, rewrite_crmsh_forms},
     complete,
     failure::Failure,
     prompt,
@@ -83,9 +83,10 @@ fn run_crm(words: &[String]) -> CrmExit {
             Err(failure) => shell.fail(&failure),
         };
     }
-    let crm = match CrmArgs::try_parse_from(
-        std::iter::once("crm".to_owned()).chain(words.iter().cloned()),
-    ) {
+    let parse = |words: Vec<String>| {
+        CrmArgs::try_parse_from(std::iter::once("crm".to_owned()).chain(words))
+    };
+    let crm = match rewrite_crmsh_forms(words).and_then(parse) {
         Ok(crm) => crm,
         Err(error) => return wrong_usage(&error),
     };

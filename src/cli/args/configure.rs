@@ -209,7 +209,8 @@ pub enum ConfigureCommand {
     /// Delete the whole configuration, except the nodes
     #[command(
         after_help = "On a terminal, first shows the planned actions and asks for \
-             confirmation.\n\nExamples:\n  crm configure erase\n  crm configure erase \
+             confirmation.\nerase nodes deletes only the entries of nodes that are not \
+             members.\n\nExamples:\n  crm configure erase\n  crm configure erase \
              --dry-run\n  crm -F configure erase"
     )]
     Erase {
@@ -364,4 +365,20 @@ pub enum ConfigureCommand {
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]
     Cibstatus(ForwardedArgs),
+    /// Same as erase nodes
+    #[command(hide = true)]
+    EraseNodes {
+        /// Commit options
+        #[command(flatten)]
+        how: CommitArgs,
+    },
+    /// Same as simulate scores
+    #[command(hide = true)]
+    SimulateScores,
+    /// Same as get_property --true
+    #[command(hide = true)]
+    TestProperty {
+        /// Name of the option
+        name: String,
+    },
 }

@@ -4,7 +4,7 @@
 mod defaults;
 pub(crate) mod load;
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use crate::{
     access::store_atomically,
@@ -18,6 +18,7 @@ use crate::{
         configuration::{ConfigSession, add_statements},
         conflicts::{self, RequestedAttribute},
         facts::{facts_of, running_on},
+        membership::MembershipView,
         run_agent::AgentTask,
     },
     shell::Shell,
@@ -26,7 +27,7 @@ use crate::{
     xml::{Element, write},
 };
 
-use super::{configure_item, unsupported};
+use super::{configure_item, plan::simulate_pending, simulate::SimulationOutput, unsupported};
 use load::load;
 
 /// Runs a `crm configure` subcommand.
@@ -71,10 +72,14 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
         } => modgroup(shell, &group, how == "add", &member, &place),
         ConfigureCommand::Load { words, how } => load(shell, &words, &how),
         ConfigureCommand::Save { words } => save(shell, &words),
-        ConfigureCommand::Edit { ids } => super::edit::edit(shell, &ids),
+        ConfigureCommand::Edit { ids } => {
+            let ids = select_for_editing(shell.session()?, &ids)?;
+            super::edit::edit(shell, &ids)
+        }
         ConfigureCommand::Verify => verify(shell),
         ConfigureCommand::Cib { command } => super::cib::run(shell, command),
         ConfigureCommand::Erase { how } => erase(shell, &how),
+        ConfigureCommand::EraseNodes { how } => erase_nodes(shell, &how),
         ConfigureCommand::Diff => {
             let session = shell.session()?;
             let patch =
@@ -104,7 +109,9 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             shell.session = None;
             Ok(())
         }
-        ConfigureCommand::Simulate => super::plan::simulate_pending(shell),
+        ConfigureCommand::Simulate => simulate_pending(shell, SimulationOutput::Transition),
+        ConfigureCommand::SimulateScores => simulate_pending(shell, SimulationOutput::Scores),
+        ConfigureCommand::TestProperty { name } => configure_item::test_property(shell, &name),
         ConfigureCommand::GetProperty { names } => configure_item::get_properties(shell, &names),
         ConfigureCommand::Set { path, value } => configure_item::set(shell, &path, &value),
         ConfigureCommand::DefaultTimeouts { ids } => configure_item::default_timeouts(shell, &ids),
@@ -112,7 +119,10 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             configure_item::add_monitor(shell, &rsc, &times)
         }
         ConfigureCommand::Schema { name } => configure_item::schema(shell, name),
-        ConfigureCommand::Filter { program, ids } => configure_item::filter(shell, &program, &ids),
+        ConfigureCommand::Filter { program, ids } => {
+            let ids = select_for_editing(shell.session()?, &ids)?;
+            configure_item::filter(shell, &program, &ids)
+        }
         ConfigureCommand::Graph { words } => {
             let (format, file) = super::history_inspect::GraphFormat::parse(&words)?;
             let root = shell.session()?.changed();
@@ -206,7 +216,9 @@ pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Fai
             conflicts::remove_conflicts(root, &conflicting);
             Ok(())
         })
-    })
+    })?;
+    warn_about_implicit_meta(shell, source);
+    Ok(())
 }
 
 /// Deletes everything except the nodes.
@@ -225,6 +237,67 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
         return Ok(());
     }
     super::commit::commit(shell, options, false)
+}
+
+/// Deletes the entries of nodes that have no state, which are therefore not members.
+fn erase_nodes(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
+    let mut members: Vec<String> = Vec::new();
+    if shell.access.live() {
+        // A member has no state until it first comes online.
+        let membership = MembershipView::fetch(&mut *shell.access)?;
+        members.extend(membership.members().iter().map(|it| it.name.to_string()));
+    }
+    shell.session()?.edit(|root| {
+        let states = root.child("status").into_iter().flat_map(Element::children);
+        members.extend(states.filter_map(|it| it.get("uname")).map(str::to_owned));
+        let is_member = |name: &str| members.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let nodes = root.child_or_new("configuration").child_or_new("nodes");
+        nodes.retain_children(|node| node.get("uname").is_some_and(is_member));
+        Ok(())
+    })?;
+    if shell.deferred {
+        return Ok(());
+    }
+    super::commit::commit(shell, options, false)
+}
+
+/// Resolves the selectors of `edit` and `filter` to ids. No ids means all objects.
+fn select_for_editing(session: &ConfigSession, words: &[String]) -> Result<Vec<String>, Failure> {
+    if words.first().is_some_and(|word| word == "xml") && session.document.find("xml").is_none() {
+        let text = "editing as XML is not supported: objects are edited as statements";
+        return Err(Failure::new(CrmExit::UNIMPLEMENTED, text)
+            .cure("use crm configure save xml FILE and crm configure load xml update FILE"));
+    }
+    let mut ids = select_objects(&session.document, Some(&session.base), words)?;
+    let mut seen = BTreeSet::new();
+    ids.retain(|id| seen.insert(id.clone()));
+    if ids.is_empty() && !words.is_empty() {
+        let text = format!("no object matches {}", words.join(" "));
+        return Err(Failure::new(CrmExit::NO_SUCH, text));
+    }
+    Ok(ids)
+}
+
+/// Warns about attributes of a group or clone that follow no keyword. They are meta attributes
+/// here and parameters in crmsh, so the same statement can place resources differently.
+fn warn_about_implicit_meta(shell: &mut Shell, source: &str) {
+    for statement in crate::language::statements(source).unwrap_or_default() {
+        let words: Vec<&str> = statement.words.iter().map(|it| it.text.as_str()).collect();
+        let ["group" | "clone" | "ms" | "master", id, rest @ ..] = words.as_slice() else {
+            continue;
+        };
+        let pair = rest
+            .iter()
+            .take_while(|word| !matches!(**word, "meta" | "params" | "utilization"))
+            .filter_map(|word| word.split_once('='))
+            .find(|(name, _)| *name != "description");
+        if let Some((name, _)) = pair {
+            shell.warn(&format!(
+                "{id}: {name} is taken as a meta attribute, but crmsh takes it as a parameter; \
+                 write meta or params before it"
+            ));
+        }
+    }
 }
 
 /// Returns the union of the objects that the selectors match. `and` intersects the result so far
@@ -535,12 +608,17 @@ fn modgroup(
 
 fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let as_xml = words.first().is_some_and(|word| word == "xml");
-    let Some((file, ids)) = words[usize::from(as_xml)..].split_first() else {
+    let words = &words[usize::from(as_xml)..];
+    let session = shell.session()?;
+    // crmsh has the file last. The first word is the file if the rest are valid selectors.
+    let selects = |ids: &[String]| select_objects(&session.document, None, ids).is_ok();
+    let first = words.split_first();
+    let last = words.split_last().filter(|(_, ids)| selects(ids));
+    let Some((file, ids)) = first.filter(|(_, ids)| selects(ids)).or(last).or(first) else {
         return Err(
             Failure::usage("no output file specified").cure("crm configure save [xml] FILE [IDS]")
         );
     };
-    let session = shell.session()?;
     let mut selectors: Vec<String> = if as_xml {
         vec!["xml".to_owned()]
     } else {

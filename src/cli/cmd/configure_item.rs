@@ -35,6 +35,12 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
     Ok(())
 }
 
+/// Implements `get_property --true`: prints any spelling of a boolean as `true` or `false`.
+pub(super) fn test_property(shell: &mut Shell, name: &str) -> Result<(), Failure> {
+    let cib = Cib::new(shell.session()?.changed());
+    shell.say(&crate::terms::text::is_true(options::value(&cib, name)).to_string())
+}
+
 /// Edits the pending configuration as an XML tree.
 fn edit(
     shell: &mut Shell,
@@ -56,7 +62,7 @@ fn with_element<T>(
         .find_map(|child| with_element(child, id, work))
 }
 
-/// Sets the attribute given as `ID.NAME` or `ID.OPERATION.NAME`.
+/// Sets the attribute given as `ID.NAME` or `ID.OPERATION.[INTERVAL.]NAME`.
 pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Failure> {
     // Ids may contain dots, so use the longest existing id.
     let root = shell.session()?.changed();
@@ -72,6 +78,13 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
     let (op, name) = rest
         .split_once('.')
         .map_or((None, rest), |(op, name)| (Some(op), name));
+    let (interval, name) = name
+        .rsplit_once('.')
+        .map_or((None, name), |(interval, name)| (Some(interval), name));
+    let has_interval = |op: &Element| {
+        let own_ms = crate::terms::span::ms_or_zero(op.get("interval"));
+        interval.is_none_or(|it| crate::terms::span::parse_ms(it).is_ok_and(|ms| ms == own_ms))
+    };
     if name.is_empty() {
         return Err(
             Failure::usage(format!("{path:?} does not name an attribute"))
@@ -87,7 +100,7 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
                     .children_mut()
                     .filter(|child| child.is("operations"));
                 let mut ops = ops.flat_map(Element::children_mut);
-                ops.find(|found| found.get("name") == Some(op))
+                ops.find(|found| found.get("name") == Some(op) && has_interval(found))
                     .is_some_and(|found| {
                         found.set(name, value);
                         true

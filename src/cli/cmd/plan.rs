@@ -9,9 +9,9 @@ use crate::{
 };
 
 /// Simulates the pending changes.
-pub(super) fn simulate_pending(shell: &mut Shell) -> Result<(), Failure> {
+pub(super) fn simulate_pending(shell: &mut Shell, what: SimulationOutput) -> Result<(), Failure> {
     let root = shell.session()?.changed();
-    simulate_cib(shell, root, SimulationOutput::Transition)
+    simulate_cib(shell, root, what)
 }
 
 /// Simulates this CIB.

@@ -255,10 +255,23 @@ fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
 
 fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let usage = || Failure::usage("expected RESOURCE show|delete NODE, or RESOURCE set NODE VALUE");
+    let usage = || {
+        Failure::usage(
+            "expected RESOURCE show|delete NODE, or RESOURCE set NODE VALUE [OPERATION [INTERVAL]]",
+        )
+    };
+    let suffix = match words.as_slice() {
+        [_, "set", _, _, operation] => format!("#{operation}_0"),
+        [_, "set", _, _, operation, interval] => {
+            let ms = crate::terms::span::parse_ms(interval).map_err(|_| usage())?;
+            format!("#{operation}_{ms}")
+        }
+        [_, _, _] | [_, _, _, _] => String::new(),
+        _ => return Err(usage()),
+    };
     let (id, operation, node, value) = match words.as_slice() {
         [id, operation @ ("show" | "delete"), node] => (*id, *operation, *node, None),
-        [id, operation @ "set", node, value] => (*id, *operation, *node, Some(*value)),
+        [id, operation @ "set", node, value, ..] => (*id, *operation, *node, Some(*value)),
         _ => return Err(usage()),
     };
     let root = shell.cib()?.into_root();
@@ -278,7 +291,13 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         "delete" if shell.access.live() => failures.clear(&mut *shell.access),
         "delete" => clean_up(shell, Some(id), Some(node), false),
         _ => shell.edit(|root| {
-            object::put_transient(root, &node_id, node, &format!("fail-count-{id}"), value);
+            object::put_transient(
+                root,
+                &node_id,
+                node,
+                &format!("fail-count-{id}{suffix}"),
+                value,
+            );
             Ok(())
         }),
     }

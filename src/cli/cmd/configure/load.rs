@@ -86,6 +86,9 @@ pub(super) fn load(
     for note in load::load(shell.session()?, &text, mode, live)? {
         shell.warn(&note);
     }
+    if matches!(text.language, InputFormat::Crm) {
+        super::warn_about_implicit_meta(shell, &source);
+    }
     if shell.deferred {
         return Ok(());
     }

@@ -1,0 +1,142 @@
+//! Forms in crmsh's help that the clap definitions cannot express. Each is rewritten to an
+//! equivalent command, or rejected with the reason.
+
+use clap::error::ErrorKind;
+
+/// Global options whose value is the next word.
+const OPTIONS_WITH_VALUE: &[&str] = &[
+    "--comment",
+    "-f",
+    "--file",
+    "-c",
+    "--cib",
+    "-D",
+    "--display",
+];
+
+/// Rewrites a command line, which may start with global options.
+pub(crate) fn rewrite_crmsh_forms(words: &[String]) -> Result<Vec<String>, clap::Error> {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let mut start = 0;
+    while let Some(option) = words.get(start).filter(|word| word.starts_with('-')) {
+        start += 1 + usize::from(OPTIONS_WITH_VALUE.contains(option));
+    }
+    let (options, command) = words.split_at(start.min(words.len()));
+    let command = rewrite(command);
+    if let Some((form, reason, hint)) = find_unsupported(&command) {
+        let text = format!("{form} is not supported: {reason}\n\n  tip: {hint}\n");
+        return Err(clap::Error::raw(ErrorKind::InvalidValue, text));
+    }
+    Ok(options
+        .iter()
+        .chain(&command)
+        .map(ToString::to_string)
+        .collect())
+}
+
+fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
+    let join = |head: &[&'a str], rest: &[&'a str]| [head, rest].concat();
+    match command {
+        // crmsh has these levels below others too.
+        ["configure", "ra" | "history" | "assist", ..] | ["cib", "cibstatus", ..] => {
+            rewrite(&command[1..])
+        }
+        ["configure", "erase", "nodes", rest @ ..] => join(&["configure", "erase-nodes"], rest),
+        // A commit always replaces exactly the objects that were changed.
+        ["configure", "commit", "replace", rest @ ..] => join(&command[..2], rest),
+        ["configure", "commit", "force", "replace", rest @ ..] => join(&command[..3], rest),
+        ["configure", "ptest" | "simulate", rest @ ..] => {
+            let name = match rest.contains(&"scores") {
+                true => "simulate-scores",
+                false => "simulate",
+            };
+            let mut rest = rest.to_vec();
+            rest.retain(|word| !is_display_keyword(word) && *word != "scores");
+            join(&["configure", name], &rest)
+        }
+        [
+            "configure",
+            "get_property" | "get-property",
+            "-t" | "--true",
+            rest @ ..,
+        ] => join(&["configure", "test-property"], rest),
+        ["history", "transition", _, ..] if !command.contains(&"save") => {
+            let mut command = command.to_vec();
+            command.retain(|word| !is_display_keyword(word));
+            command
+        }
+        // A shadow CIB always includes the status section.
+        ["cib", "use", _, "withstatus"] => command[..3].to_vec(),
+        // A cleanup never extends from a member to its group.
+        ["resource", "cleanup" | "refresh", _, .., "force"] => {
+            command[..command.len() - 1].to_vec()
+        }
+        _ => command.to_vec(),
+    }
+}
+
+/// Whether a word requests what the output of a transition always has: its actions, as text.
+fn is_display_keyword(word: &str) -> bool {
+    matches!(word, "nograph" | "actions") || (!word.is_empty() && word.chars().all(|c| c == 'v'))
+}
+
+/// Returns the name of an unsupported form, the reason and the alternative.
+fn find_unsupported(command: &[&str]) -> Option<(&'static str, &'static str, &'static str)> {
+    let is_url = |word: &str| {
+        ["http://", "https://", "ftp://"]
+            .iter()
+            .any(|it| word.starts_with(it))
+    };
+    Some(match command {
+        ["verify", "scores"] => (
+            "verify scores",
+            "verify only checks the configuration",
+            "crm resource scores",
+        ),
+        ["cib", "new"] => (
+            "cib new without a name",
+            "there are no temporary shadow CIBs",
+            "crm cib new NAME",
+        ),
+        ["configure", "load", .., file] if is_url(file) => (
+            "loading from a URL",
+            "the shell downloads nothing",
+            "curl URL | crm configure load update -",
+        ),
+        ["configure", "graph", "exportsettings"] => (
+            "graph exportsettings",
+            "drawings have no settings",
+            "crm configure graph dot FILE writes a Graphviz file that you can edit",
+        ),
+        ["configure", "simulate" | "simulate-scores", rest @ ..]
+            if rest.contains(&"utilization") =>
+        {
+            (
+                "ptest utilization",
+                "only actions and scores are shown",
+                "crm configure save xml FILE, then crm_simulate -U -x FILE",
+            )
+        }
+        ["history", "transition", .., "scores" | "utilization"] if !command.contains(&"save") => (
+            "transition scores or utilization",
+            "only the actions and their causes are shown",
+            "crm_simulate -sU -x FILE, with a file from crm history peinputs",
+        ),
+        ["history", "diff" | "wdiff", _, _, "status" | "html", ..] => (
+            "diff status or html",
+            "only configurations are compared, as text",
+            "crm history show NUMBER status",
+        ),
+        ["maintenance", "action", _, _, "ssh"] => (
+            "action ssh",
+            "the shell runs no commands on other nodes",
+            "run crm maintenance action on each node",
+        ),
+        ["ra", "info" | "meta", _, class, ..] if !class.starts_with('-') => (
+            "info TYPE CLASS [PROVIDER]",
+            "the form is obsolete in crmsh",
+            "crm ra info CLASS:PROVIDER:TYPE",
+        ),
+        _ => return None,
+    })
+}
