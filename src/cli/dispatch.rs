@@ -105,9 +105,10 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
     }
 }
 
-type ToolFn = fn(&mut Tool, &[String]) -> Result<(), Failure>;
+pub(crate) type ToolFn = fn(&mut Tool, &[String]) -> Result<(), Failure>;
 
-const TOOLS: &[(&str, ToolFn)] = &[
+/// Each tool with its entry point.
+pub(crate) const TOOLS: &[(&str, ToolFn)] = &[
     ("attrd_updater", tools::attrd_updater::run),
     ("cibadmin", tools::cibadmin::run),
     ("corosync-cfgtool", tools::corosync::cfgtool::run),

@@ -6,7 +6,9 @@ use super::{access::FileAccess, out::OutputWriter, shell::Shell};
 
 mod commands;
 mod crmsh_behaviour;
+mod crmsh_syntax;
 mod explain;
+pub(crate) mod tool_options;
 
 /// Runs commands in order on an empty CIB. Returns their output, errors and non-zero exit codes.
 fn session(lines: &[&str]) -> String {

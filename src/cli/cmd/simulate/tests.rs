@@ -121,3 +121,15 @@ fn every_option_in_help_is_accepted() {
         }
     }
 }
+
+#[test]
+fn accepts_every_option_of_crm_simulate() {
+    use super::args::{Options, UsageError};
+    use crate::tests::tool_options::{listed_options, spellings};
+    let listed = listed_options().into_iter();
+    let own = listed.filter(|(tool, _)| *tool == "crm_simulate");
+    for word in own.flat_map(|(_, entry)| spellings(entry)) {
+        let error = Options::parse(&[word.as_str().into()]).err();
+        assert!(!matches!(error, Some(UsageError::Unknown(_))), "{word}");
+    }
+}
