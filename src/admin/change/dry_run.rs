@@ -153,7 +153,7 @@ fn with_node_confirmed_off(
     let mut working_cib = WorkingCib::new(old.root(), clock::wall_s());
     working_cib
         .take_down(name, None)
-        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))?;
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))?;
     Ok(working_cib.cib().clone())
 }
 

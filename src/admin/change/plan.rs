@@ -201,5 +201,5 @@ pub fn forecast_steps(
         ..clock::input_at(clock::wall_s())
     };
     forecast::forecast(old, steps, &input)
-        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
 }

@@ -167,7 +167,7 @@ pub fn simulate(
                 .map(|it| DrillResult { waits, ..it })
         })
         .collect::<Result<_, _>>()
-        .map_err(|error| Failure::new(CrmExit::SOFTWARE, format!("failed to {error}")))
+        .map_err(|error| Failure::new(CrmExit::SOFTWARE, error.to_string()))
 }
 
 /// Resolves a scenario to the sets of nodes that fail together.
