@@ -165,19 +165,19 @@ pub fn simulate_failure(
 
 /// Returns a copy of the CIB with fencing disabled.
 fn without_fencing(cib: &Element) -> Element {
-    const OPTION: &str = "stonith-enabled";
+    const NAMES: [&str; 2] = ["fencing-enabled", "stonith-enabled"];
     let mut cib = cib.clone();
     let options = cib.child_or_new("configuration").child_or_new("crm_config");
     for set in options.children_mut() {
         let pairs = set.children_mut();
-        let matching = pairs.filter(|pair| pair.get("name") == Some(OPTION));
+        let matching = pairs.filter(|pair| pair.get("name").is_some_and(|it| NAMES.contains(&it)));
         matching.for_each(|pair| pair.set("value", "false"));
     }
     // Fencing is enabled by default, so also add the option in case no set has it. The last set has
     // the lowest precedence.
     let pair = Element::new("nvpair")
         .with("id", "drill-fencing")
-        .with("name", OPTION)
+        .with("name", NAMES[0])
         .with("value", "false");
     let set = Element::new("cluster_property_set").with("id", "drill");
     options.push(set.with_child(pair));
@@ -289,4 +289,24 @@ fn remaining_capacity(outcome: &Outcome) -> Vec<RemainingCapacity> {
 
 fn parse_number(text: &str) -> i64 {
     text.trim().parse().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::xml::{Limits, parse};
+
+    #[test]
+    fn disables_fencing_under_either_option_name() {
+        for name in ["fencing-enabled", "stonith-enabled"] {
+            let text = format!(
+                "<cib><configuration><crm_config><cluster_property_set id='o'>\
+                 <nvpair id='f' name='{name}' value='true'/>\
+                 </cluster_property_set></crm_config></configuration></cib>"
+            );
+            let cib = without_fencing(&parse(&text, &Limits::CIB).expect("well-formed"));
+            let facts = crate::policy::facts::read(&cib, &Input::at(0));
+            assert!(!facts.options.fencing_enabled, "{name}");
+        }
+    }
 }
