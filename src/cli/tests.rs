@@ -93,6 +93,25 @@ fn passwords_are_masked_and_a_mask_keeps_the_stored_value() {
 }
 
 #[test]
+fn configure_diff_masks_passwords() {
+    let dir = tempfile::tempdir().expect("create a temporary directory");
+    let (file, commands) = (dir.path().join("cib.xml"), dir.path().join("b.crm"));
+    std::fs::write(&file, write::pretty(Cib::empty().root())).expect("a file is written");
+    let text = "configure\nprimitive f ocf:systole:Dummy params passwd=hunter2\ndiff\n";
+    std::fs::write(&commands, text).expect("a file is written");
+    let buffer = OutputBuffer::default();
+    let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
+    shell.out = OutputWriter::to(buffer.clone());
+    shell.errors = OutputWriter::to(OutputBuffer::default());
+    super::prompt::batch(&mut shell, &commands.display().to_string()).expect("the batch succeeds");
+    let output = buffer.take();
+    assert!(
+        output.contains("******") && !output.contains("hunter2"),
+        "{output}"
+    );
+}
+
+#[test]
 fn batch_file_error_shows_the_invalid_word() {
     let dir = tempfile::tempdir().expect("create a temporary directory");
     let (file, commands) = (dir.path().join("cib.xml"), dir.path().join("b.crm"));

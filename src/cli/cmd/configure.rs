@@ -84,7 +84,7 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             let session = shell.session()?;
             let patch =
                 cib::patch::diff(session.base.root(), &session.changed()).without_versions();
-            let text = write::pretty(&patch.to_element());
+            let text = write::pretty(&SecretMasker::default().masked(&patch.to_element()));
             if patch.changes.is_empty() {
                 shell.say("no changes")
             } else {
