@@ -28,3 +28,7 @@ pub mod schemas;
 pub mod show;
 pub mod terminal;
 pub mod waiting;
+
+#[cfg(test)]
+#[path = "../../tests/support/fixtures.rs"]
+mod fixtures;

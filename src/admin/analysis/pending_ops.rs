@@ -47,6 +47,27 @@ fn format_seconds(seconds: u64) -> String {
     }
 }
 
+impl PendingOperation {
+    /// Formats the progress as `for 20s (timeout 1m)`.
+    pub(crate) fn progress(&self) -> String {
+        let timeout = span::readable(self.timeout_ms);
+        match self
+            .elapsed_s
+            .and_then(|seconds| u64::try_from(seconds).ok())
+        {
+            Some(seconds) => format!("for {} (timeout {timeout})", format_seconds(seconds)),
+            None => format!("(timeout {timeout})"),
+        }
+    }
+}
+
+/// Returns the resource's pending operation, unless it is a monitor.
+pub(crate) fn pending_of(facts: &Facts, rsc: RscIdx) -> Option<PendingOperation> {
+    let pending = facts.rscs[rsc].pending.as_ref()?;
+    (pending.task != Verb::Monitor)
+        .then(|| pending_operation(facts, rsc, &pending.task, pending.node, facts.now_s))
+}
+
 /// Returns the pending resource operation with the most time left until its timeout.
 pub(crate) fn longest_pending(facts: &Facts, now_s: i64) -> Option<PendingOperation> {
     let of = |rsc: RscIdx| {

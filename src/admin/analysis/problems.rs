@@ -12,7 +12,7 @@ use crate::{
     graph::Task,
     policy::{
         Input, NodeIdx, Outcome, RscIdx,
-        facts::{Facts, FailedOp, NodeKind, ResourceKind},
+        facts::{Facts, FailedOp, NodeKind, ResourceKind, Rsc},
     },
     rpc::ClusterStatus,
     show::{self, PageEntry, Protection},
@@ -79,6 +79,18 @@ pub fn find_problems(
                 awaited.as_ref(),
             ));
         }
+        if lacks_promotion(facts, top) {
+            let outcome = &planned.get_or_insert_with(plan).outcome;
+            let id = &facts.rscs[top].id;
+            let planned_top = outcome.facts.rsc_by_id(id.as_str());
+            let why = planned_top.and_then(|it| explain::summarize_missing_promotion(outcome, it));
+            found.extend(why.map(|why| ClusterProblem {
+                what: format!("resource {id}"),
+                why: why.trim_end_matches('.').to_owned(),
+                is_sentence: true,
+                look: format!("crm explain {id}"),
+            }));
+        }
         found.extend(
             others
                 .into_iter()
@@ -86,6 +98,23 @@ pub fn find_problems(
         );
     }
     found
+}
+
+/// Whether a promotable clone is running with no promoted instance although one is wanted.
+fn lacks_promotion(facts: &Facts, top: RscIdx) -> bool {
+    let leaves = facts.leaves(top).into_iter().map(|it| &facts.rscs[it]);
+    let is_wanted = |it: &&Rsc| !matches!(it.target_role, Some(Role::Stopped | Role::Unpromoted));
+    let running: Vec<&Rsc> = leaves
+        .filter(|it| !it.active.is_empty())
+        .filter(is_wanted)
+        .collect();
+    facts.rscs[top]
+        .clone_facts()
+        .is_some_and(|it| it.promoted_max > 0)
+        && !running.is_empty()
+        && running
+            .iter()
+            .all(|it| it.role != Role::Promoted && it.pending.is_none() && it.flags.managed)
 }
 
 /// Whether the transition starts this primitive.
@@ -117,12 +146,19 @@ fn planned_outcome_problems(
     };
     let owner = &facts.rscs[owner].xml_id;
     let awaited = awaited.filter(|_| will_start(outcome, owner.as_str()));
-    let wait_suffix = awaited.map_or(String::new(), |it| format!("; this waits for {it}"));
+    let wait_suffix = |sentence: &str| match awaited {
+        Some(it) if !sentence.contains("waiting for") => format!("; this waits for {it}"),
+        _ => String::new(),
+    };
     let sentences = explain::summarize_resource(outcome, planned_top, &parts).into_iter();
     sentences
         .map(|sentence| ClusterProblem {
             what: format!("resource {owner}"),
-            why: format!("{}{wait_suffix}", sentence.trim_end_matches('.')),
+            why: format!(
+                "{}{}",
+                sentence.trim_end_matches('.'),
+                wait_suffix(&sentence)
+            ),
             is_sentence: true,
             look: format!("crm explain {owner}"),
         })

@@ -683,7 +683,7 @@ fn status_and_transition_use_same_sentences() {
         ..Cluster::default()
     };
     let output = failed.run(&["explain db --json", "explain --transition --json"]);
-    let line = r#""db runs on h1, but failed, and will be started on h2 instead: monitor every 10s of db failed on h1: Error (on-fail=restart).""#;
+    let line = r#""db runs on h1, but failed, and will be started on h2 instead: monitor every 10s of db failed on h1: Error occurred (on-fail=restart).""#;
     assert_eq!(output.matches(line).count(), 2, "{output}");
 }
 

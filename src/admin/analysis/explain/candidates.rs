@@ -2,9 +2,12 @@
 //! dry run confirms it.
 
 use super::{
-    ExplainContext, cause_text, node_scores,
+    ExplainContext,
+    cause_text::{self, affects_only_promotion},
+    node_scores,
     planned_outcome::{self, ManagementState},
-    suggested_action::SuggestedAction,
+    promotion,
+    suggested_action::{Safeguard, SuggestedAction},
 };
 use crate::{
     ops::object::{self, AttributeSetKind},
@@ -12,6 +15,9 @@ use crate::{
     terms::{Role, Score, text},
     xml::Element,
 };
+
+/// Score of a suggested `role=Promoted` location if no other instance has to be outscored.
+const DEFAULT_PROMOTION_SCORE: i64 = 100;
 
 /// Returns the id to use in commands. Constraints apply to the whole group or clone.
 pub(super) fn command_target_id(outcome: &Outcome, rsc: RscIdx) -> &str {
@@ -55,10 +61,14 @@ pub(super) fn candidate_actions(
             found.push(command);
         }
     };
-    let lineage = node_scores::self_and_ancestors(outcome, rsc);
+    let mut lineage = node_scores::self_and_ancestors(outcome, rsc);
+    // The obstacles of a group or clone may be recorded for its members.
+    if !facts.rscs[rsc].is_primitive() {
+        lineage.splice(0..0, facts.leaves(rsc));
+    }
     for member in lineage.iter().rev() {
         let it = &facts.rscs[*member];
-        if it.target_role == Some(Role::Stopped) {
+        if matches!(it.target_role, Some(Role::Stopped | Role::Unpromoted)) {
             add(SuggestedAction::Start(it.xml_id.to_string()));
         }
     }
@@ -102,12 +112,9 @@ pub(super) fn candidate_actions(
         add(SuggestedAction::CleanUp(own.clone()));
         add(SuggestedAction::Refresh(own.clone()));
     }
-    for node in unpromoted_instance_nodes(outcome, rsc) {
-        add(SuggestedAction::Promote {
-            rsc: command_target_id(outcome, rsc).to_owned(),
-            node,
-        });
-    }
+    promotion_actions(outcome, rsc, node)
+        .into_iter()
+        .for_each(&mut add);
     for constraint in &required_tickets(context, &lineage) {
         let state = facts.tickets.get(constraint.as_str());
         if !state.is_some_and(|state| state.granted) {
@@ -140,7 +147,15 @@ pub(super) fn candidate_actions(
         && clone.max < u32::try_from(facts.node_order.len()).unwrap_or(u32::MAX)
         && facts.nodes[node].available()
     {
-        let value = (clone.max + 1).to_string();
+        // Instances that are about to be stopped would take the additional slots first.
+        let mut occupied: Vec<NodeIdx> = vec![node];
+        for leaf in facts.leaves(facts.top_of(rsc)) {
+            occupied.extend(&facts.rscs[leaf].active);
+        }
+        occupied.sort();
+        occupied.dedup();
+        let needed = u32::try_from(occupied.len()).unwrap_or(u32::MAX);
+        let value = needed.max(clone.max + 1).to_string();
         let rsc = command_target_id(outcome, rsc).to_owned();
         let name = "clone-max";
         add(SuggestedAction::Meta { rsc, name, value });
@@ -178,16 +193,27 @@ pub(super) fn candidate_actions(
                 .node
                 .is_none_or(|on| node.is_none_or(|node| on == node))
     });
-    for contribution in contributions.filter(|found| found.score.is_minus_infinite()) {
+    for contribution in contributions.filter(|found| found.score < Score::ZERO) {
         match &contribution.cause {
+            cause if affects_only_promotion(cause) => {}
             Cause::Location { constraint, .. } if constraint.starts_with("cli-") => {
                 add(SuggestedAction::Clear(move_constraint_resource(
                     outcome, rsc, constraint,
                 )));
             }
+            Cause::Location {
+                constraint,
+                rule: Some(rule),
+            } if !cause_text::tested_attributes(rule).is_empty() => {
+                add(SuggestedAction::DeleteSafeguard(
+                    constraint.to_string(),
+                    Safeguard::Condition,
+                ));
+            }
             Cause::Location { constraint, .. } => {
                 add(SuggestedAction::Delete(constraint.to_string()))
             }
+            _ if !contribution.score.is_minus_infinite() => {}
             Cause::Meta { rsc, name } if matches!(*name, "clone-max" | "clone-node-max") => {
                 let limits = facts.rscs[*rsc].clone_facts();
                 let limit = limits.map_or(1, |it| match *name {
@@ -236,7 +262,10 @@ pub(super) fn candidate_actions(
                         node: facts.nodes[node].name.to_string(),
                     });
                 }
-                add(SuggestedAction::Delete(constraint.to_string()));
+                add(SuggestedAction::DeleteSafeguard(
+                    constraint.to_string(),
+                    Safeguard::Colocation,
+                ));
             }
             _ => {}
         }
@@ -273,21 +302,73 @@ fn colocation_partner_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     found
 }
 
-/// Returns the nodes that run an instance of a promotable clone, if no instance will be promoted.
-fn unpromoted_instance_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<String> {
+/// Returns commands that would get an instance promoted: on `only` if given, otherwise on any node
+/// if no instance will be promoted.
+fn promotion_actions(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    only: Option<NodeIdx>,
+) -> Vec<SuggestedAction> {
     let facts = &outcome.facts;
     let top = facts.top_of(rsc);
-    let leaves = facts.leaves(top);
-    let promoted = |leaf: &RscIdx| outcome.plan.now.rscs[*leaf].next_role == Role::Promoted;
-    if !facts.rscs[top].flags.promotable || leaves.iter().any(promoted) {
+    let mut instances = promotion::placed_instances(outcome, top);
+    instances.retain(|(_, node)| only.is_none_or(|only| only == *node));
+    if instances
+        .iter()
+        .any(|it| promotion::will_be_promoted(outcome, it.0))
+    {
         return Vec::new();
     }
-    let on = |leaf: &RscIdx| {
-        let node = cause_text::assigned_node(outcome, *leaf)?;
-        let runs = facts.rscs[*leaf].active.contains(&node);
-        runs.then(|| facts.nodes[node].name.to_string())
-    };
-    leaves.iter().filter_map(on).collect()
+    let target = command_target_id(outcome, rsc);
+    let mut found = Vec::new();
+    if facts.rscs[top].flags.promotable
+        && facts.rscs[top]
+            .clone_facts()
+            .is_some_and(|it| it.promoted_max == 0)
+    {
+        let (rsc, name, value) = (target.to_owned(), "promoted-max", "1".to_owned());
+        found.push(SuggestedAction::Meta { rsc, name, value });
+    }
+    let mut overrides = Vec::new();
+    for (instance, node) in instances {
+        let rivals = promotion::promoted_rivals(outcome, instance);
+        let mut against = promotion::constraint_contributions(outcome, instance);
+        against.retain(|it| it.score < Score::ZERO);
+        for (rival, _) in &rivals {
+            let all = promotion::constraint_contributions(outcome, *rival).into_iter();
+            against.extend(all.filter(|it| it.score > Score::ZERO));
+        }
+        found.extend(against.into_iter().filter_map(|it| match &it.cause {
+            Cause::Location { constraint, .. } if constraint.starts_with("cli-") => Some(
+                SuggestedAction::Clear(move_constraint_resource(outcome, instance, constraint)),
+            ),
+            Cause::Location { constraint, .. } => Some(SuggestedAction::DeleteSafeguard(
+                constraint.to_string(),
+                Safeguard::Promotion,
+            )),
+            Cause::PromotedWith { constraint, .. } if !constraint.starts_with('#') => Some(
+                SuggestedAction::DeleteSafeguard(constraint.to_string(), Safeguard::Colocation),
+            ),
+            _ => None,
+        }));
+        let score_of =
+            |rsc| promotion::promotion_score(outcome, rsc).map(|it| i64::from(it.value()));
+        let lead = rivals
+            .iter()
+            .filter_map(|it| score_of(it.0))
+            .min()
+            .zip(score_of(instance));
+        if facts.rscs[instance].active.contains(&node) {
+            overrides.push(SuggestedAction::Promote {
+                rsc: target.to_owned(),
+                node: facts.nodes[node].name.to_string(),
+                score: lead.map_or(DEFAULT_PROMOTION_SCORE, |(best, own)| {
+                    (best - own + 1).max(1)
+                }),
+            });
+        }
+    }
+    [found, overrides].concat()
 }
 
 /// Returns commands that restore a node's health by deleting each negative health attribute.

@@ -16,6 +16,18 @@ use crate::{
 /// missing software on the node.
 pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
 
+/// Takes the place of the rule in the cause of a location that applies only to promotion.
+pub(super) const PROMOTED_ROLE: &str = "role=Promoted";
+
+/// Whether the cause affects which instance is promoted, but not where instances run.
+pub(super) fn affects_only_promotion(cause: &Cause) -> bool {
+    match cause {
+        Cause::PromotedWith { .. } => true,
+        Cause::Location { rule, .. } => rule.as_deref() == Some(PROMOTED_ROLE),
+        _ => false,
+    }
+}
+
 /// Returns a resource's agent.
 pub(super) fn agent(outcome: &Outcome, rsc: RscIdx) -> AgentName {
     let agent = &outcome.facts.rscs[rsc].agent;
@@ -70,11 +82,60 @@ pub(super) fn describe_contribution(
     found: &Contribution,
     rsc: RscIdx,
 ) -> String {
-    let mut text = describe_cause(outcome, &found.cause);
+    let mut text = match (&found.cause, found.node) {
+        (
+            Cause::Location {
+                constraint,
+                rule: Some(rule),
+            },
+            Some(node),
+        ) => {
+            let values = tested_attributes(rule).into_iter().map(|name| {
+                match outcome.facts.nodes[node].attributes.get(name) {
+                    Some(value) => format!("; {name}={value}"),
+                    None => format!("; {name} is not set"),
+                }
+            });
+            format!(
+                "location {constraint} ({rule}{})",
+                values.collect::<String>()
+            )
+        }
+        (Cause::Health { strategy }, Some(node)) => {
+            let facts = &outcome.facts;
+            let all = facts.nodes[node].attributes.with_prefix("#health");
+            let values: Vec<String> = all
+                .filter(|(_, value)| facts.score(value) != Some(Score::ZERO))
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
+            format!(
+                "node health {} (node-health-strategy={strategy})",
+                values.join(", ")
+            )
+        }
+        (cause, _) => describe_cause(outcome, cause),
+    };
     if found.rsc != rsc && !matches!(found.cause, Cause::Meta { .. }) {
         text.push_str(&format!(" (of {})", id(outcome, found.rsc)));
     }
     text
+}
+
+/// Returns the node attributes that a rule in crm syntax tests, except built-in ones.
+pub(super) fn tested_attributes(rule: &str) -> Vec<&str> {
+    let words: Vec<&str> = rule.split_whitespace().collect();
+    let mut found = Vec::new();
+    for expression in words.split(|word| matches!(*word, "and" | "or")) {
+        let (["defined" | "not_defined", name] | [name, _, _]) = expression else {
+            continue;
+        };
+        let is_built_in =
+            *name == "date" || (name.starts_with('#') && !name.starts_with("#health"));
+        if !is_built_in && !found.contains(name) {
+            found.push(*name);
+        }
+    }
+    found
 }
 
 /// Describes a cause.
@@ -204,7 +265,7 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
         Cause::ExclusiveDiscovery => "resource-discovery is exclusive to other nodes".to_owned(),
         Cause::Implied(what) => (*what).to_owned(),
         Cause::NodeState(what) => (*what).to_owned(),
-        Cause::DefinitionChanged => "its definition changed".to_owned(),
+        Cause::DefinitionChanged => "the resource definition changed".to_owned(),
     }
 }
 
@@ -298,6 +359,8 @@ fn describe_result(agent: &AgentName, rc: i32, status: i32) -> String {
         return format!("the agent {agent}, or one of its dependencies, {NOT_INSTALLED_MARKER}");
     }
     match status {
+        // The policy engine turns every unexpected exit status into this execution status.
+        Some(ExecStatus::Error) if rc != 0 => OcfExit(rc).text().to_owned(),
         Some(status) if !matches!(status, ExecStatus::HardError | ExecStatus::FatalError) => {
             status.text().to_owned()
         }
@@ -440,7 +503,7 @@ pub(super) fn largest_contribution(
     let found = outcome.causes.of_score(rsc, node);
     let best = found
         .filter(|found| found.score > Score::ZERO)
-        .filter(|found| !matches!(found.cause, Cause::PromotedWith { .. }))
+        .filter(|found| !affects_only_promotion(&found.cause))
         .max_by_key(|found| found.score)?;
     Some((best.score, describe_contribution(outcome, best, rsc)))
 }

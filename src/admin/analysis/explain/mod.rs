@@ -11,16 +11,23 @@ pub mod agent_output;
 mod candidates;
 mod cause_text;
 mod constraint_names;
+mod derived_causes;
+mod fencing;
 mod load_balancer;
 pub mod node;
 mod node_scores;
 mod placement;
 mod planned_outcome;
+mod promotion;
+#[cfg(test)]
+mod properties;
 pub mod resource;
 mod root_cause;
 mod suggested_action;
 mod suggestions;
 mod summary;
+#[cfg(test)]
+mod tests;
 mod time;
 pub mod transition;
 pub mod types;
@@ -65,6 +72,9 @@ impl ExplainContext {
     /// Evaluates a CIB with explicit policy engine input.
     pub fn with_input(cib: Cib, input: Input) -> Self {
         let mut outcome = schedule(cib.root(), &input);
+        if input.causes {
+            derived_causes::add_derived_causes(&mut outcome, cib.root());
+        }
         constraint_names::resolve_constraint_ids(&mut outcome.causes, cib.root());
         ExplainContext {
             cib,
@@ -114,6 +124,11 @@ impl ExplainContext {
 /// use these sentences.
 pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
     summary::opening_sentences(outcome, top, parts)
+}
+
+/// Says why a promotable clone will have no promoted instance, if that is so.
+pub(crate) fn summarize_missing_promotion(outcome: &Outcome, top: RscIdx) -> Option<String> {
+    promotion::describe_missing_promotion(outcome, top).map(|(sentence, _)| sentence)
 }
 
 /// Returns the sentences of `summarize_resource` for up to `limit` resources that the transition

@@ -1,16 +1,18 @@
 //! Explains a node's state and which resources it can run.
 
 use super::{
-    ExplainContext, FencingAttempts, candidates, cause_text,
+    ExplainContext, FencingAttempts, candidates,
+    cause_text::{self, affects_only_promotion},
+    fencing, node_scores,
     planned_outcome::{self, PlannedActionKind},
-    resource, root_cause, transition,
+    resource, root_cause,
     types::{NodeExplanation, ResourceOnNode},
 };
 use crate::{
     graph::Task,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{ActionCause, Cause, CauseEffect},
+        causes::{ActionCause, Cause},
     },
     terms::text,
     xml::Element,
@@ -77,11 +79,22 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
     let it = &facts.nodes[node];
     let name = it.name.as_str();
     let mut sentences = Vec::new();
+    let planned = fencing::planned_fencing(outcome, node);
+    if let Some(action) = planned {
+        let why = fencing::describe_reasons(outcome, action);
+        sentences.push(format!("{name} will be fenced: {why}."));
+    }
     let state = if it.unclean {
-        sentences.push(format!(
-            "{name} is unclean: its state is unknown, so it must be fenced before its resources \
-             can be recovered."
-        ));
+        if !it.online {
+            sentences.push(format!(
+                "{name} is unclean: its state is unknown, so it must be fenced before its \
+                 resources can be recovered."
+            ));
+        } else if planned.is_none() {
+            sentences.push(format!(
+                "{name} is unclean: it is reachable, but must be fenced to recover from a failure."
+            ));
+        }
         if !facts.options.fencing_enabled {
             sentences.push(
                 "Fencing is disabled (fencing-enabled=false), so an operator must confirm: run \
@@ -122,13 +135,12 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
         "shutdown"
     } else if it.standby_on_fail {
         sentences.push(format!(
-            "{name} is in standby because of a failure: it cannot run resources."
+            "{name} is in standby because of a failure (on-fail=standby)."
         ));
         "standby"
     } else if it.standby {
         sentences.push(format!(
-            "{name} is in standby (node attribute standby): it cannot run resources. `crm node \
-             online {name}` resolves this."
+            "{name} is in standby (node attribute standby). `crm node online {name}` resolves this."
         ));
         "standby"
     } else if it.maintenance
@@ -141,26 +153,44 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
         ));
         "maintenance"
     } else if it.maintenance {
-        let why = if facts.options.table.get("maintenance-mode") == Some("true") {
-            "cluster option maintenance-mode"
-        } else {
-            "node attribute maintenance"
-        };
+        let mut sources = Vec::new();
+        if facts.options.maintenance_mode {
+            let command = "`crm configure property maintenance-mode=false`".to_owned();
+            sources.push(("cluster option maintenance-mode", command));
+        }
+        if text::is_true(it.attributes.get("maintenance")) {
+            sources.push((
+                "node attribute maintenance",
+                format!("`crm node ready {name}`"),
+            ));
+        }
+        let (why, commands): (Vec<&str>, Vec<String>) = sources.into_iter().unzip();
         sentences.push(format!(
-            "{name} is in maintenance ({why}): its resources are not managed. `crm node ready \
-             {name}` ends node-level maintenance."
+            "{name} is in maintenance ({}): its resources are not managed. To end it, run {}.",
+            why.join(", "),
+            commands.join(", then ")
         ));
         "maintenance"
     } else {
         sentences.push(format!("{name} is online."));
+        if facts.options.maintenance_mode {
+            sentences.push(
+                "Its resources are not managed (cluster option maintenance-mode): `crm configure \
+                 property maintenance-mode=false` resolves this."
+                    .to_owned(),
+            );
+        }
         "online"
     };
+    if let Some(action) = planned {
+        sentences.extend(fencing::describe_remedies(context, node, action));
+    }
     let here = facts.handled.iter().filter(|(_, on, _)| *on == node);
     for (.., failure) in here {
-        sentences.push(format!(
-            "Recorded failure: {}.",
-            cause_text::describe_cause(outcome, failure)
-        ));
+        let failure = cause_text::describe_cause(outcome, failure);
+        if !sentences.iter().any(|it| it.contains(&failure)) {
+            sentences.push(format!("Recorded failure: {failure}."));
+        }
     }
     if it.health != crate::terms::Score::ZERO {
         let attributes: Vec<String> = it
@@ -175,19 +205,50 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
             attributes.join(", ")
         ));
         for action in candidates::restore_health_actions(context, node) {
-            sentences.push(format!("`crm {action}` resolves this."));
+            let only_if = action.precondition().map(|it| format!(", but {it}"));
+            sentences.push(format!(
+                "`crm {action}` resolves this{}.",
+                only_if.unwrap_or_default()
+            ));
         }
     }
-    let running: Vec<&str> = it
-        .running
-        .iter()
-        .map(|rsc| cause_text::id(outcome, *rsc))
-        .collect();
-    sentences.push(match running.as_slice() {
-        [] => "It runs no resources.".to_owned(),
-        names => format!("It runs {}.", cause_text::join_with_and(names)),
-    });
+    sentences.extend(describe_running(outcome, node));
     (sentences, state)
+}
+
+/// Lists the resources that are active on the node. On a node that cannot keep them, says what
+/// happens to them instead.
+fn describe_running(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
+    let it = &outcome.facts.nodes[node];
+    if it.running.is_empty() {
+        return vec!["It runs no resources.".to_owned()];
+    }
+    let is_drained = !it.available() && !it.unclean;
+    let (mut kept, mut moved, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
+    for rsc in &it.running {
+        let plan = planned_outcome::planned_outcome_of(outcome, *rsc);
+        let list = match plan.action {
+            _ if !is_drained || plan.blocked => &mut kept,
+            PlannedActionKind::Stop => &mut stopped,
+            _ if plan.to.is_some_and(|to| to != node) => &mut moved,
+            _ => &mut kept,
+        };
+        list.push(cause_text::id(outcome, *rsc));
+    }
+    let mut sentences = Vec::new();
+    for (ids, what) in [(moved, "moved away"), (stopped, "stopped")] {
+        if !ids.is_empty() {
+            let verb = if ids.len() == 1 { "is" } else { "are" };
+            sentences.push(format!(
+                "{} {verb} being {what}.",
+                cause_text::join_with_and(&ids)
+            ));
+        }
+    }
+    if !kept.is_empty() {
+        sentences.push(format!("It runs {}.", cause_text::join_with_and(&kept)));
+    }
+    sentences
 }
 
 /// Describes the evidence that a node is offline.
@@ -229,21 +290,21 @@ fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
     required.filter(of_node).collect()
 }
 
-/// Describes the node's planned actions in sentences.
+/// Describes the node's planned unfencing and shutdown. Fencing is part of its state.
 fn describe_node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for action in node_actions(outcome, node) {
+    let fenced = fencing::planned_fencing(outcome, node).map(|it| it.action);
+    let actions = node_actions(outcome, node).into_iter();
+    let describe = |action: &ActionCause| {
         let what = cause_text::describe_action(outcome, action.action);
-        let why = transition::action_reasons(outcome, action, CauseEffect::Required);
-        let specific: Vec<String> = why
-            .iter()
-            .filter(|why| why.as_str() != "node is unclean")
-            .cloned()
-            .collect();
-        let why = if specific.is_empty() { why } else { specific };
-        sentences.push(format!("Scheduled: {what}: {}.", why.join("; ")));
-    }
-    sentences
+        format!(
+            "Scheduled: {what}: {}.",
+            fencing::describe_reasons(outcome, action)
+        )
+    };
+    actions
+        .filter(|it| Some(it.action) != fenced)
+        .map(describe)
+        .collect()
 }
 
 /// Explains why a primitive can or cannot run on the node.
@@ -255,8 +316,18 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
     let bans = outcome
         .causes
         .of_score(rsc, node)
+        .filter(|found| !affects_only_promotion(&found.cause))
         .find(|found| found.score.is_minus_infinite() && !is_target_role(&found.cause));
     let available = outcome.facts.nodes[node].available();
+    let node_state = || {
+        let why = node_scores::node_obstacle(outcome, node).map(|it| it.why);
+        let why = why.and_then(|why| why.strip_prefix("it "));
+        let name = cause_text::name(outcome, node);
+        format!(
+            "may not run here: {name} {}",
+            why.unwrap_or("must be fenced")
+        )
+    };
     let why = match (planned, bans, score) {
         (true, ..) => {
             let plan = planned_outcome::planned_outcome_of(outcome, rsc);
@@ -282,8 +353,29 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
                 None => what.to_owned(),
             }
         }
+        _ if !available && it.active.contains(&node) => {
+            let plan = planned_outcome::planned_outcome_of(outcome, rsc);
+            match cause_text::assigned_node(outcome, rsc) {
+                _ if plan.blocked => "its planned action is blocked".to_owned(),
+                _ if plan.action == PlannedActionKind::Nothing => node_state(),
+                Some(to) if plan.action != PlannedActionKind::Stop => {
+                    format!("will be moved to {}", cause_text::name(outcome, to))
+                }
+                _ => "will be stopped".to_owned(),
+            }
+        }
+        _ if it.active.contains(&node)
+            && planned_outcome::planned_outcome_of(outcome, rsc).action
+                == PlannedActionKind::Stop
+            && bans.is_none() =>
+        {
+            match root_cause::find_root_cause(outcome, rsc, rsc) {
+                Some(root) => format!("will be stopped: {}", root.why),
+                None => "will be stopped".to_owned(),
+            }
+        }
         (_, Some(found), _) if !available && matches!(found.cause, Cause::Colocation { .. }) => {
-            "blocked by the state of this node".to_owned()
+            node_state()
         }
         (_, Some(found), _) => {
             format!(
@@ -295,7 +387,7 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
             "may not run here".to_owned()
         }
         (_, None, None) => "may not run here: no constraint allows it".to_owned(),
-        _ if !available => "blocked by the state of this node".to_owned(),
+        _ if !available => node_state(),
         _ => match cause_text::assigned_node(outcome, rsc) {
             Some(other) => format!(
                 "may run here, but {} has an equal or higher score",

@@ -1,6 +1,10 @@
 //! Per-node scores and obstacles for one primitive.
 
-use super::{candidates, cause_text, types::CauseDescription};
+use super::{
+    candidates,
+    cause_text::{self, affects_only_promotion},
+    types::CauseDescription,
+};
 use crate::{
     graph::Task,
     ops::glue_plugins,
@@ -19,9 +23,29 @@ pub(super) struct NodeEvaluation {
     pub(super) contributions: Vec<(Score, String, CauseDescription)>,
     /// Why the resource cannot run here, and the command that fixes it.
     pub(super) obstacle: Option<(String, Option<String>)>,
-    /// Whether the only obstacle is another instance of the same clone on the node.
-    pub(super) has_instance: bool,
 }
+
+impl NodeEvaluation {
+    /// For a resource that is placed nowhere, fills in the obstacle of a node that has no ban.
+    pub(super) fn ensure_obstacle(&mut self) {
+        if self.obstacle.is_some() {
+            return;
+        }
+        let worst = self.contributions.iter().filter(|it| it.0 < Score::ZERO);
+        let why = match (self.score, worst.min_by_key(|it| it.0)) {
+            (None, _) => "no constraint allows it there (symmetric-cluster=false)".to_owned(),
+            (Some(score), Some((part, cause, _))) if score < Score::ZERO => format!(
+                "{}, and a negative score excludes a node",
+                cause_text::describe_with_score(cause, *part)
+            ),
+            (Some(score), _) => format!("{UNKNOWN_OBSTACLE_TEXT} {score}"),
+        };
+        self.obstacle = Some((why, None));
+    }
+}
+
+/// Start of the obstacle of a node for which no cause is known.
+pub(super) const UNKNOWN_OBSTACLE_TEXT: &str = "rejected with score";
 
 /// A node state that prevents all resources from running.
 #[derive(Clone, Copy)]
@@ -96,7 +120,7 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
             || found.node.is_some_and(|on| on != node)
             || found.score == Score::ZERO
             || found.cause == Cause::Implied(NO_PLACE)
-            || matches!(found.cause, Cause::PromotedWith { .. })
+            || affects_only_promotion(&found.cause)
         {
             continue;
         }
@@ -123,6 +147,24 @@ pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contri
         _ => 0,
     });
     found
+}
+
+/// Whether the cause is a limit on the number of instances per node.
+pub(super) fn is_per_node_limit(cause: &Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Meta {
+            name: "clone-node-max" | "replicas-per-host",
+            ..
+        }
+    )
+}
+
+/// Returns a ban that originates in the resource itself: not in a colocation, and not in another
+/// instance that occupies the node.
+pub(super) fn own_ban(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<&Contribution> {
+    let mut all = bans(outcome, rsc, node).into_iter();
+    all.find(|it| !matches!(it.cause, Cause::Colocation { .. }) && !is_per_node_limit(&it.cause))
 }
 
 /// Returns the command that removes a ban.
@@ -196,11 +238,6 @@ pub(super) fn evaluate_node(
         hindrance,
         contributions: lines,
         obstacle,
-        has_instance: hindrance.is_none()
-            && banned.is_some_and(|it| {
-                let limits = ["clone-node-max", "replicas-per-host"];
-                matches!(it.cause, Cause::Meta { name, .. } if limits.contains(&name))
-            }),
     }
 }
 

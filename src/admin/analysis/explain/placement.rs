@@ -9,6 +9,7 @@ use super::{
     root_cause::RootCauseSearch,
 };
 use crate::{
+    analysis::pending_ops,
     policy::{
         NodeIdx, Outcome, RscIdx,
         causes::{Cause, Contribution, NO_PLACE},
@@ -57,6 +58,17 @@ impl RootCauseSearch<'_> {
         {
             return Some(why);
         }
+        // A bundled resource can run only in its own container.
+        let bundle = facts.bundle_of(rsc).and_then(|it| facts.rscs[it].bundle());
+        let mut replicas = bundle.into_iter().flat_map(|it| &it.replicas);
+        if let Some(container) = replicas
+            .find(|it| it.child == Some(rsc))
+            .map(|it| it.container)
+            && let Some(why) =
+                self.descend(container, None, |it| it.why_collective_absent(container))
+        {
+            return Some(why);
+        }
         let usable: Vec<NodeIdx> = self.usable_nodes();
         let bans = |node: NodeIdx| node_scores::bans(outcome, rsc, node);
         // A dependency that runs nowhere is a cause common to all nodes.
@@ -87,58 +99,33 @@ impl RootCauseSearch<'_> {
                 return why;
             }
         }
-        // The dependency is placed, so explain why this resource cannot run on that node.
-        for (other, constraint) in &with {
-            let leaves = outcome.facts.leaves(*other);
-            let at = leaves
-                .iter()
-                .find_map(|leaf| cause_text::assigned_node(outcome, *leaf));
-            let Some(at) = at else { continue };
-            let own = bans(at).into_iter().find(|it| !is_colocation(&it.cause));
-            if let Some(own) = own {
-                let node = cause_text::name(outcome, at);
-                let mut other = cause_text::id(outcome, *other).to_owned();
-                if !constraint.starts_with('#') {
-                    other.push_str(&format!(" ({constraint})"));
-                }
-                return Some(format!(
-                    "{}; {} must run on {node} with {other}",
-                    cause_text::describe_contribution(outcome, own, rsc),
-                    cause_text::id(outcome, rsc),
-                ));
-            }
-        }
         let scores = final_scores(outcome, rsc);
-        let all: Vec<NodeEvaluation> = outcome
-            .facts
+        let mut nodes: Vec<NodeEvaluation> = Vec::new();
+        for node in facts
             .node_order
             .iter()
             .filter(|node| is_relevant_node(outcome, **node))
-            .map(|node| node_scores::evaluate_node(outcome, rsc, *node, scores.get(node).copied()))
-            .map(|mut node| {
-                // Drop the per-node remedies: the summary shows one fix, verified by a dry run.
-                match &mut node.obstacle {
-                    Some((_, remedy)) => *remedy = None,
-                    None if node.score.is_none() => {
-                        let why = "no constraint allows it there (symmetric-cluster=false)";
-                        node.obstacle = Some((why.to_owned(), None));
-                    }
-                    None => {}
+        {
+            let mut evaluation =
+                node_scores::evaluate_node(outcome, rsc, *node, scores.get(node).copied());
+            if let Some((why, remedy)) = &mut evaluation.obstacle {
+                // The summary shows one fix, verified by a dry run.
+                *remedy = None;
+                if usable.contains(node)
+                    && let Some(traced) = self.trace_colocation_ban(rsc, *node)
+                {
+                    *why = traced;
                 }
-                node
-            })
-            .collect();
-        // Omit nodes that already run an instance of the clone.
-        let mut missing: Vec<NodeEvaluation> = all;
-        if is_instance && missing.iter().any(|node| !node.has_instance) {
-            missing.retain(|node| !node.has_instance);
+            }
+            nodes.push(evaluation);
         }
-        let obstacles = node_scores::format_obstacles(&missing);
-        if obstacles.is_empty()
+        if nodes.iter().all(|node| node.obstacle.is_none())
             && let Some(why) = self.why_start_unrunnable(rsc)
         {
             return Some(why);
         }
+        nodes.iter_mut().for_each(NodeEvaluation::ensure_obstacle);
+        let obstacles = node_scores::format_obstacles(&nodes);
         Some(
             if rsc == self.queried || outcome.facts.is_above(self.queried, rsc) {
                 format!("no node may run it{obstacles}")
@@ -149,6 +136,89 @@ impl RootCauseSearch<'_> {
                 )
             },
         )
+    }
+
+    /// If only colocations keep the resource off a node, explains why the other resource is not
+    /// there.
+    fn trace_colocation_ban(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        if node_scores::own_ban(outcome, rsc, node).is_some() {
+            return None;
+        }
+        node_scores::bans(outcome, rsc, node)
+            .into_iter()
+            .find_map(|ban| {
+                let Cause::Colocation {
+                    constraint,
+                    with,
+                    apart,
+                } = &ban.cause
+                else {
+                    return None;
+                };
+                let why = match apart {
+                    true => None,
+                    false => self.why_excluded_from(*with, node),
+                };
+                // Even without a further cause, moving the other resource may be the fix.
+                if !self.chain.contains(with) {
+                    self.chain.push(*with);
+                    if why.is_some() {
+                        self.record_step(*with, Some(constraint));
+                    }
+                }
+                let colocation = cause_text::describe_cause(outcome, &ban.cause);
+                Some(format!("{colocation}, and {}", why?))
+            })
+    }
+
+    /// Names the ban that keeps a resource, with all its instances, off a node.
+    pub(super) fn why_excluded_from(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        if has_instance_on(outcome, rsc, node) {
+            return None;
+        }
+        outcome.facts.leaves(rsc).into_iter().find_map(|leaf| {
+            let ban = node_scores::own_ban(outcome, leaf, node)?;
+            Some(format!(
+                "{} may not run on {}: {}",
+                cause_text::display_name(outcome, rsc),
+                cause_text::name(outcome, node),
+                cause_text::describe_contribution(outcome, ban, rsc)
+            ))
+        })
+    }
+
+    /// Explains an anti-colocation with a resource that is placed on the node, and what brings that
+    /// resource there.
+    fn why_displaced(&mut self, found: &Contribution, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let Cause::Colocation {
+            constraint,
+            with,
+            apart: true,
+        } = &found.cause
+        else {
+            return None;
+        };
+        let mut leaves = outcome.facts.leaves(*with).into_iter();
+        let leaf = leaves.find(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node))?;
+        let colocation = cause_text::describe_cause(outcome, &found.cause);
+        let name = cause_text::name(outcome, node);
+        let active = &outcome.facts.rscs[leaf].active;
+        if active.contains(&node) {
+            return Some(format!("{colocation}, which runs on {name}"));
+        }
+        let verb = if active.is_empty() {
+            "is started on"
+        } else {
+            "is moved to"
+        };
+        let why = self.descend(leaf, Some(constraint), |search| {
+            search.explain_outcome(leaf)
+        });
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        Some(format!("{colocation}, which {verb} {name}{why}"))
     }
 
     /// Explains why the partner of an interleaved instance is missing from its node.
@@ -227,6 +297,11 @@ impl RootCauseSearch<'_> {
         let mut negative = contributions.unwrap_or_default();
         negative.retain(|it| it.score < Score::ZERO);
         let worst = negative.into_iter().min_by_key(|it| it.score);
+        if let Some((worst, from)) = worst.zip(from)
+            && let Some(why) = self.why_displaced(worst, from)
+        {
+            return Some(why);
+        }
         self.why_preferred(rsc, to?).or_else(|| {
             let worst = worst?;
             let cause = cause_text::describe_contribution(self.outcome, worst, rsc);
@@ -238,27 +313,33 @@ impl RootCauseSearch<'_> {
     fn why_banned(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let found = node_scores::bans(outcome, rsc, node);
-        if let Some(own) = found.iter().find(|it| !is_colocation(&it.cause)) {
+        let own = node_scores::own_ban(outcome, rsc, node).or_else(|| {
+            let only_limits = found.iter().all(|it| !is_colocation(&it.cause));
+            found.first().copied().filter(|_| only_limits)
+        });
+        if let Some(own) = own {
             return Some(cause_text::describe_contribution(outcome, own, rsc));
         }
-        for ban in &found {
-            let Cause::Colocation {
-                constraint,
-                with,
-                apart: true,
-            } = &ban.cause
-            else {
-                continue;
-            };
-            let leaves = outcome.facts.leaves(*with);
-            let mut instances = leaves.iter();
-            if instances.any(|leaf| cause_text::assigned_node(outcome, *leaf) == Some(node)) {
-                let with = cause_text::display_name(outcome, *with);
-                return Some(format!("colocation {constraint}: {with} is placed there"));
-            }
+        if let Some(why) = found.iter().find_map(|ban| self.why_displaced(ban, node)) {
+            return Some(why);
         }
         if found.is_empty() {
             return None;
+        }
+        for ban in &found {
+            if let Cause::Colocation {
+                constraint,
+                with,
+                apart: false,
+            } = &ban.cause
+                && outcome.facts.top_of(*with) != outcome.facts.top_of(rsc)
+                && self.is_fully_stopped(outcome.facts.top_of(*with))
+                && let Some(why) = self.descend(*with, Some(constraint), |it| {
+                    it.why_collective_absent(*with)
+                })
+            {
+                return Some(why);
+            }
         }
         if let Some(why) = self.why_banned_by_colocation(rsc, node) {
             return Some(why);
@@ -321,9 +402,12 @@ impl RootCauseSearch<'_> {
                     cause_text::display_name(outcome, *with),
                     cause_text::name(outcome, other),
                 );
-                return Some(format!(
-                    "colocation {constraint}: {with} is placed on {other}"
-                ));
+                return Some(match constraint.starts_with('#') {
+                    true => format!(
+                        "it is implicitly colocated with {with}, which is placed on {other}"
+                    ),
+                    false => format!("colocation {constraint}: {with} is placed on {other}"),
+                });
             }
         }
         None
@@ -338,8 +422,9 @@ impl RootCauseSearch<'_> {
         let mut at = 0;
         while at < queue.len() && queue.len() < MAX_COLOCATED_SEARCH {
             let current = queue[at].0;
-            let own = node_scores::bans(outcome, current, node);
-            let own = own.into_iter().find(|it| !is_colocation(&it.cause));
+            // The ban of a spare instance is no cause while another instance is on the node.
+            let own = node_scores::own_ban(outcome, current, node)
+                .filter(|_| !has_instance_on(outcome, current, node));
             if let Some(own) = own.filter(|_| at > 0) {
                 let mut steps = Vec::new();
                 let mut back = at;
@@ -352,6 +437,17 @@ impl RootCauseSearch<'_> {
                     self.record_step(to, Some(constraint));
                 }
                 return Some(cause_text::describe_contribution(outcome, own, current));
+            }
+            let parent = outcome.facts.rscs[current].parent;
+            let group = parent.filter(|it| {
+                outcome.facts.rscs[*it]
+                    .group()
+                    .is_some_and(|it| it.colocated)
+            });
+            for leaf in group.map(|it| outcome.facts.leaves(it)).unwrap_or_default() {
+                if !queue.iter().any(|(visited, ..)| *visited == leaf) {
+                    queue.push((leaf, at, "#group"));
+                }
             }
             for it in outcome.causes.scores.iter() {
                 let Cause::Colocation {
@@ -434,18 +530,27 @@ impl RootCauseSearch<'_> {
         let outcome = self.outcome;
         let node_facts = &outcome.facts.rscs[leaf];
         let promoted = outcome.plan.now.rscs[leaf].next_role == Role::Promoted;
+        if let Some(pending) = pending_ops::pending_of(&outcome.facts, leaf) {
+            return format!("waiting for {pending}");
+        }
         let state = match (promoted, node_facts.active.contains(&node)) {
-            (true, true) if node_facts.role == Role::Promoted => "is promoted there",
-            (true, _) => "will be promoted there",
-            (false, true) => "runs there",
+            (true, true) if node_facts.role == Role::Promoted => "is promoted",
+            (true, _) => "will be promoted",
+            (false, true) => "runs",
             (false, false) => {
-                let why = self.descend(with, Some(constraint), |it| it.why_preferred(leaf, node));
+                let why = self.descend(with, Some(constraint), |it| {
+                    match node_facts.active.first() {
+                        Some(from) => it.why_leaves_node(leaf, Some(*from), Some(node)),
+                        None => it.why_preferred(leaf, node),
+                    }
+                });
                 match why {
                     Some(why) if !why.starts_with(EQUAL_SCORES_TEXT) => return why,
-                    _ => "is placed there",
+                    _ => "is placed",
                 }
             }
         };
+        let state = format!("{state} on {}", cause_text::name(outcome, node));
         let with = cause_text::display_name(outcome, with);
         match constraint.starts_with('#') {
             true => format!("it is implicitly colocated with {with}, which {state}"),
@@ -480,6 +585,18 @@ impl RootCauseSearch<'_> {
 /// resources meant for them.
 fn is_relevant_node(outcome: &Outcome, node: NodeIdx) -> bool {
     !outcome.facts.is_guest(node)
+}
+
+/// Whether the resource, or another instance of it, is placed on the node.
+fn has_instance_on(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> bool {
+    let rscs = &outcome.facts.rscs;
+    let leaves = outcome.facts.leaves(rsc);
+    let mut here = outcome.placed.iter().filter(|(_, on)| *on == Some(node));
+    here.any(|(other, _)| {
+        leaves
+            .iter()
+            .any(|it| rscs[*it].xml_id == rscs[*other].xml_id)
+    })
 }
 
 fn is_colocation(cause: &Cause) -> bool {

@@ -3,8 +3,9 @@
 
 use super::cause_text;
 use crate::{
-    policy::{NodeIdx, Outcome, RscIdx, emit::SummaryLine},
-    terms::Role,
+    analysis::pending_ops::{self, PendingOperation},
+    policy::{NodeIdx, Outcome, RscIdx, causes::ActionCause, emit::SummaryLine},
+    terms::{Role, Verb},
 };
 
 /// Planned action for a primitive.
@@ -153,10 +154,37 @@ impl PlannedOutcome {
     }
 }
 
+/// Returns the resource's required actions.
+pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
+    let all = outcome.causes.actions.iter();
+    all.filter(|action| {
+        let target = outcome.whom(action.action);
+        action.required && target.is_some_and(|target| target.rsc == Some(rsc))
+    })
+    .collect()
+}
+
 /// Whether the resource will reach its planned node, or stay there.
 pub(super) fn reaches_planned_node(outcome: &Outcome, rsc: RscIdx) -> bool {
     let planned = planned_outcome_of(outcome, rsc);
     !planned.blocked && !planned.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
+}
+
+/// Returns the state that a pending operation puts the primitive in, such as `starting`.
+pub(super) fn pending_state(
+    outcome: &Outcome,
+    rsc: RscIdx,
+) -> Option<(&'static str, PendingOperation)> {
+    let pending = pending_ops::pending_of(&outcome.facts, rsc)?;
+    let state = match pending.task {
+        Verb::Start => "starting",
+        Verb::Stop => "stopping",
+        Verb::Promote => "being promoted",
+        Verb::Demote => "being demoted",
+        Verb::MigrateTo | Verb::MigrateFrom => "migrating",
+        _ => return None,
+    };
+    Some((state, pending))
 }
 
 /// Describes the current state and planned outcome of primitives that share an outcome.
@@ -186,6 +214,18 @@ pub(super) fn describe_outcome(
         ),
     };
     let (them, are) = (verb("it", "them"), verb("is", "are"));
+    let pending = pending_state(outcome, members[0]);
+    if let Some((state, operation)) = &pending {
+        let nodes = members.iter().filter_map(|it| pending_state(outcome, *it));
+        let mut nodes: Vec<String> = nodes.map(|(_, it)| it.node).collect();
+        nodes.dedup();
+        let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
+        let nodes = cause_text::join_with_and(&nodes);
+        out = format!(
+            "{subject} {are} {state} on {nodes} {}",
+            operation.progress()
+        );
+    }
     match planned.management {
         ManagementState::Managed => {}
         ManagementState::Unmanaged => {
@@ -214,7 +254,7 @@ pub(super) fn describe_outcome(
         ""
     };
     let next = match (planned.action, planned.blocked) {
-        (PlannedActionKind::Nothing, _) if names.is_empty() => String::new(),
+        (PlannedActionKind::Nothing, _) if names.is_empty() || pending.is_some() => String::new(),
         (PlannedActionKind::Nothing, _) => format!(", and {} there", verb("stays", "stay")),
         (PlannedActionKind::Start, true) => format!(", and can't be started on {to}"),
         (PlannedActionKind::Promote, true) if names.is_empty() => {

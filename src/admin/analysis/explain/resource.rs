@@ -150,7 +150,7 @@ fn explain_primitive(
     let mut sentences = vec![summary.head];
     sentences.extend(summary.more);
     let (cause, dependency_path) = summary.root.map(|root| (root.why, root.path)).unzip();
-    let actions = required_actions(outcome, rsc).into_iter();
+    let actions = planned_outcome::required_actions(outcome, rsc).into_iter();
     let suggestions = summary.all_changes.into_iter().map(|change| Suggestion {
         commands: change
             .commands
@@ -222,9 +222,7 @@ pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
         return "fencing is on, but there is no fence device".to_owned();
     }
     if facts.rscs[rsc].flags.blocked {
-        let mut handled = facts.handled.iter();
-        let why = handled.find(|(owner, ..)| *owner == rsc);
-        let why = why.map(|(.., failure)| cause_text::describe_cause(outcome, failure));
+        let why = root_cause::find_root_cause(outcome, rsc, rsc).map(|root| root.why);
         return why.unwrap_or_else(|| "an unrecoverable failure blocks it".to_owned());
     }
     let placed = cause_text::assigned_node(outcome, rsc);
@@ -242,20 +240,9 @@ pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
             cause_text::name(outcome, target)
         );
     }
-    format!(
-        "no node may run it{}",
-        format_obstacles(&evaluate_nodes(outcome, rsc, None))
-    )
-}
-
-/// Returns the resource's required actions.
-pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
-    let all = outcome.causes.actions.iter();
-    all.filter(|action| {
-        let target = outcome.whom(action.action);
-        action.required && target.is_some_and(|target| target.rsc == Some(rsc))
-    })
-    .collect()
+    let mut nodes = evaluate_nodes(outcome, rsc, None);
+    nodes.iter_mut().for_each(NodeEvaluation::ensure_obstacle);
+    format!("no node may run it{}", format_obstacles(&nodes))
 }
 
 /// Returns an action and its causes.

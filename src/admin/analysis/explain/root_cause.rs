@@ -6,17 +6,17 @@ use std::collections::BTreeSet;
 
 use super::{
     cause_text, node_scores,
-    planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome},
-    resource::required_actions,
+    planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome, required_actions},
 };
 use crate::{
     graph::{ActionId, Task},
     policy::{
         Outcome, RscIdx,
         actions::plan::ActIdx,
-        causes::{ActionCause, Cause, CauseEffect, Contribution, ScoreLine},
+        causes::{ActionCause, Cause, CauseEffect},
+        facts::MultipleActive,
     },
-    terms::{Role, Score, Verb, text},
+    terms::{Role, Verb, text},
 };
 
 /// Phrase that identifies, in a cause's text, a problem that resolves itself without a fix.
@@ -43,6 +43,20 @@ pub(super) fn find_root_cause(
     queried: RscIdx,
     rsc: RscIdx,
 ) -> Option<RootCause> {
+    run_search(outcome, queried, rsc, |search| search.explain_outcome(rsc))
+}
+
+/// Finds the root cause of the role that is planned for an instance of a promotable clone.
+pub(super) fn find_role_cause(outcome: &Outcome, rsc: RscIdx) -> Option<RootCause> {
+    run_search(outcome, rsc, rsc, |search| search.why_role_changed(rsc))
+}
+
+fn run_search(
+    outcome: &Outcome,
+    queried: RscIdx,
+    rsc: RscIdx,
+    explain: impl FnOnce(&mut RootCauseSearch<'_>) -> Option<String>,
+) -> Option<RootCause> {
     let mut search = RootCauseSearch {
         outcome,
         queried,
@@ -50,7 +64,7 @@ pub(super) fn find_root_cause(
         chain: vec![rsc],
         visited: BTreeSet::new(),
     };
-    let why = search.explain_outcome(rsc)?;
+    let why = explain(&mut search)?;
     Some(RootCause {
         why,
         path: search.path,
@@ -194,14 +208,43 @@ impl<'a> RootCauseSearch<'a> {
         own.map(|action| action.action).collect()
     }
 
-    fn blocked_by_failure(&self, rsc: RscIdx) -> String {
-        let mut handled = self.outcome.facts.handled.iter();
-        if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc) {
+    /// Names the failure or setting that made the policy engine block the resource.
+    pub(super) fn blocked_by_failure(&self, rsc: RscIdx) -> String {
+        let facts = &self.outcome.facts;
+        let handled = facts.handled.iter().filter(|(owner, ..)| *owner == rsc);
+        let failures: Vec<&Cause> = handled.map(|(.., failure)| failure).collect();
+        let blocks = |failure: &&&Cause| {
+            matches!(
+                failure,
+                Cause::Failure {
+                    on_fail: "block",
+                    ..
+                } | Cause::Failure {
+                    task: Verb::Stop,
+                    ..
+                }
+            )
+        };
+        if let Some(failure) = failures.iter().find(blocks) {
             return cause_text::describe_cause(self.outcome, failure);
         }
-        if self.outcome.facts.rscs[rsc].active.len() > 1 {
-            return "it may run on only one node, and stopping it is forbidden (multiple-active=block)"
-                .into();
+        // One multiply active member blocks its whole group.
+        let parent = facts.rscs[rsc]
+            .parent
+            .filter(|it| facts.rscs[*it].group().is_some());
+        let siblings = parent.map(|it| facts.leaves(it)).unwrap_or_default();
+        let several = [rsc].into_iter().chain(siblings).find(|it| {
+            facts.rscs[*it].active.len() > 1
+                && facts.rscs[*it].multiple_active == MultipleActive::Block
+        });
+        if let Some(several) = several {
+            return format!(
+                "{} may run on only one node, and stopping it is forbidden (multiple-active=block)",
+                self.subject(several)
+            );
+        }
+        if let Some(failure) = failures.first() {
+            return cause_text::describe_cause(self.outcome, failure);
         }
         // No cause is recorded for a resource frozen by `loss-policy=freeze`, so look for a ticket
         // that is not granted.
@@ -212,7 +255,7 @@ impl<'a> RootCauseSearch<'a> {
         }
     }
 
-    fn why_unmanaged(&self, rsc: RscIdx) -> String {
+    pub(super) fn why_unmanaged(&self, rsc: RscIdx) -> String {
         let facts = &self.outcome.facts;
         let on = &facts.rscs[rsc].active;
         let node = on.iter().find(|node| facts.nodes[**node].maintenance);
@@ -326,7 +369,11 @@ impl<'a> RootCauseSearch<'a> {
     }
 
     /// Explains why another resource is missing, even if it is already on the path.
-    fn why_dependency_missing(&mut self, rsc: RscIdx, constraint: Option<&str>) -> Option<String> {
+    pub(super) fn why_dependency_missing(
+        &mut self,
+        rsc: RscIdx,
+        constraint: Option<&str>,
+    ) -> Option<String> {
         let why = |search: &mut Self| {
             let absent = search.why_collective_absent(rsc);
             absent.or_else(|| search.why_not_promoted(rsc))
@@ -430,6 +477,13 @@ impl<'a> RootCauseSearch<'a> {
             .map(|(_, cause)| cause)
             .collect();
         if let Some(cause) = own.first() {
+            if **cause == Cause::DefinitionChanged {
+                return Some(format!(
+                    "the parameters or the agent of {} changed since its start (`crm cib log` lists \
+                     the changes)",
+                    outcome.facts.rscs[rsc].xml_id
+                ));
+            }
             return Some(cause_text::describe_cause(outcome, cause));
         }
         for action in &actions {
@@ -502,76 +556,4 @@ impl<'a> RootCauseSearch<'a> {
             None => format!("{id} {becomes}"),
         })
     }
-
-    /// Explains why the resource is promoted or demoted.
-    pub(super) fn why_role_changed(&mut self, rsc: RscIdx) -> Option<String> {
-        let outcome = self.outcome;
-        let top = outcome.facts.top_of(rsc);
-        let node = cause_text::assigned_node(outcome, rsc)?;
-        let contributions = outcome.causes.of_score(top, node);
-        let promoted = outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
-        let mut handled = outcome.facts.handled.iter().rev();
-        if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc && !promoted) {
-            return Some(cause_text::describe_cause(outcome, failure));
-        }
-        let mut bans = contributions.filter(|it| !promoted && it.score.is_minus_infinite());
-        if let Some(ban) = bans.next() {
-            return Some(cause_text::describe_cause(outcome, &ban.cause));
-        }
-        // A colocation outweighs the agent's promotion score.
-        let mut with: Vec<&Contribution> = outcome
-            .causes
-            .of_score(rsc, node)
-            .filter(|it| matches!(it.cause, Cause::PromotedWith { .. }))
-            .filter(|it| (it.score > Score::ZERO) == promoted)
-            .collect();
-        with.sort_by_key(|it| it.score);
-        let strongest = if promoted { with.last() } else { with.first() };
-        if let Some(strongest) = strongest {
-            if let Cause::PromotedWith { constraint, with } = &strongest.cause
-                && self.is_fully_stopped(*with)
-                && let Some(why) = self.why_dependency_missing(*with, Some(constraint))
-            {
-                return Some(why);
-            }
-            let cause = cause_text::describe_cause(outcome, &strongest.cause);
-            return Some(cause_text::describe_with_score(&cause, strongest.score));
-        }
-        describe_promotion_scores(outcome, rsc)
-    }
-}
-
-/// Describes the promotion scores that decide which instance is promoted.
-pub(super) fn describe_promotion_scores(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
-    let top = outcome.facts.top_of(rsc);
-    if !outcome.facts.rscs[top].flags.promotable {
-        return None;
-    }
-    let promoted = |rsc: RscIdx| outcome.plan.now.rscs[rsc].next_role == Role::Promoted;
-    let scores: Vec<(RscIdx, Score)> = outcome
-        .scores
-        .iter()
-        .filter_map(|line| match line {
-            ScoreLine::Promotion { rsc, score, .. } => Some((*rsc, *score)),
-            _ => None,
-        })
-        .filter(|(instance, _)| outcome.facts.top_of(*instance) == top)
-        .collect();
-    // In a promotable group, the group has the score.
-    let is_own = |instance: RscIdx| instance == rsc || outcome.facts.is_above(instance, rsc);
-    let (_, own) = scores.iter().find(|(instance, _)| is_own(*instance))?;
-    if promoted(rsc) {
-        return Some(format!("its promotion score is {own}"));
-    }
-    // -1 is the default when the agent has set no promotion score.
-    if *own == Score::new(-1) {
-        return Some("its agent has not set a promotion score (default -1)".into());
-    }
-    let others = scores.iter().filter(|(instance, _)| promoted(*instance));
-    let others = others
-        .map(|(instance, score)| format!("; {} has {score}", cause_text::id(outcome, *instance)));
-    Some(format!(
-        "its promotion score is {own}{}",
-        others.collect::<String>()
-    ))
 }

@@ -56,16 +56,36 @@ pub(super) enum SuggestedAction {
         value: i64,
     },
     /// Promote an instance on a node, regardless of the agent's promotion score.
-    Promote { rsc: String, node: String },
+    Promote {
+        rsc: String,
+        node: String,
+        score: i64,
+    },
     /// Grant a ticket to this site.
     Grant(String),
     /// Take a granted ticket out of standby.
     Activate(String),
     /// Delete a configuration object.
     Delete(String),
+    /// Delete a constraint that exists to protect something.
+    DeleteSafeguard(String, Safeguard),
     /// Add a configuration object, given in crm syntax.
     Configure(String),
 }
+
+/// The purpose of a constraint whose deletion needs the operator's judgement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Safeguard {
+    /// A location rule that tests a node attribute, such as connectivity.
+    Condition,
+    /// A location that decides where an instance may be promoted.
+    Promotion,
+    /// A mandatory colocation.
+    Colocation,
+}
+
+/// The invasiveness of actions that are suggested only if nothing else works.
+pub(super) const LAST_RESORT: u8 = 4;
 
 impl fmt::Display for SuggestedAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -98,13 +118,15 @@ impl fmt::Display for SuggestedAction {
             SuggestedAction::Capacity { node, name, value } => {
                 write!(f, "node utilization {node} set {name} {value}")
             }
-            SuggestedAction::Promote { rsc, node } => {
-                write!(f, "configure {}", promotion_constraint(rsc, node))
+            SuggestedAction::Promote { rsc, node, score } => {
+                write!(f, "configure {}", promotion_constraint(rsc, node, *score))
             }
             // Needs `-F`: the operator must verify that no other site holds the ticket.
             SuggestedAction::Grant(ticket) => write!(f, "-F site ticket grant {ticket}"),
             SuggestedAction::Activate(ticket) => write!(f, "site ticket activate {ticket}"),
-            SuggestedAction::Delete(id) => write!(f, "configure delete {id}"),
+            SuggestedAction::Delete(id) | SuggestedAction::DeleteSafeguard(id, _) => {
+                write!(f, "configure delete {id}")
+            }
             SuggestedAction::Configure(text) => write!(f, "configure {text}"),
         }
     }
@@ -112,9 +134,12 @@ impl fmt::Display for SuggestedAction {
 
 impl SuggestedAction {
     /// Ranks how invasive the action is: 0 lifts an obstacle such as standby, 1 moves, refreshes or
-    /// reconfigures a resource, 2 deletes configuration, and 3 needs a check by the operator.
+    /// reconfigures a resource, 2 deletes configuration, 3 needs a check by the operator, and 4
+    /// deletes a mandatory colocation.
     pub(super) fn invasiveness(&self) -> u8 {
         match self {
+            SuggestedAction::DeleteSafeguard(_, Safeguard::Colocation) => LAST_RESORT,
+            SuggestedAction::ClearHealthAttribute { .. } => 1,
             _ if self.precondition().is_some() => 3,
             SuggestedAction::Delete(_) => 2,
             SuggestedAction::Move { .. }
@@ -130,6 +155,14 @@ impl SuggestedAction {
             SuggestedAction::Grant(_) => Some("only if no other site holds the ticket"),
             SuggestedAction::Capacity { .. } => Some("only if the node really has that capacity"),
             SuggestedAction::Promote { .. } => Some("only if that node has the newest data"),
+            SuggestedAction::DeleteSafeguard(_, purpose) => Some(match purpose {
+                Safeguard::Condition => "only if the rule is no longer wanted",
+                Safeguard::Promotion => "only if the node to be promoted has the newest data",
+                Safeguard::Colocation => "only if the resources are safe without that colocation",
+            }),
+            SuggestedAction::ClearHealthAttribute { .. } => {
+                Some("only after the fault that the attribute reports is repaired")
+            }
             _ => None,
         }
     }
@@ -156,6 +189,7 @@ impl SuggestedAction {
             | SuggestedAction::Ready(it)
             | SuggestedAction::Grant(it)
             | SuggestedAction::Activate(it)
+            | SuggestedAction::DeleteSafeguard(it, _)
             | SuggestedAction::Delete(it) => it,
             SuggestedAction::Meta { rsc, .. } | SuggestedAction::Move { rsc, .. } => rsc,
             SuggestedAction::ClearHealthAttribute { node, .. }
@@ -227,19 +261,23 @@ impl SuggestedAction {
                     Some(&value),
                 )
             }
-            SuggestedAction::Promote { rsc, node } => configuration::edit(access, |document| {
-                configuration::add_statements(
-                    document,
-                    &promotion_constraint(rsc, node),
-                    Mode::Update,
-                )
-            }),
+            SuggestedAction::Promote { rsc, node, score } => {
+                configuration::edit(access, |document| {
+                    configuration::add_statements(
+                        document,
+                        &promotion_constraint(rsc, node, *score),
+                        Mode::Update,
+                    )
+                })
+            }
             SuggestedAction::Grant(id) => ticket(access, id, "granted", "true"),
             SuggestedAction::Activate(id) => ticket(access, id, "standby", "false"),
-            SuggestedAction::Delete(id) => configuration::edit(access, |document| {
-                let result = document.delete(id).map(drop);
-                result.map_err(|message| Failure::new(CrmExit::NO_SUCH, message))
-            }),
+            SuggestedAction::Delete(id) | SuggestedAction::DeleteSafeguard(id, _) => {
+                configuration::edit(access, |document| {
+                    let result = document.delete(id).map(drop);
+                    result.map_err(|message| Failure::new(CrmExit::NO_SUCH, message))
+                })
+            }
             SuggestedAction::Configure(text) => configuration::edit(access, |document| {
                 configuration::add_statements(document, text, Mode::Update)
             }),
@@ -249,6 +287,6 @@ impl SuggestedAction {
 }
 
 /// Returns a location constraint, in crm syntax, that prefers promotion on `node`.
-fn promotion_constraint(rsc: &str, node: &str) -> String {
-    format!("location {rsc}-promoted-on-{node} {rsc} role=Promoted 100: {node}")
+fn promotion_constraint(rsc: &str, node: &str, score: i64) -> String {
+    format!("location {rsc}-promoted-on-{node} {rsc} role=Promoted {score}: {node}")
 }

@@ -9,14 +9,14 @@ use super::{
     cause_text,
     planned_outcome::{self, ManagementState},
     root_cause,
-    suggested_action::SuggestedAction,
+    suggested_action::{LAST_RESORT, Safeguard, SuggestedAction},
     summary,
 };
 use crate::{
     access::Access,
     cib::{self, Cib, Command},
     failure::Failure,
-    policy::{Input, NodeIdx, Outcome, RscIdx, facts::NodeKind, schedule},
+    policy::{Input, NodeIdx, Outcome, RscIdx, emit::SummaryLine, facts::NodeKind, schedule},
     rpc::{AdminRequest, AdminResponse},
     terms::{CrmExit, Role, Score},
     xml::Element,
@@ -24,7 +24,7 @@ use crate::{
 
 /// Maximum number of dry runs (policy engine runs) per explanation. A large cluster gets
 /// `PLACEMENT_BUDGET / (resources * nodes)` runs, but at least `MIN_DRY_RUNS`.
-const MAX_DRY_RUNS: usize = 40;
+const MAX_DRY_RUNS: usize = 100;
 const MIN_DRY_RUNS: usize = 8;
 const PLACEMENT_BUDGET: usize = 300_000;
 /// Maximum number of alternative nodes to find a suggestion for.
@@ -44,7 +44,9 @@ pub(super) struct SuggestedChange {
     pub(super) only_if: Option<&'static str>,
     /// Explanation of the resulting state, if another obstacle remains.
     pub(super) then: Option<String>,
-    actions: Vec<SuggestedAction>,
+    /// The result that the commands are meant to achieve.
+    pub(super) goal: Goal,
+    pub(super) actions: Vec<SuggestedAction>,
 }
 
 impl SuggestedChange {
@@ -66,7 +68,20 @@ impl SuggestedChange {
         let only_if = self.only_if.map(|only_if| format!(", but {only_if}"));
         let then = self.then.as_ref().map(|then| format!(" Then {then}"));
         let (only_if, then) = (only_if.unwrap_or_default(), then.unwrap_or_default());
-        format!("{} {verb} this{only_if}.{then}", self.quoted_commands())
+        let deletes_rule = |it: &SuggestedAction| {
+            matches!(
+                it,
+                SuggestedAction::DeleteSafeguard(_, Safeguard::Condition)
+            )
+        };
+        let first = match self.actions.iter().any(deletes_rule) {
+            true => "The condition that the rule tests needs repair. Otherwise ",
+            false => "",
+        };
+        format!(
+            "{first}{} {verb} this{only_if}.{then}",
+            self.quoted_commands()
+        )
     }
 
     /// Formats the commands for pasting into a shell.
@@ -105,7 +120,7 @@ impl Access for DryRunCib {
 }
 
 /// Returns the CIB after applying the commands, or `None` if one is rejected.
-fn apply_to_copy(cib: &Cib, commands: &[SuggestedAction]) -> Option<Cib> {
+pub(super) fn apply_to_copy(cib: &Cib, commands: &[SuggestedAction]) -> Option<Cib> {
     let mut copy = DryRunCib(cib.clone());
     for command in commands {
         command.apply(&mut copy).ok()?;
@@ -143,7 +158,10 @@ impl<'a> DryRunner<'a> {
     }
 
     /// Like `outcome`, but records causes so that the result can be explained.
-    fn outcome_with_causes(&mut self, commands: &[SuggestedAction]) -> Option<ExplainContext> {
+    pub(super) fn outcome_with_causes(
+        &mut self,
+        commands: &[SuggestedAction],
+    ) -> Option<ExplainContext> {
         self.remaining_runs = self.remaining_runs.checked_sub(1)?;
         let cib = apply_to_copy(&self.context.cib, commands)?;
         Some(ExplainContext::with_input(cib, self.context.input.clone()))
@@ -172,7 +190,7 @@ impl<'a> DryRunner<'a> {
     /// Whether the commands achieve `goal` for the resource.
     fn achieves_goal(&mut self, commands: &[SuggestedAction], rsc: RscIdx, goal: &Goal) -> bool {
         let outcome = self.outcome(commands);
-        let id = self.context.outcome.facts.rscs[rsc].xml_id.as_str();
+        let id = goal_id(&self.context.outcome, rsc);
         outcome.is_some_and(|outcome| goal.is_reached(&outcome, id))
     }
 }
@@ -188,17 +206,31 @@ pub(super) enum Goal {
     Managed,
     /// An instance is promoted.
     Promoted,
+    /// The instance on this node is promoted.
+    PromotedOn(String),
     /// No planned action of the resource is blocked.
     Unblocked,
+    /// This node is not fenced.
+    NotFenced(String),
+}
+
+/// Returns the id that identifies a primitive in a goal. Anonymous instances are interchangeable.
+pub(super) fn goal_id(outcome: &Outcome, rsc: RscIdx) -> &str {
+    let it = &outcome.facts.rscs[rsc];
+    match it.flags.unique {
+        true => it.id.as_str(),
+        false => it.xml_id.as_str(),
+    }
 }
 
 impl Goal {
-    fn is_reached(&self, outcome: &Outcome, id: &str) -> bool {
+    /// Whether the plan achieves the goal for the primitive with this [`goal_id`].
+    pub(super) fn is_reached(&self, outcome: &Outcome, id: &str) -> bool {
         let facts = &outcome.facts;
         let mut own = facts
             .rscs
             .indexes()
-            .filter(|rsc| facts.rscs[*rsc].xml_id.as_str() == id);
+            .filter(|rsc| goal_id(outcome, *rsc) == id);
         match self {
             Goal::On(_) | Goal::Anywhere => {}
             Goal::Managed => {
@@ -213,6 +245,22 @@ impl Goal {
                     outcome.plan.now.rscs[rsc].next_role == Role::Promoted && !planned.blocked
                 });
             }
+            Goal::PromotedOn(name) => {
+                return own.any(|rsc| {
+                    let node = cause_text::assigned_node(outcome, rsc);
+                    outcome.plan.now.rscs[rsc].next_role == Role::Promoted
+                        && !planned_outcome::planned_outcome_of(outcome, rsc).blocked
+                        && node.is_some_and(|node| cause_text::name(outcome, node) == name)
+                });
+            }
+            Goal::NotFenced(name) => {
+                return !outcome.summary.iter().any(|line| {
+                    matches!(line, SummaryLine::Node { word, node, .. }
+                        if word.starts_with("Fence")
+                            && word != "Fence (on)"
+                            && cause_text::name(outcome, *node) == name)
+                });
+            }
             Goal::Unblocked => {
                 return own.all(|rsc| !planned_outcome::planned_outcome_of(outcome, rsc).blocked);
             }
@@ -223,7 +271,7 @@ impl Goal {
             else {
                 return false;
             };
-            outcome.facts.rscs[*rsc].xml_id.as_str() == id
+            goal_id(outcome, *rsc) == id
                 && match self {
                     Goal::On(goal_node) => cause_text::name(outcome, node) == goal_node,
                     _ => true,
@@ -242,17 +290,14 @@ pub(super) fn find_fixes(
 ) -> Vec<SuggestedChange> {
     let outcome = &runner.context.outcome;
     let rsc = chain[0];
-    if goal.is_reached(outcome, outcome.facts.rscs[rsc].xml_id.as_str()) {
+    if goal.is_reached(outcome, goal_id(outcome, rsc)) {
         return Vec::new();
     }
-    let mut candidates: Vec<SuggestedAction> = Vec::new();
-    for member in chain.iter().rev() {
-        for action in candidate_actions(runner.context, *member, None) {
-            if !candidates.contains(&action) {
-                candidates.push(action);
-            }
-        }
-    }
+    let node = match goal {
+        Goal::On(name) | Goal::PromotedOn(name) => outcome.facts.node_by_name(name),
+        _ => None,
+    };
+    let mut candidates = chain_candidates(runner.context, chain, node);
     // Do not suggest starting a resource whose stop is blocked.
     if *goal == Goal::Unblocked {
         candidates.retain(|action| !matches!(action, SuggestedAction::Start(_)));
@@ -260,37 +305,21 @@ pub(super) fn find_fixes(
     // Least invasive first; among equally invasive commands, those for objects named in the cause
     // come first.
     candidates.sort_by_key(|action| (action.invasiveness(), !action.is_mentioned_in(why)));
+    // Any combination of milder commands is preferred to a more invasive one.
     let mut fixes: Vec<Vec<SuggestedAction>> = Vec::new();
-    for action in &candidates {
-        // Starting or managing a group or clone also applies to its members, so one command of each
-        // kind is enough.
-        let is_same_kind =
-            |fix: &Vec<SuggestedAction>| discriminant(&fix[0]) == discriminant(action);
-        let commands = vec![action.clone()];
-        let is_redundant = matches!(
-            action,
-            SuggestedAction::Start(_)
-                | SuggestedAction::EndMaintenance(_)
-                | SuggestedAction::Manage(_)
-        ) && fixes.iter().any(is_same_kind);
-        // Skip invasive fixes once another fix works.
-        let is_more_invasive = !fixes.is_empty() && action.invasiveness() > 0;
-        if !is_redundant && !is_more_invasive && runner.achieves_goal(&commands, rsc, goal) {
-            fixes.push(commands);
+    let mut tried = 0;
+    for limit in [1, LAST_RESORT - 1, LAST_RESORT] {
+        let end = candidates.partition_point(|action| action.invasiveness() <= limit);
+        if !fixes.is_empty() || end == tried {
+            continue;
         }
-        if fixes.len() == MAX_ALTERNATIVE_NODES {
-            break;
+        fixes = single_fixes(runner, rsc, goal, &candidates[tried..end]);
+        tried = end;
+        if fixes.is_empty() {
+            let allowed = candidates[..end].to_vec();
+            let fix = minimal_combination(runner, rsc, goal, allowed.clone());
+            fixes.extend(fix.or_else(|| fix_masked_causes(runner, rsc, goal, allowed, limit)));
         }
-    }
-    // Try combinations. Deleting configuration is the last resort.
-    if fixes.is_empty() {
-        let mut non_invasive = candidates.clone();
-        non_invasive.retain(|action| action.invasiveness() < 2);
-        let fix = minimal_combination(runner, rsc, goal, non_invasive.clone());
-        fixes.extend(fix.or_else(|| fix_masked_causes(runner, rsc, goal, non_invasive)));
-    }
-    if fixes.is_empty() {
-        fixes.extend(minimal_combination(runner, rsc, goal, candidates.clone()));
     }
     if fixes.is_empty() {
         return find_partial_fix(runner, rsc, goal, why, &candidates)
@@ -314,6 +343,105 @@ pub(super) fn find_fixes(
     found
 }
 
+/// Returns the candidate commands for a resource and its dependencies, root cause first.
+fn chain_candidates(
+    context: &ExplainContext,
+    chain: &[RscIdx],
+    node: Option<NodeIdx>,
+) -> Vec<SuggestedAction> {
+    let mut candidates: Vec<SuggestedAction> = Vec::new();
+    let active = &context.outcome.facts.rscs[chain[0]].active;
+    let is_undo = node.is_some_and(|node| active.contains(&node));
+    for member in chain.iter().rev() {
+        let mut actions = candidate_actions(context, *member, node);
+        // Another resource may displace this one because of an obstacle on a different node.
+        if is_undo && *member != chain[0] {
+            actions.extend(candidate_actions(context, *member, None));
+        }
+        for action in actions {
+            if !candidates.contains(&action) {
+                candidates.push(action);
+            }
+        }
+    }
+    candidates
+}
+
+/// Returns a single command that keeps a resource on the node on which it is about to be stopped.
+pub(super) fn undo_stop(
+    runner: &mut DryRunner<'_>,
+    chain: &[RscIdx],
+    node: NodeIdx,
+    why: &str,
+) -> Option<SuggestedChange> {
+    let outcome = &runner.context.outcome;
+    let goal = Goal::On(cause_text::name(outcome, node).to_owned());
+    if goal.is_reached(outcome, goal_id(outcome, chain[0])) {
+        return None;
+    }
+    let mut candidates = chain_candidates(runner.context, chain, Some(node));
+    candidates.retain(|action| action.invasiveness() < LAST_RESORT);
+    candidates.sort_by_key(|action| (action.invasiveness(), !action.is_mentioned_in(why)));
+    let mut all = candidates.into_iter().map(|action| vec![action]);
+    let commands = all.find(|commands| runner.achieves_goal(commands, chain[0], &goal))?;
+    Some(build_suggestion(outcome, chain[0], &goal, commands, why))
+}
+
+/// Returns the fewest of `candidates` that take the fencing of a node out of the plan.
+pub(super) fn avoid_fencing(
+    runner: &mut DryRunner<'_>,
+    node: NodeIdx,
+    candidates: Vec<SuggestedAction>,
+) -> Option<SuggestedChange> {
+    let outcome = &runner.context.outcome;
+    let goal = Goal::NotFenced(cause_text::name(outcome, node).to_owned());
+    // The goal is independent of the resource.
+    let rsc = outcome.facts.rscs.indexes().next()?;
+    let commands = match candidates.as_slice() {
+        [_] => runner
+            .achieves_goal(&candidates, rsc, &goal)
+            .then_some(candidates)?,
+        _ => minimal_combination(runner, rsc, &goal, candidates)?,
+    };
+    let mut change = build_suggestion(outcome, rsc, &goal, commands, "");
+    change.only_if = change.only_if.or(Some(
+        "only before the fencing begins, and if the failure is repaired",
+    ));
+    Some(change)
+}
+
+/// Returns the single commands that reach the goal: several if they only lift obstacles, otherwise
+/// one.
+fn single_fixes(
+    runner: &mut DryRunner<'_>,
+    rsc: RscIdx,
+    goal: &Goal,
+    candidates: &[SuggestedAction],
+) -> Vec<Vec<SuggestedAction>> {
+    let mut fixes: Vec<Vec<SuggestedAction>> = Vec::new();
+    for action in candidates {
+        // Starting or managing a group or clone also applies to its members, so one command of each
+        // kind is enough.
+        let is_same_kind =
+            |fix: &Vec<SuggestedAction>| discriminant(&fix[0]) == discriminant(action);
+        let commands = vec![action.clone()];
+        let is_redundant = matches!(
+            action,
+            SuggestedAction::Start(_)
+                | SuggestedAction::EndMaintenance(_)
+                | SuggestedAction::Manage(_)
+        ) && fixes.iter().any(is_same_kind);
+        let is_more_invasive = !fixes.is_empty() && action.invasiveness() > 0;
+        if !is_redundant && !is_more_invasive && runner.achieves_goal(&commands, rsc, goal) {
+            fixes.push(commands);
+        }
+        if fixes.len() == MAX_ALTERNATIVE_NODES {
+            break;
+        }
+    }
+    fixes
+}
+
 /// Returns a fix that removes the current cause but exposes one that no command fixes.
 fn find_partial_fix(
     runner: &mut DryRunner<'_>,
@@ -327,7 +455,7 @@ fn find_partial_fix(
         .iter()
         .filter(|action| action.is_mentioned_in(why) || why.contains("it is"));
     for action in named_in_cause
-        .filter(|action| action.invasiveness() < 3)
+        .filter(|action| action.invasiveness() < 2)
         .take(MAX_HIDDEN_CAUSES)
     {
         let commands = vec![action.clone()];
@@ -351,16 +479,22 @@ fn fix_masked_causes(
     rsc: RscIdx,
     goal: &Goal,
     mut actions: Vec<SuggestedAction>,
+    max_invasiveness: u8,
 ) -> Option<Vec<SuggestedAction>> {
     let id = runner.context.outcome.facts.rscs[rsc].id.clone();
     for _ in 0..MAX_HIDDEN_CAUSES {
         let next = runner.outcome_with_causes(&actions)?;
         let rsc_then = next.outcome.facts.rsc_by_id(id.as_str())?;
-        let root = root_cause::find_root_cause(&next.outcome, rsc_then, rsc_then)?;
+        let root = match goal {
+            Goal::Promoted | Goal::PromotedOn(_) => {
+                root_cause::find_role_cause(&next.outcome, rsc_then)
+            }
+            _ => root_cause::find_root_cause(&next.outcome, rsc_then, rsc_then),
+        }?;
         let before = actions.len();
         for member in root.chain.iter().rev() {
             for action in candidate_actions(&next, *member, None) {
-                if action.invasiveness() < 2 && !actions.contains(&action) {
+                if action.invasiveness() <= max_invasiveness && !actions.contains(&action) {
                     actions.push(action);
                 }
             }
@@ -385,10 +519,12 @@ pub(super) fn suggest_moves(
     let rsc = chain[0];
     let outcome = &runner.context.outcome;
     let here = cause_text::assigned_node(outcome, rsc);
-    let xml_id = outcome.facts.rscs[rsc].xml_id.as_str();
+    let id = goal_id(outcome, rsc);
     let taken = |node: NodeIdx| {
         outcome.placed.iter().any(|(other, on)| {
-            *on == Some(node) && outcome.facts.rscs[*other].xml_id.as_str() == xml_id
+            *on == Some(node)
+                && goal_id(outcome, *other) == id
+                && planned_outcome::reaches_planned_node(outcome, *other)
         })
     };
     let reachable = |node: &NodeIdx| {
@@ -402,9 +538,18 @@ pub(super) fn suggest_moves(
             && !node_facts.shutdown
             && !node_facts.pending
     };
-    let nodes = outcome.facts.node_order.iter().copied().filter(reachable);
+    let mut nodes: Vec<NodeIdx> = outcome
+        .facts
+        .node_order
+        .iter()
+        .copied()
+        .filter(reachable)
+        .collect();
+    // What undoes a planned move comes first.
+    nodes.sort_by_key(|node| !outcome.facts.rscs[rsc].active.contains(node));
     let mut found: Vec<SuggestedChange> = Vec::new();
     for change in nodes
+        .into_iter()
         .take(MAX_ALTERNATIVE_NODES)
         .filter_map(|node| suggest_move_to(runner, chain, here, node))
     {
@@ -431,16 +576,12 @@ fn suggest_move_to(
     let outcome = &runner.context.outcome;
     let to = cause_text::name(outcome, node);
     let goal = Goal::On(to.to_owned());
-    let mut candidates: Vec<SuggestedAction> = Vec::new();
-    for member in chain {
-        for action in candidate_actions(runner.context, *member, Some(node)) {
-            if !candidates.contains(&action) {
-                candidates.push(action);
-            }
-        }
-    }
+    let mut candidates = chain_candidates(runner.context, chain, Some(node));
     candidates.sort_by_key(SuggestedAction::invasiveness);
-    for command in &candidates {
+    for command in candidates
+        .iter()
+        .filter(|it| it.invasiveness() < LAST_RESORT)
+    {
         let commands = vec![command.clone()];
         if runner.achieves_goal(&commands, rsc, &goal) {
             return Some(build_suggestion(outcome, rsc, &goal, commands, ""));
@@ -456,7 +597,8 @@ fn suggest_move_to(
     let commands = if runner.achieves_goal(&moved, rsc, &goal) {
         moved
     } else {
-        let all = [candidates, moved].concat();
+        let mut all = [candidates, moved].concat();
+        all.sort_by_key(SuggestedAction::invasiveness);
         minimal_combination(runner, rsc, &goal, all)?
     };
     Some(build_suggestion(outcome, rsc, &goal, commands, ""))
@@ -499,6 +641,8 @@ fn build_suggestion(
         Goal::Anywhere => format!("{id} would run"),
         Goal::Managed => format!("the cluster would manage {id}"),
         Goal::Promoted => format!("{} would be promoted", command_target_id(outcome, rsc)),
+        Goal::PromotedOn(node) => format!("{id} would be promoted on {node}"),
+        Goal::NotFenced(node) => format!("{node} would not be fenced"),
         Goal::Unblocked => format!("the planned actions for {id} could run"),
     };
     let only_if = commands
@@ -518,6 +662,7 @@ fn build_suggestion(
         effect,
         only_if,
         then: None,
+        goal: goal.clone(),
         actions: commands,
     }
 }

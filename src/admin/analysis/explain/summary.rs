@@ -5,12 +5,15 @@ use super::{
     ExplainContext, FencingAttempts, cause_text, load_balancer,
     node_scores::{self, NodeEvaluation},
     planned_outcome::{self, ManagementState, PlannedActionKind, PlannedOutcome},
+    promotion,
     resource::final_scores,
     root_cause::{self, RootCause},
+    suggested_action::SuggestedAction,
     suggestions::{self, DryRunner, Goal, SuggestedChange},
     time,
 };
 use crate::{
+    analysis::pending_ops,
     policy::{
         NodeIdx, Outcome, RscIdx,
         facts::{Requires, ResourceKind},
@@ -27,6 +30,9 @@ const MAX_LISTED_IDS: usize = 3;
 
 /// Suffix of the cause when resources wait for a joining node.
 const JOINING_NODE_SUFFIX: &str = " is joining";
+
+/// Start of the sentence that says why a planned action has no remedy.
+pub(super) const NO_REMEDY_PREFIX: &str = "No command prevents this: ";
 
 /// An explanation, in display order.
 pub(super) struct ExplanationSummary {
@@ -77,11 +83,12 @@ pub(super) fn build_summary(
     let rsc = first.members[0];
     let planned = planned_outcome::planned_outcome_of(outcome, rsc);
     let mut text = describe_group(outcome, top, first, groups.len() == 1);
-    let sentence = text.clone();
+    let mut sentence = text.clone();
     let lost = awaited_fencing(context, rsc);
     let mut fixes = Vec::new();
     let missing = first.severity > 2 && planned.action != PlannedActionKind::Recover;
-    if lost.is_empty() && only.is_none() {
+    let can_fix = lost.is_empty() && !lacks_fence_device(outcome);
+    if can_fix && only.is_none() {
         fixes = fixes_for_group(outcome, runner, first);
     }
     let mut more = load_balancer::describe_load_balancers(context, top, only);
@@ -98,14 +105,44 @@ pub(super) fn build_summary(
             more.push(std::mem::replace(&mut text, answer));
         }
     }
-    if let Some(remedy) = fixes.first() {
+    let mut root = first.root.clone();
+    let mut promotion = match lacks_fence_device(outcome) {
+        true => None,
+        false => explain_missing_promotion(outcome, runner, top, only),
+    };
+    // A missing promotion leads unless something worse is going on, or the clone is just starting.
+    let leading = promotion.take_if(|_| only.is_some() || first.severity == 0);
+    let is_about_promotion = leading.is_some();
+    if let Some(answer) = promotion {
+        more.push(match fixes.is_empty() {
+            true => answer.describe(),
+            false => answer.sentence,
+        });
+    }
+    if let Some(answer) = leading {
+        more.insert(0, std::mem::replace(&mut text, answer.describe()));
+        if only.is_none() {
+            sentence = answer.sentence;
+        }
+        (root, fixes) = (Some(answer.root), answer.fixes);
+    } else if lacks_fence_device(outcome) {
+        let then = describe_obstacle_after_fencing(runner, cause_text::id(outcome, top));
+        text.extend(then.map(|then| format!(" Then {then}")));
+    } else if let Some(remedy) = fixes.first() {
         text.push_str(&format!(" {}", remedy.describe()));
     } else if let Some(awaited) =
         describe_awaited_nodes(outcome, first).filter(|_| lost.is_empty() && missing)
     {
         text.push_str(&format!(" {awaited}"));
     }
-    if let Some(root) = first.root.as_ref().filter(|root| !root.path.is_empty()) {
+    if let Some(pending) = pending_ops::longest_pending(&outcome.facts, outcome.facts.now_s)
+        && planned.action != PlannedActionKind::Nothing
+        && pending.rsc != cause_text::id(outcome, rsc)
+        && !text.contains(&pending.to_string())
+    {
+        more.push(format!("Waiting for {pending}."));
+    }
+    if let Some(root) = root.as_ref().filter(|root| !root.path.is_empty()) {
         more.push(format!("Dependency chain: {}.", root.path.join(", then ")));
     }
     for group in groups.iter().skip(1).take(MAX_GROUPS) {
@@ -117,7 +154,7 @@ pub(super) fn build_summary(
             more.push(format!("{same}, for the same reason."));
             continue;
         }
-        let own = match lost.is_empty() && only.is_none() {
+        let own = match can_fix && only.is_none() {
             true => fixes_for_group(outcome, runner, group),
             false => Vec::new(),
         };
@@ -130,7 +167,9 @@ pub(super) fn build_summary(
     let in_bundle = outcome.facts.bundle_of(rsc).is_some();
     if !missing && only.is_none() && !in_bundle {
         let other = representative_instance(outcome, top, rsc);
-        more.extend(explain_promotion(outcome, rsc).filter(|_| all.len() == 1));
+        more.extend(
+            explain_promotion(outcome, rsc).filter(|_| all.len() == 1 && !is_about_promotion),
+        );
         let why = first.root.as_ref().map_or("", |root| &root.why);
         more.extend(why_not_other_nodes(outcome, other, why));
     }
@@ -145,14 +184,36 @@ pub(super) fn build_summary(
     let times = time::describe_timed_changes(context, chain);
     more.extend(times.iter().take(MAX_TIMED_CHANGES).cloned());
     let mut changes: Vec<SuggestedChange> = fixes.iter().skip(1).cloned().collect();
-    if lost.is_empty() && (!missing || only.is_some()) && fixes.is_empty() && !in_bundle {
-        let other = representative_instance(outcome, top, rsc);
-        // If all instances are placed, there is nowhere to move them.
-        if other != rsc || all.len() == 1 || outcome.facts.rscs[top].group().is_some() {
+    let moves = matches!(
+        planned.action,
+        PlannedActionKind::Move | PlannedActionKind::Migrate
+    );
+    let is_settled = is_about_promotion || !fixes.is_empty() || (in_bundle && !moves);
+    if can_fix && (!missing || only.is_some()) && !is_settled {
+        let other = match moves && only.is_none() {
+            true => rsc,
+            false => representative_instance(outcome, top, rsc),
+        };
+        // If all instances are placed and stay, there is nowhere to move them.
+        let is_whole = all.len() == 1 || outcome.facts.rscs[top].group().is_some();
+        if other != rsc || is_whole || moves || only.is_some() {
             let chain = if other == rsc { chain } else { &[other][..] };
             fixes = suggestions::suggest_moves(runner, chain, only);
         }
         changes.clone_from(&fixes);
+    }
+    let stays = planned
+        .from
+        .map(|from| Goal::On(cause_text::name(outcome, from).to_owned()));
+    let is_prevented = match planned.action {
+        _ if moves => fixes.iter().any(|fix| Some(&fix.goal) == stays.as_ref()),
+        PlannedActionKind::Stop | PlannedActionKind::Demote => {
+            fixes.iter().any(|fix| fix.then.is_none())
+        }
+        _ => true,
+    };
+    if !is_prevented && !planned.blocked && only.is_none() {
+        more.push(describe_no_remedy(outcome, chain));
     }
     ExplanationSummary {
         sentence,
@@ -160,7 +221,7 @@ pub(super) fn build_summary(
         more,
         changes,
         all_changes: fixes,
-        root: first.root.clone(),
+        root,
         times,
     }
 }
@@ -183,7 +244,119 @@ fn fixes_for_group(
     if why.contains(root_cause::TRANSIENT_CAUSE_MARKER) || why.ends_with(JOINING_NODE_SUFFIX) {
         return Vec::new();
     }
-    suggestions::find_fixes(runner, chain, &goal_for(outcome, rsc, &planned), why)
+    let is_stop = planned.action == PlannedActionKind::Stop && !planned.blocked;
+    let from = planned.from.filter(|_| is_stop);
+    let undo = from.and_then(|node| suggestions::undo_stop(runner, chain, node, why));
+    let mut fixes = suggestions::find_fixes(runner, chain, &goal_for(outcome, rsc, &planned), why);
+    if let Some(undo) = undo {
+        fixes.retain(|fix| fix.commands != undo.commands && fix.then.is_none());
+        fixes.insert(0, undo);
+    }
+    fixes
+}
+
+fn lacks_fence_device(outcome: &Outcome) -> bool {
+    outcome.facts.options.fencing_enabled && !outcome.facts.fence_device_known
+}
+
+/// Explains the obstacle that remains once the lack of a fence device no longer stops everything.
+fn describe_obstacle_after_fencing(runner: &mut DryRunner<'_>, id: &str) -> Option<String> {
+    let disable = SuggestedAction::Configure("property fencing-enabled=false".to_owned());
+    let next = runner.outcome_with_causes(&[disable])?;
+    let top = next.outcome.facts.rsc_by_id(id)?;
+    let groups = group_by_outcome(&next.outcome, top, &relevant_primitives(&next.outcome, top));
+    let has_problem = !lacks_fence_device(&next.outcome) && groups.first()?.severity > 3;
+    has_problem.then(|| build_summary(&next, &mut DryRunner::new(&next), top, None).head)
+}
+
+/// An explanation of why the wanted instance is not promoted.
+struct PromotionAnswer {
+    sentence: String,
+    root: RootCause,
+    fixes: Vec<SuggestedChange>,
+}
+
+impl PromotionAnswer {
+    /// Returns the sentence followed by the remedy.
+    fn describe(&self) -> String {
+        let why = &self.root.why;
+        let remedy = match self.fixes.first() {
+            Some(fix) if why.contains(promotion::NO_SCORE_TEXT) => format!(
+                " This is resolved when the agent sets one. Otherwise {}",
+                fix.describe()
+            ),
+            Some(fix) => format!(" {}", fix.describe()),
+            None => String::new(),
+        };
+        format!("{}{remedy}", self.sentence)
+    }
+}
+
+/// Explains why the instance on `only` is not promoted or, without a node, why none is.
+fn explain_missing_promotion(
+    outcome: &Outcome,
+    runner: &mut DryRunner<'_>,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+) -> Option<PromotionAnswer> {
+    let (sentence, root, goal) = match only {
+        None => {
+            let (sentence, root) = promotion::describe_missing_promotion(outcome, top)?;
+            (sentence, root, Goal::Promoted)
+        }
+        Some(node) => {
+            let mut instances = promotion::placed_instances(outcome, top).into_iter();
+            let (rsc, _) = instances.find(|(_, on)| *on == node)?;
+            if promotion::will_be_promoted(outcome, rsc) {
+                return None;
+            }
+            let root = root_cause::find_role_cause(outcome, rsc)?;
+            let (id, name) = (
+                cause_text::id(outcome, top),
+                cause_text::name(outcome, node),
+            );
+            let sentence = format!("{id} is not chosen for promotion on {name}: {}.", root.why);
+            (sentence, root, Goal::PromotedOn(name.to_owned()))
+        }
+    };
+    let fixes = match root.why.contains(root_cause::TRANSIENT_CAUSE_MARKER) {
+        true => Vec::new(),
+        false => suggestions::find_fixes(runner, &root.chain, &goal, &root.why),
+    };
+    Some(PromotionAnswer {
+        sentence,
+        root,
+        fixes,
+    })
+}
+
+/// Says why no command prevents the planned stop, move or demotion of the first resource in `chain`.
+fn describe_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> String {
+    let facts = &outcome.facts;
+    let leaves = chain.iter().flat_map(|rsc| facts.leaves(*rsc));
+    let mut active = leaves.filter(|rsc| !facts.rscs[*rsc].active.is_empty());
+    let reason = active.find_map(|rsc| {
+        let it = &facts.rscs[rsc];
+        let of_node = it.active.iter().find_map(|node| {
+            let obstacle = node_scores::node_obstacle(outcome, *node)?;
+            let state = obstacle.why.strip_prefix("it ").unwrap_or("must be fenced");
+            let name = cause_text::name(outcome, *node);
+            obstacle.remedy.is_none().then(|| format!("{name} {state}"))
+        });
+        let states = [
+            (it.flags.removed, "is no longer configured"),
+            (it.flags.failed, "failed and must be recovered"),
+            (it.active.len() > 1, "is active on several nodes"),
+        ];
+        let own = states.into_iter().find(|(applies, _)| *applies);
+        of_node.or_else(|| own.map(|(_, state)| format!("{} {state}", it.id)))
+    });
+    match reason.or_else(|| (!facts.quorate).then(|| "there is no quorum".to_owned())) {
+        Some(reason) => format!("{NO_REMEDY_PREFIX}{reason}."),
+        None => {
+            "None of the changes that were tried on a copy of the CIB prevents this.".to_owned()
+        }
+    }
 }
 
 /// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
@@ -292,6 +465,7 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
     let facts = &outcome.facts;
     let mut groups: Vec<OutcomeGroup> = Vec::new();
     let single = parts.len() == 1;
+    let pending = |rsc| planned_outcome::pending_state(outcome, rsc).map(|(state, _)| state);
     for rsc in parts {
         let planned = planned_outcome::planned_outcome_of(outcome, *rsc);
         let active = !facts.rscs[*rsc].active.is_empty();
@@ -308,6 +482,7 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
             (other.action, other.blocked, other.management)
                 == (planned.action, planned.blocked, planned.management)
                 && facts.rscs[group.members[0]].active.is_empty() != active
+                && pending(group.members[0]) == pending(*rsc)
                 && (why(&group.root) == why(&root) || severity <= 2)
         };
         match groups.iter_mut().find(is_same_group) {
@@ -323,7 +498,9 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
     groups.sort_by_key(|group| {
         let demoted = planned_outcome::planned_outcome_of(outcome, group.members[0]).action
             == PlannedActionKind::Demote;
-        std::cmp::Reverse((group.severity, demoted))
+        let is_pending = pending(group.members[0]).is_some();
+        let severity = group.severity.max(u8::from(is_pending));
+        std::cmp::Reverse((severity, demoted, is_pending))
     });
     groups
 }
@@ -349,8 +526,7 @@ fn describe_group(outcome: &Outcome, top: RscIdx, group: &OutcomeGroup, whole: b
             (format!("{} {what} of {all}", ids.len()), true)
         }
     };
-    let facts = &outcome.facts;
-    if facts.options.fencing_enabled && !facts.fence_device_known {
+    if lacks_fence_device(outcome) {
         let runs = planned_outcome::describe_outcome(outcome, &subject, &group.members, is_plural);
         let runs = runs.split(", and ").next().unwrap_or(&runs).to_owned();
         return runs
@@ -373,7 +549,10 @@ fn goal_for(outcome: &Outcome, rsc: RscIdx, planned: &PlannedOutcome) -> Goal {
     let active = !outcome.facts.rscs[rsc].active.is_empty();
     match planned.action {
         _ if planned.management != ManagementState::Managed => Goal::Managed,
-        PlannedActionKind::Demote => Goal::Promoted,
+        PlannedActionKind::Demote => match planned.from {
+            Some(from) => Goal::PromotedOn(cause_text::name(outcome, from).to_owned()),
+            None => Goal::Promoted,
+        },
         _ if planned.is_missing(active)
             && !(planned.blocked && planned.action == PlannedActionKind::Stop) =>
         {
@@ -432,6 +611,8 @@ fn why_not_on_node(outcome: &Outcome, rsc: RscIdx, node: &NodeEvaluation) -> Opt
     let (id, name) = (cause_text::id(outcome, rsc), &node.name);
     Some(match why_node_rejected(outcome, rsc, node, best) {
         (true, why) => format!("{name} may not run {id}: {why}."),
+        // Scores do not matter for a resource that will run nowhere.
+        (false, _) if taken.is_empty() => return None,
         (false, why) => format!("{id} is not placed on {name}: {why}."),
     })
 }
@@ -512,7 +693,7 @@ fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known_cause: &str) -> Vec
 /// Explains why an instance of a promotable clone is or is not promoted.
 fn explain_promotion(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
     cause_text::assigned_node(outcome, rsc)?;
-    let why = root_cause::describe_promotion_scores(outcome, rsc)?;
+    let why = promotion::describe_promotion_scores(outcome, rsc)?;
     let not = match outcome.plan.now.rscs[rsc].next_role {
         Role::Promoted => "",
         _ => "not ",
