@@ -243,6 +243,16 @@ fn interoperates_in_every_protocol_variant() {
             "; version=3; peers=10.77.0.2",
         ),
         ("six", String::new(), ""),
+        (
+            "ah-unicast",
+            format!("{}\n {unicast}", signed("AH")),
+            "; auth_type=ah; auth_pass=secret; peers=10.77.0.2",
+        ),
+        (
+            "ah-long",
+            signed("AH").replace("secret", "morethaneight"),
+            "; auth_type=ah; auth_pass=morethaneight",
+        ),
     ];
     let address = |i: usize| match dialects[i].0 {
         "six" => "fe80::77/64".to_owned(),

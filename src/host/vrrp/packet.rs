@@ -352,14 +352,18 @@ impl Ipv4HeaderFields<'_> {
 }
 
 /// HMAC-MD5-96 over the packet with its mutable fields zeroed (spec keepalived §2.5).
-// Quirk: RFC 4302 also zeroes the TTL; keepalived does not.
+// Quirks of keepalived: the key is cut to the length of a plain password, and the TTL, which
+// RFC 4302 always zeroes, is zeroed only with unicast.
 fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST_LEN] {
     let mut clean = packet.to_vec();
     clean[1] = 0;
+    if !read_ipv4(&packet[16..20]).is_multicast() {
+        clean[8] = 0;
+    }
     clean[10..12].fill(0);
     clean[header_len + AH_HEADER_LEN - DIGEST_LEN..header_len + AH_HEADER_LEN].fill(0);
-    let mut mac =
-        Hmac::<Md5>::new_from_slice(password.as_bytes()).expect("HMAC takes keys of any length");
+    let key = &password.as_bytes()[..password.len().min(PASSWORD_LEN)];
+    let mut mac = Hmac::<Md5>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.update(&clean);
     let whole = mac.finalize().into_bytes();
     let mut digest = [0; DIGEST_LEN];

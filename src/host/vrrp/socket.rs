@@ -80,6 +80,12 @@ impl AdvertSocket {
         self.from
     }
 
+    /// Continues from a peer's AH sequence number. keepalived has one counter per virtual router,
+    /// and drops adverts that are behind it.
+    pub(super) fn follow_sequence(&mut self, sequence: u32) {
+        self.sequence = self.sequence.max(sequence);
+    }
+
     /// Sends an advert to all destinations.
     ///
     /// # Errors

@@ -575,9 +575,13 @@ impl Speaker {
             if datagram.from == self.machine.settings().source {
                 continue;
             }
+            let sequence = datagram.seal.as_ref().map_or(0, |header| header.sequence);
             match self.validator.hear(&datagram, &expected) {
                 Ok(None) => {}
-                Ok(Some(advert)) => self.on_advert(advert).await,
+                Ok(Some(advert)) => {
+                    interface.socket.follow_sequence(sequence);
+                    self.on_advert(advert).await;
+                }
                 Err(dropped) => self.on_rejected_advert(&dropped),
             }
         }

@@ -155,6 +155,26 @@ fn recorded_frames_round_trip() {
 }
 
 #[test]
+fn ah_digest_has_a_short_key_and_no_unicast_ttl() {
+    let is_valid = |to: Ipv4Addr, hops: u8, password: &str| {
+        let header = Ipv4HeaderFields {
+            from: Ipv4Addr::new(192, 0, 2, 1),
+            to,
+            ttl: 255,
+            number: 1,
+            ah_password: Some("morethaneight"),
+        };
+        let mut packet = header.around(&[0; 16]);
+        packet[8] -= hops;
+        Datagram::v4(&packet).unwrap().seal.unwrap().is_by(password)
+    };
+    assert!(is_valid(GROUP_V4, 0, "morethan"));
+    assert!(!is_valid(GROUP_V4, 0, "moretha"));
+    assert!(!is_valid(GROUP_V4, 1, "morethan"));
+    assert!(is_valid(Ipv4Addr::new(192, 0, 2, 2), 1, "morethan"));
+}
+
+#[test]
 fn decodes_rfc_9568_plain_checksum() {
     let (from, to) = ("192.0.2.1".parse().unwrap(), GROUP_V4.into());
     let (advert, ..) = settings("virtual_router_id 7\n priority 9\n version 3", true);
