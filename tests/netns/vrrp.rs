@@ -243,6 +243,18 @@ fn interoperates_in_every_protocol_variant() {
             "; version=3; peers=10.77.0.2",
         ),
         ("six", String::new(), ""),
+        ("vmac", "use_vmac".to_owned(), "; vmac=true"),
+        ("six-vmac", "use_vmac".to_owned(), "; vmac=true"),
+        (
+            "vmac-base",
+            "use_vmac\n vmac_xmit_base".to_owned(),
+            "; vmac=true; vmac_xmit_base=true",
+        ),
+        (
+            "vmac-unicast",
+            format!("use_vmac\n vmac_xmit_base\n {unicast}"),
+            "; vmac=true; peers=10.77.0.2",
+        ),
         (
             "ah-unicast",
             format!("{}\n {unicast}", signed("AH")),
@@ -256,6 +268,7 @@ fn interoperates_in_every_protocol_variant() {
     ];
     let address = |i: usize| match dialects[i].0 {
         "six" => "fe80::77/64".to_owned(),
+        "six-vmac" => "fe80::78/64".to_owned(),
         _ => format!("10.77.0.{}/24", 110 + i),
     };
     let lab = lab(2);
@@ -278,7 +291,7 @@ fn interoperates_in_every_protocol_variant() {
     };
     let has = |host: &str, i: usize| {
         let ip = address(i);
-        shell(&lab, host, "ip -o address show dev eth0").contains(&format!(" {ip} "))
+        shell(&lab, host, "ip -o address show").contains(&format!(" {ip} "))
     };
     let call = |action: &str, i: usize, priority: u8| {
         let said = agent(
@@ -500,6 +513,7 @@ fn clients_keep_the_virtual_mac() {
     let parameters = ours(150, "; vmac=true");
     let learnt = || shell(&lab, CLIENT, &format!("ip neighbour show {VIP}"));
     for host in ["host1", "host2"] {
+        shell(&lab, host, "echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter");
         let before = now();
         done(&lab, host, "start", &parameters);
         answered_by(&lab, &record, host, before, "with a virtual MAC");

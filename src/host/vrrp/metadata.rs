@@ -94,6 +94,14 @@ const PARAMETERS: &[Parameter] = &[
          arp_filter and arp_announce on the real interface.",
     ),
     parameter(
+        "vmac_xmit_base",
+        "boolean",
+        Some("false"),
+        "Send adverts from the real interface",
+        "With vmac, adverts use the host's own MAC. Required if keepalived has vmac_xmit_base. \
+         Unicast adverts always do.",
+    ),
+    parameter(
         "addresses",
         "string",
         None,

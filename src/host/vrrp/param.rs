@@ -43,6 +43,8 @@ pub(super) struct VrrpParams {
     pub(super) is_v4: bool,
     /// Whether the addresses use the virtual router's MAC, on a separate interface.
     pub(super) vmac: bool,
+    /// Whether adverts leave from the real interface despite `vmac`.
+    pub(super) vmac_xmit_base: bool,
     pub(super) version: Version,
     /// Addresses listed in adverts.
     pub(super) addresses: Vec<VirtualAddress>,
@@ -132,6 +134,7 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         },
         is_v4,
         vmac: raw.boolean("vmac", false)?,
+        vmac_xmit_base: raw.boolean("vmac_xmit_base", false)?,
         version,
         addresses,
         excluded,

@@ -45,26 +45,34 @@ impl AdvertSocket {
         from: IpAddr,
     ) -> io::Result<Self> {
         let group = param.peers.is_empty().then_some(param.group);
+        // Send from the virtual MAC, if any, so that switches learn its port. Unicast cannot: a peer
+        // with the same virtual MAC would not answer its address resolution.
+        let from_parent = param.vmac_xmit_base || group.is_none();
+        let send_link = if from_parent { link } else { address_link };
         let (sender, receiver, ah_receiver) = match from {
             IpAddr::V4(_) => {
                 let sender = Socket::new(Domain::IPV4, Type::RAW, Some(IPPROTO_RAW.into()))?;
                 sender.set_header_included_v4(true)?;
                 sender.set_multicast_loop_v4(false)?;
-                // Send from the virtual MAC, if any, so that switches learn its port.
-                sender.bind_device(Some(address_link.name.as_bytes()))?;
+                sender.bind_device(Some(send_link.name.as_bytes()))?;
                 let receiver = receiver_v4(VRRP, group, link)?;
                 (sender, receiver, Some(receiver_v4(AH, group, link)?))
             }
             IpAddr::V6(ip) => {
                 let socket = socket_v6(param, group, link, ip)?;
-                (socket.try_clone()?, socket, None)
+                let sender = if send_link.index == link.index {
+                    socket.try_clone()?
+                } else {
+                    socket_v6(param, None, send_link, ip)?
+                };
+                (sender, socket, None)
             }
         };
         Ok(Self {
             from,
             to: group.map_or_else(|| param.peers.clone(), |group| vec![group]),
             ttl: param.ttl,
-            link: link.index,
+            link: send_link.index,
             sender,
             receiver: register_fd(receiver)?,
             ah_receiver: ah_receiver.map(register_fd).transpose()?,
@@ -205,6 +213,8 @@ fn socket_v6(
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(protocol))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
+    // The virtual MAC interface sends with an address of its parent.
+    socket.set_freebind_v6(param.vmac)?;
     socket.bind(&SocketAddrV6::new(from, 0, 0, link.index).into())?;
     socket.set_tclass_v6(u32::from(TRAFFIC_CLASS))?;
     socket.set_multicast_if_v6(link.index)?;

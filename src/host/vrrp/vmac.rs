@@ -17,10 +17,9 @@ const PARENT_SYSCTLS: [(&str, &str); 3] = [
     ("ipv4/conf/{}/arp_filter", "1"),
     ("ipv4/conf/{}/arp_announce", "2"),
 ];
-const VMAC_SYSCTLS: [(&str, &str); 6] = [
+const VMAC_SYSCTLS: [(&str, &str); 5] = [
     ("ipv4/conf/{}/arp_ignore", "1"),
     ("ipv4/conf/{}/arp_filter", "0"),
-    ("ipv4/conf/{}/rp_filter", "0"),
     ("ipv4/conf/{}/accept_local", "1"),
     ("ipv4/conf/{}/promote_secondaries", "1"),
     // No IPv6 address of its own.
@@ -73,7 +72,9 @@ pub(super) async fn create(
     })?;
     let failed = |e: rtnetlink::Error| format!("failed to create interface {name}: {e}");
     let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
-    let link = LinkMacVlan::new(&name, parent.index, MacVlanMode::Private).address(mac);
+    // In private mode the kernel hides multicast frames from the virtual MAC from the parent, and
+    // with them the adverts of every peer that also uses it.
+    let link = LinkMacVlan::new(&name, parent.index, MacVlanMode::Vepa).address(mac);
     // If a killed speaker left the interface half configured, finish its setup.
     if let Err(error) = handle.link().add(link.build()).execute().await
         && !matches!(&error, rtnetlink::Error::NetlinkError(e) if e.raw_code() == -17)
@@ -81,7 +82,9 @@ pub(super) async fn create(
         return Err(failed(error));
     }
     let parent_sysctls = PARENT_SYSCTLS.iter().map(|it| (it, &parent.name));
-    for ((file, value), link) in parent_sysctls.chain(VMAC_SYSCTLS.iter().map(|it| (it, &name))) {
+    let rp_filter = ("ipv4/conf/{}/rp_filter", rp_filter_mode());
+    let vmac_sysctls = VMAC_SYSCTLS.iter().chain([&rp_filter]);
+    for ((file, value), link) in parent_sysctls.chain(vmac_sysctls.map(|it| (it, &name))) {
         let path = format!("/proc/sys/net/{}", file.replace("{}", link));
         // The IPv6 sysctl does not exist if IPv6 is disabled.
         if let Err(error) = fs::write(&path, value)
@@ -92,6 +95,16 @@ pub(super) async fn create(
     }
     let up = rtnetlink::LinkUnspec::new_with_name(&name).up().build();
     handle.link().set(up).execute().await.map_err(failed)
+}
+
+/// Returns the interface's `rp_filter`. Strict mode (1) drops all its traffic, since the route to
+/// the clients uses the parent. The kernel applies the maximum of `all` and the interface, so only
+/// loose mode (2) overrides a strict `all`.
+fn rp_filter_mode() -> &'static str {
+    match fs::read_to_string("/proc/sys/net/ipv4/conf/all/rp_filter") {
+        Ok(all) if all.trim() == "0" => "0",
+        _ => "2",
+    }
 }
 
 /// Deletes the interface.
