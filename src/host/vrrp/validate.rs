@@ -156,7 +156,9 @@ impl AdvertValidator {
                 return Err(RejectReason::Replayed(auth_header.sequence, *last));
             }
         }
-        let is_trusted = expected.trusts_master && self.master == Some(from);
+        // RFC 3768 §7.1 exempts the address owner.
+        let is_trusted =
+            advert.priority == u8::MAX || expected.trusts_master && self.master == Some(from);
         if !is_trusted && !same_addresses(&advert.addresses, &expected.addresses) {
             return Err(RejectReason::Addresses {
                 theirs: format_addresses(&advert.addresses),
@@ -312,6 +314,11 @@ mod tests {
             with(&|a| a.addresses.truncate(1)),
             "addresses are 192.0.2.101, expected 192.0.2.100, 192.0.2.101; list the same ones on both sides"
         );
+        let from_owner = with(&|a| {
+            a.addresses.truncate(1);
+            a.priority = 255;
+        });
+        assert_eq!(from_owner, "accepted 255");
         assert_eq!(
             with(&|a| a.interval_ms = 2000),
             "interval is 2 s, expected 1 s; set advert_int=2 here, or 1 on the peer"
