@@ -11,29 +11,50 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::io::unix::AsyncFd;
 
+use super::param::VrrpParams;
 use super::timer::register_fd;
-use crate::net::LinkInfo;
 use crate::net::garp::Mac;
+use crate::net::{LinkInfo, NetworkSnapshot};
 
 const ETHERTYPE_ARP: u16 = 0x0806;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
 
+/// Groups the addresses by the interface on which they are probed: their own `dev` if that is
+/// Ethernet, otherwise the speaker's `link`.
+pub(super) fn addresses_by_link<'a>(
+    param: &VrrpParams,
+    link: &'a LinkInfo,
+    snapshot: &'a NetworkSnapshot,
+) -> Vec<(&'a LinkInfo, Vec<IpAddr>)> {
+    let mut groups: Vec<(&LinkInfo, Vec<IpAddr>)> = Vec::new();
+    for address in param.all_addresses() {
+        let dev = address.dev.as_ref().and_then(|dev| snapshot.find_link(dev));
+        let link = dev.filter(|dev| dev.is_ethernet()).unwrap_or(link);
+        match groups.iter_mut().find(|(it, _)| it.index == link.index) {
+            Some((_, ips)) => ips.push(address.ip),
+            None => groups.push((link, vec![address.ip])),
+        }
+    }
+    groups
+}
+
 /// Probe sockets of one interface. They receive only ARP and ICMPv6.
 pub(super) struct AddressProbe {
     mac: Mac,
     index: u32,
+    ips: Vec<IpAddr>,
     arp: AsyncFd<OwnedFd>,
     /// `None` if the interface has no IPv6.
     icmp: Option<AsyncFd<Socket>>,
 }
 
 impl AddressProbe {
-    /// Opens the interface.
+    /// Opens the interface to probe for `ips`.
     ///
     /// # Errors
     /// Fails if it is not Ethernet or permission is denied.
-    pub(super) fn open(link: &LinkInfo) -> io::Result<Self> {
+    pub(super) fn open(link: &LinkInfo, ips: Vec<IpAddr>) -> io::Result<Self> {
         let mac = Mac::try_from(link.mac.as_slice()).map_err(|_| {
             let name = &link.name;
             io::Error::other(format!("interface {name} has no Ethernet address"))
@@ -41,16 +62,17 @@ impl AddressProbe {
         Ok(Self {
             mac,
             index: link.index,
+            ips,
             arp: register_fd(arp_socket(link)?)?,
             icmp: icmp_socket(link).and_then(register_fd).ok(),
         })
     }
 
     /// Sends a probe for each address, after discarding replies to earlier probes.
-    pub(super) fn send_probes(&self, ips: impl Iterator<Item = IpAddr>) {
+    pub(super) fn send_probes(&self) {
         while self.read_arp().is_ok() {}
         while self.icmp.as_ref().is_some_and(|s| read_icmp(s).is_ok()) {}
-        for ip in ips {
+        for &ip in &self.ips {
             // A send error is treated as a lost probe, which is repeated.
             match (ip, &self.icmp) {
                 (IpAddr::V4(ip), _) => {
@@ -67,8 +89,8 @@ impl AddressProbe {
         }
     }
 
-    /// Waits until another host claims an address.
-    pub(super) async fn recv_claim(&self) -> io::Result<(Mac, IpAddr)> {
+    /// Waits until another host claims one of the addresses.
+    pub(super) async fn recv_claim(&self) -> io::Result<Mac> {
         loop {
             let found = tokio::select! {
                 ready = self.arp.readable() => {
@@ -87,8 +109,11 @@ impl AddressProbe {
                     read.ok().flatten()
                 }
             };
-            if let Some((mac, ip)) = found.filter(|(mac, _)| *mac != self.mac) {
-                return Ok((mac, ip));
+            if let Some((mac, ip)) = found
+                && mac != self.mac
+                && self.ips.contains(&ip)
+            {
+                return Ok(mac);
             }
         }
     }
@@ -214,6 +239,34 @@ fn parse_ndp_claim(message: &[u8]) -> Option<(Mac, IpAddr)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn addresses_are_probed_on_their_own_interface() {
+        let link = |index, name: &str| LinkInfo {
+            index,
+            name: name.to_owned(),
+            mac: vec![2; 6],
+            broadcast: name != "lo",
+            ..LinkInfo::default()
+        };
+        let snapshot = NetworkSnapshot {
+            links: vec![link(1, "lo"), link(2, "eth0"), link(3, "eth1")],
+            ..NetworkSnapshot::default()
+        };
+        let addresses = "10.0.0.1, 10.0.1.1 dev eth1, 10.0.2.1 dev lo";
+        let env = [
+            ("interface", "eth0"),
+            ("vrid", "1"),
+            ("addresses", addresses),
+        ]
+        .map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.to_owned()));
+        let param = super::super::param::parse_params(&env.into()).unwrap();
+        let groups: Vec<String> = addresses_by_link(&param, &snapshot.links[1], &snapshot)
+            .iter()
+            .map(|(link, ips)| format!("{} {ips:?}", link.name))
+            .collect();
+        assert_eq!(groups, ["eth0 [10.0.0.1, 10.0.2.1]", "eth1 [10.0.1.1]"]);
+    }
 
     #[test]
     fn replies_are_distinguished_from_probes() {

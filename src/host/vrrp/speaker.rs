@@ -16,7 +16,7 @@ use super::machine::{Effect, Event, Machine, State, SyncGroupState};
 use super::notify::{self, NotifyEvent, ScriptNotifier};
 use super::packet::{Advert, Checksum};
 use super::param::{self, VirtualAddress, VrrpParams};
-use super::probe::AddressProbe;
+use super::probe::{self, AddressProbe};
 use super::socket::{self, AdvertSocket};
 use super::status::{SpeakerStatusTracker, Story};
 use super::sync_group::{self, SyncGroupTracker, SyncMemberState};
@@ -37,7 +37,7 @@ const LOG_INTERVAL_US: u64 = 60_000_000;
 /// Reason that the loop woke up.
 enum WakeReason {
     Packets,
-    Claimed(garp::Mac, std::net::IpAddr),
+    Claimed(garp::Mac),
     Links,
     Request(SpeakerRequest, oneshot::Sender<SpeakerResponse>),
     MemberState(String, Option<SyncMemberState>),
@@ -82,7 +82,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
             biased;
             // Process a late advert before a timer that expired meanwhile.
             () = speaker.wait_for_packets() => WakeReason::Packets,
-            (mac, ip) = speaker.wait_for_claim() => WakeReason::Claimed(mac, ip),
+            mac = speaker.wait_for_claim() => WakeReason::Claimed(mac),
             Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
             Some((name, member_state)) = member_rx.recv() => WakeReason::MemberState(name, member_state),
             Some(_) = links.next() => WakeReason::Links,
@@ -134,7 +134,7 @@ struct Speaker {
 struct InterfaceState {
     link: LinkInfo,
     socket: AdvertSocket,
-    probe: Option<AddressProbe>,
+    probes: Vec<AddressProbe>,
     /// All virtual addresses with their interface indexes.
     addresses: Vec<(u32, VirtualAddress)>,
     links: Vec<LinkInfo>,
@@ -192,15 +192,16 @@ impl Speaker {
         }
     }
 
-    async fn wait_for_claim(&self) -> (garp::Mac, std::net::IpAddr) {
-        let probe = self
-            .interface
-            .as_ref()
-            .and_then(|interface| interface.probe.as_ref());
-        if let Some(probe) = probe.filter(|_| boot_us() < self.probe_replies_until_us)
-            && let Ok(reply) = probe.recv_claim().await
-        {
-            return reply;
+    fn probes(&self) -> impl Iterator<Item = &AddressProbe> {
+        self.interface.iter().flat_map(|it| &it.probes)
+    }
+
+    async fn wait_for_claim(&self) -> garp::Mac {
+        if boot_us() < self.probe_replies_until_us && self.probes().next().is_some() {
+            let claims = self.probes().map(|probe| Box::pin(probe.recv_claim()));
+            if let Ok((mac, _)) = futures_util::future::select_ok(claims).await {
+                return mac;
+            }
         }
         std::future::pending().await
     }
@@ -223,11 +224,7 @@ impl Speaker {
     async fn handle(&mut self, wake_reason: WakeReason) {
         match wake_reason {
             WakeReason::Packets => self.receive_adverts().await,
-            WakeReason::Claimed(mac, ip) => {
-                if self.param.all_addresses().any(|address| address.ip == ip) {
-                    self.step(Event::Claimed(mac)).await;
-                }
-            }
+            WakeReason::Claimed(mac) => self.step(Event::Claimed(mac)).await,
             WakeReason::Links => self.check_interface().await,
             WakeReason::Terminated => self.step(Event::Stopped).await,
             WakeReason::Request(request, reply) => {
@@ -546,15 +543,18 @@ impl Speaker {
             lease::resolve_interfaces(self.param.all_addresses(), address_link.index, &snapshot)?;
         let socket = AdvertSocket::open(&self.param, link, address_link, from)
             .map_err(|e| format!("failed to open interface {name} for adverts: {e}"))?;
-        let probe = AddressProbe::open(link);
-        if let Err(error) = &probe {
-            self.log(&format!(
-                "addresses will be taken over without probing: {error}"
-            ));
+        let mut probes = Vec::new();
+        for (link, ips) in probe::addresses_by_link(&self.param, link, &snapshot) {
+            match AddressProbe::open(link, ips) {
+                Ok(probe) => probes.push(probe),
+                Err(error) => self.log(&format!(
+                    "addresses will be taken over without probing: {error}"
+                )),
+            }
         }
         self.interface = Some(InterfaceState {
             socket,
-            probe: probe.ok(),
+            probes,
             addresses,
             links: snapshot.links.clone(),
             link: link.clone(),
@@ -711,13 +711,7 @@ impl Speaker {
             Effect::Announce => self.begin_announcing(),
             Effect::Ask => {
                 self.probe_replies_until_us = boot_us() + PROBE_REPLY_WINDOW_US;
-                if let Some(probe) = self
-                    .interface
-                    .as_ref()
-                    .and_then(|interface| interface.probe.as_ref())
-                {
-                    probe.send_probes(self.param.all_addresses().map(|address| address.ip));
-                }
+                self.probes().for_each(AddressProbe::send_probes);
             }
         }
         Ok(())
