@@ -7,8 +7,9 @@ use std::time::Duration;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease;
 use super::param::{self, VrrpParams};
-use super::{attribute, no_accept, speaker, vmac};
+use super::{attribute, link, no_accept, recovery, speaker, vmac};
 use crate::clock::Mono;
+use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
 use crate::ocf::{self, Env, OcfError};
@@ -31,12 +32,18 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             "stop" => stop(env).await,
             "migrate_to" => migrate_to(env).await,
             "reload" | "reload-agent" => reload(env).await,
-            "validate-all" => validate(env).await.map(drop),
+            "validate-all" => validate(env).await,
             "speak" => {
                 let param = param::parse_params(env)?;
                 ocf::leave();
                 let result = speaker::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
+            }
+            recovery::WATCH_ACTION => {
+                let param = param::parse_params(env)?;
+                ocf::leave();
+                let result = recovery::watch(env, &param).await;
+                result.map_err(|e| OcfError::error(format!("failed to watch the link: {e}")))
             }
             _ => monitor(env).await,
         }
@@ -45,9 +52,19 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
 }
 
 async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
-    let param = validate(env).await?;
+    let param = param::parse_params(env)?;
+    let snapshot = read_network().await?;
+    check_tools(&param)?;
+    check_interfaces_exist(&param, &snapshot).inspect_err(|_| recovery::record_fault(env))?;
     if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         return response.error.map_or(Ok(query_status(env).await?), Err);
+    }
+    // Waiting for a link that has just failed would delay the move to another node.
+    if recovery::is_waiting(env)
+        && let Some(fault) = link::find_fault(&param, &snapshot)
+    {
+        recovery::record_fault(env);
+        return Err(OcfError::error(format!("fault: {fault}")));
     }
     await_address_expiry(&param).await?;
     let mut child = spawn(env)
@@ -61,7 +78,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
             Some(response) if response.state != "fault" => return Ok(response),
             Some(response) if Mono::now() >= deadline => {
                 stop_speaker(env, &SpeakerRequest::Stop).await?;
-                return Err(OcfError::error(response.text));
+                return Err(fault_error(env, response));
             }
             None if Mono::now() >= deadline => {
                 // The speaker has no control socket to stop it through, so kill it.
@@ -73,6 +90,15 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
+}
+
+/// Returns the error for a speaker in the fault state. If a link is the cause, the failure is
+/// cleaned up when the link returns.
+fn fault_error(env: &Env, response: SpeakerResponse) -> OcfError {
+    if response.is_link_fault {
+        recovery::record_fault(env);
+    }
+    OcfError::error(response.text)
 }
 
 /// Spawns the speaker, which inherits only the environment.
@@ -163,6 +189,13 @@ async fn migrate_from(env: &Env) -> Result<(), OcfError> {
 async fn stop(env: &Env) -> Result<(), OcfError> {
     stop_speaker(env, &SpeakerRequest::Stop).await?;
     attribute::remove(env).await;
+    // A failed stop would escalate to fencing, so only warn.
+    if let Err(error) = recovery::spawn_watcher(env) {
+        drop(writeln!(
+            io::stderr(),
+            "WARNING: failed to watch the link: {error}; run `crm resource cleanup` when it returns"
+        ));
+    }
     Ok(())
 }
 
@@ -235,7 +268,7 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
             OcfExit::NOT_RUNNING,
             "the VRRP speaker has exited",
         )),
-        Some(response) if response.state == "fault" => Err(OcfError::error(response.text)),
+        Some(response) if response.state == "fault" => Err(fault_error(env, response)),
         Some(response) => {
             // This output is for operators; the cluster uses the attribute.
             drop(writeln!(io::stdout(), "{}", response.text));
@@ -244,17 +277,27 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
     }
 }
 
-async fn validate(env: &Env) -> Result<VrrpParams, OcfError> {
+async fn validate(env: &Env) -> Result<(), OcfError> {
     let param = param::parse_params(env)?;
+    check_tools(&param)?;
+    check_interfaces_exist(&param, &read_network().await?)
+}
+
+async fn read_network() -> Result<NetworkSnapshot, OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let snapshot = netlink
-        .seen(None)
-        .await
-        .map_err(|e| OcfError::error(e.to_string()))?;
+    let snapshot = netlink.seen(None).await;
+    snapshot.map_err(|e| OcfError::error(e.to_string()))
+}
+
+fn check_tools(param: &VrrpParams) -> Result<(), OcfError> {
     if param.drops_packets() {
         let nft = Nft::find();
         nft.map_err(|e| OcfError::new(OcfExit::NOT_INSTALLED, format!("accept=false: {e}")))?;
     }
+    Ok(())
+}
+
+fn check_interfaces_exist(param: &VrrpParams, snapshot: &NetworkSnapshot) -> Result<(), OcfError> {
     let named = param
         .all_addresses()
         .filter_map(|address| address.dev.as_ref());
@@ -268,7 +311,7 @@ async fn validate(env: &Env) -> Result<VrrpParams, OcfError> {
             ));
         }
     }
-    Ok(param)
+    Ok(())
 }
 
 async fn request_speaker(

@@ -14,7 +14,7 @@ use crate::clock::Mono;
 use crate::ocf::Env;
 use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
 
-/// Timeout of `attrd_updater`.
+/// Timeout of a cluster tool.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The detailed status, which no rule reads, is refreshed after this many state updates.
@@ -90,19 +90,30 @@ pub(super) async fn state_on_node(env: &Env, node: &str) -> Option<String> {
 
 /// Runs `attrd_updater`. `prefix` is the prefix of the attribute name.
 async fn run_attrd_updater(env: &Env, prefix: &str, args: &[&str]) -> Option<ProcessOutput> {
+    let name = format!("{prefix}vrrp-{}", base_name(env));
+    run_tool(
+        env,
+        ATTRD_UPDATER,
+        &[&["-n", name.as_str()][..], args].concat(),
+    )
+    .await
+}
+
+/// Returns the resource name without an instance number: clone instances share one name.
+pub(super) fn base_name(env: &Env) -> &str {
+    resource_name(env).split(':').next().unwrap_or_default()
+}
+
+/// Runs a cluster tool. Returns `None` unless it succeeds.
+pub(super) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<ProcessOutput> {
     let path = env
         .get("PATH")
         .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
     let tool = path
         .split(':')
-        .map(|dir| Path::new(dir).join(ATTRD_UPDATER))
+        .map(|dir| Path::new(dir).join(name))
         .find(|tool| tool.is_file())?;
-    // Clone instances share the name of their clone.
-    let resource = resource_name(env).split(':').next().unwrap_or_default();
-    let mut spec = ProcessSpec::new(tool)
-        .arg("-n")
-        .arg(format!("{prefix}vrrp-{resource}"))
-        .timeout(UPDATE_TIMEOUT);
+    let mut spec = ProcessSpec::new(tool).timeout(UPDATE_TIMEOUT);
     for word in args {
         spec = spec.arg(word);
     }

@@ -47,6 +47,9 @@ pub(super) struct SpeakerResponse {
     pub(super) state: String,
     /// Human-readable status.
     pub(super) text: String,
+    /// Whether the state is a fault of one of the speaker's own links.
+    #[serde(default)]
+    pub(super) is_link_fault: bool,
     /// Error, if the request failed.
     #[serde(rename = "refusal")]
     pub(super) error: Option<OcfError>,

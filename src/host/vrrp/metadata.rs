@@ -13,7 +13,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          backup, contested or fault.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["speak"],
+    own: &["speak", super::recovery::WATCH_ACTION],
 };
 
 /// Parameters that identify the virtual router come first; changing one restarts the speaker. The
@@ -106,7 +106,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Addresses of the virtual router",
-        "For example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label eth1:a'. All speakers must list the same addresses, in any order. IPv4 or IPv6, not both.",
+        "For example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label eth1:a'. All speakers must list the same addresses, in any order. IPv4 or IPv6, not both. A link failure of a dev is a fault, unless the address has no_track.",
     ).reloadable(),
     parameter(
         "excluded",

@@ -22,6 +22,8 @@ pub(super) struct VirtualAddress {
     /// Interface, if different from the speaker's.
     pub(super) dev: Option<String>,
     pub(super) label: Option<String>,
+    /// Whether a link failure of `dev` is a fault.
+    pub(super) is_tracked: bool,
 }
 
 /// Announcement settings.
@@ -368,8 +370,13 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
         prefix,
         dev: None,
         label: None,
+        is_tracked: true,
     };
     while let Some(word) = words.next() {
+        if word == "no_track" {
+            address.is_tracked = false;
+            continue;
+        }
         let value = words.next().map(str::to_owned);
         match (word, value) {
             ("dev", Some(name)) => address.dev = Some(name),
@@ -379,7 +386,7 @@ fn parse_address(parameter: &str, text: &str) -> Result<VirtualAddress, OcfError
                     parameter,
                     format!(
                         "unexpected '{word}' in '{text}'; an address may be followed by `dev \
-                         NAME` and `label NAME`, and addresses are separated by commas"
+                         NAME`, `label NAME` and `no_track`, and addresses are separated by commas"
                     ),
                 ));
             }
@@ -484,7 +491,7 @@ mod tests {
             ),
             (
                 "interface=a; vrid=1; addresses=1.2.3.4 5.6.7.8",
-                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME` and `label NAME`, and addresses are separated by commas",
+                "addresses: unexpected '5.6.7.8' in '1.2.3.4 5.6.7.8'; an address may be followed by `dev NAME`, `label NAME` and `no_track`, and addresses are separated by commas",
             ),
             (
                 "interface=a; vrid=1; version=3; auth_pass=x",

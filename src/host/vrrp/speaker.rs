@@ -4,14 +4,13 @@
 use std::io;
 use std::os::unix::net::UnixDatagram;
 
-use futures_util::StreamExt;
-use rtnetlink::MulticastGroup;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::announce::AnnounceSchedule;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease::{self, AddressManager};
+use super::link::{LinkEvents, check_links, no_source_fault};
 use super::machine::{Effect, Event, Machine, State, SyncGroupState};
 use super::notify::{self, NotifyEvent, ScriptNotifier};
 use super::packet::{Advert, Checksum};
@@ -57,9 +56,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
         log(env, &format!("running without realtime priority: {error}"));
     }
     lock_memory(env);
-    let groups = [MulticastGroup::Link];
-    let (connection, _handle, mut links) = rtnetlink::new_multicast_connection(&groups)?;
-    tokio::spawn(connection);
+    let link_events = LinkEvents::open()?;
     let mut terminated = signal(SignalKind::terminate())?;
     let mut speaker = Speaker::new(env.clone(), param, attribute, notifier)?;
     if speaker.param.drops_packets() {
@@ -85,7 +82,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
             mac = speaker.wait_for_claim() => WakeReason::Claimed(mac),
             Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
             Some((name, member_state)) = member_rx.recv() => WakeReason::MemberState(name, member_state),
-            Some(_) = links.next() => WakeReason::Links,
+            Ok(()) = link_events.changed() => WakeReason::Links,
             _ = terminated.recv() => WakeReason::Terminated,
             done = timer.sleep_until(speaker.wake_us()) => {
                 done?;
@@ -121,11 +118,13 @@ struct Speaker {
     notifier: ScriptNotifier,
     /// Whether it is handing over to another speaker of the cluster.
     is_moving: bool,
-    /// Whether it was a backup when it stopped, so that no backup notification is due.
-    was_backup: bool,
+    /// Whether it was master when it stopped, so that a backup notification is due.
+    was_master: bool,
     sync_group: SyncGroupTracker,
     /// Local fault, independent of the sync group.
     fault: Option<String>,
+    /// Whether the last check found a link unusable.
+    is_link_fault: bool,
     /// Members of the sync group, and the state sent to them.
     member_state: watch::Sender<(Vec<String>, SyncMemberState)>,
 }
@@ -133,6 +132,8 @@ struct Speaker {
 /// Sockets and state tied to the interface.
 struct InterfaceState {
     link: LinkInfo,
+    /// Index of the virtual MAC interface, if any.
+    macvlan: Option<u32>,
     socket: AdvertSocket,
     probes: Vec<AddressProbe>,
     /// All virtual addresses with their interface indexes.
@@ -161,9 +162,10 @@ impl Speaker {
             )),
             sync_group,
             fault: None,
+            is_link_fault: false,
             notifier,
             is_moving: false,
-            was_backup: false,
+            was_master: false,
             machine: Machine::new(param.settings(unknown)),
             checksum_variant: param.checksum.unwrap_or(Checksum::Pseudo),
             env,
@@ -225,7 +227,11 @@ impl Speaker {
         match wake_reason {
             WakeReason::Packets => self.receive_adverts().await,
             WakeReason::Claimed(mac) => self.step(Event::Claimed(mac)).await,
-            WakeReason::Links => self.check_interface().await,
+            WakeReason::Links => {
+                self.check_interface().await;
+                // Restore addresses that another program has removed.
+                self.renew_addresses().await;
+            }
             WakeReason::Terminated => self.step(Event::Stopped).await,
             WakeReason::Request(request, reply) => {
                 let response = self.handle_request(request).await;
@@ -309,7 +315,7 @@ impl Speaker {
         let requests = Some(requests).filter(|_| !self.is_moving);
         if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
             self.notify(NotifyEvent::Stop);
-        } else if !self.was_backup {
+        } else if self.was_master {
             self.notify(NotifyEvent::Backup);
         }
         let Self {
@@ -382,6 +388,7 @@ impl Speaker {
         SpeakerResponse {
             state: state.word().to_owned(),
             text,
+            is_link_fault: self.is_link_fault,
             error,
             member_state: Some(self.member_state()),
         }
@@ -481,7 +488,7 @@ impl Speaker {
         let snapshot = match self.address_manager.snapshot().await {
             // A dump may miss an entry while links change, so two dumps must confirm that it is
             // gone.
-            Ok(snapshot) if snapshot.find_link(name).is_none() => {
+            Ok(snapshot) if check_links(&self.param, &snapshot).is_err() => {
                 self.address_manager.snapshot().await
             }
             snapshot => snapshot,
@@ -492,21 +499,14 @@ impl Speaker {
             Err(_) if self.interface.is_some() => return Ok(()),
             Err(error) => return Err(error.to_string()),
         };
-        let Some(link) = snapshot.find_link(name) else {
+        if snapshot.find_link(name).is_none() {
             self.interface = None;
-            return Err(format!("interface {name} does not exist"));
-        };
-        if !link.up {
-            return Err(format!(
-                "interface {name} is down; `ip link set {name} up` brings it back"
-            ));
         }
-        if !link.carrier {
-            let state = &link.state;
-            return Err(format!(
-                "interface {name} has no link (state {state}); check cable and switch"
-            ));
-        }
+        let checked = check_links(&self.param, &snapshot);
+        self.is_link_fault = checked.is_err();
+        let link = checked?;
+        let (vrid, is_v4) = (self.param.vrid, self.param.is_v4);
+        let macvlan = vmac::find(&snapshot, link.index, vrid, is_v4).filter(|_| self.param.vmac);
         let source = socket::source_address(&self.param, link, &snapshot.addresses);
         let is_open = self.interface.as_ref().is_some_and(|interface| {
             // Reopen if the source address is no longer local; it may have moved to another host.
@@ -514,26 +514,21 @@ impl Speaker {
             let stays = self.param.source == Some(from)
                 || source.is_none()
                 || snapshot.addresses.iter().any(|local| local.ip == from);
-            interface.link.index == link.index && interface.link.mac == link.mac && stays
+            interface.link.index == link.index
+                && interface.link.mac == link.mac
+                && interface.macvlan == macvlan.map(|it| it.index)
+                && stays
         });
         if is_open {
             return Ok(());
         }
         let Some(from) = source else {
-            let kind = if self.param.is_v4 {
-                "IPv4"
-            } else {
-                "link-local IPv6"
-            };
-            return Err(format!(
-                "interface {name} has no {kind} address to send adverts from; add one, or set \
-                 source"
-            ));
+            self.is_link_fault = true;
+            return Err(no_source_fault(&self.param));
         };
-        let (vrid, is_v4) = (self.param.vrid, self.param.is_v4);
         let address_link = if !self.param.vmac {
             link
-        } else if let Some(macvlan) = vmac::find(&snapshot, link.index, vrid, is_v4) {
+        } else if let Some(macvlan) = macvlan {
             macvlan
         } else {
             vmac::create(self.address_manager.handle(), &snapshot, link, vrid, is_v4).await?;
@@ -558,6 +553,7 @@ impl Speaker {
             addresses,
             links: snapshot.links.clone(),
             link: link.clone(),
+            macvlan: macvlan.map(|it| it.index),
         });
         Ok(())
     }
@@ -651,9 +647,7 @@ impl Speaker {
                 match (&before, state) {
                     (_, State::Master) => self.notify(NotifyEvent::Master),
                     (_, State::Fault(_)) => self.notify(NotifyEvent::Fault),
-                    (before, State::Ended) => {
-                        self.was_backup = matches!(before, State::Backup(_) | State::Contested(_));
-                    }
+                    (before, State::Ended) => self.was_master = *before == State::Master,
                     // In both states another host has the addresses, so there is nothing to notify.
                     (State::Backup(_), State::Contested(_)) | (State::Contested(_), _) => {}
                     (_, State::Backup(_) | State::Contested(_)) => self.notify(NotifyEvent::Backup),

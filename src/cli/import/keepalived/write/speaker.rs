@@ -245,6 +245,9 @@ fn format_address(address: &Address, it: &Instance) -> String {
     if let (Some(label), Some(nic)) = (&address.label, address.dev.as_ref().or(it.nic.as_ref())) {
         words.push_str(&format!(" label {nic}:{label}"));
     }
+    if address.no_track && address.dev.is_some() {
+        words.push_str(" no_track");
+    }
     words
 }
 

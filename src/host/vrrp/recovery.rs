@@ -1,0 +1,105 @@
+//! Makes a node eligible again when its link returns. A link fault fails the monitor and the start,
+//! so that the cluster tries another node; that ban must not outlast the fault.
+//!
+//! ```text
+//! monitor or start fails   writes NAME.fault
+//! stop                     removes NAME.fault and starts a watcher, whose PID is in NAME.watcher
+//! the link returns         the watcher cleans up the resource's failures on this node and exits
+//! ```
+//!
+//! The watcher starts with the stop because by then the cluster has recorded the failure.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::link::{self, LinkEvents};
+use super::param::VrrpParams;
+use super::{attribute, control};
+use crate::net::link::RouteNetlink;
+use crate::ocf::{self, Env};
+
+/// Agent action that runs the watcher.
+pub(super) const WATCH_ACTION: &str = "await-link";
+/// Interval for noticing a new source address or a newer watcher, and for retrying the cleanup.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The cleanup fails while the daemon restarts, and for good if the resource was deleted.
+const MAX_CLEANUP_ATTEMPTS: u32 = 150;
+
+fn state_file(env: &Env, extension: &str) -> PathBuf {
+    control::socket_path(env).with_extension(extension)
+}
+
+/// Records that the current action fails because of a link.
+pub(super) fn record_fault(env: &Env) {
+    let path = state_file(env, "fault");
+    // The action fails in any case; without the file, its failure needs a manual cleanup.
+    if let Some(dir) = path.parent() {
+        let _ = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(dir);
+    }
+    let _ = fs::write(path, "");
+}
+
+/// Whether an earlier action failed because of a link that has not returned since.
+pub(super) fn is_waiting(env: &Env) -> bool {
+    state_file(env, "watcher").exists()
+}
+
+/// Starts a watcher if a fault was recorded since the last stop.
+///
+/// # Errors
+/// Fails if the process cannot be started.
+pub(super) fn spawn_watcher(env: &Env) -> io::Result<()> {
+    if fs::remove_file(state_file(env, "fault")).is_err() {
+        return Ok(());
+    }
+    fs::write(state_file(env, "watcher"), "")?;
+    let mut command = ocf::lasting("vrrp", &[WATCH_ACTION]);
+    command.env_clear().envs(env).spawn().map(drop)
+}
+
+/// Waits for the link and cleans up the failures. Exits early if a newer watcher takes over.
+///
+/// # Errors
+/// Fails if netlink or the state directory is unusable.
+pub(super) async fn watch(env: &Env, param: &VrrpParams) -> io::Result<()> {
+    let (pid_file, pid) = (state_file(env, "watcher"), std::process::id().to_string());
+    fs::write(&pid_file, &pid)?;
+    let events = LinkEvents::open()?;
+    let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
+    loop {
+        if fs::read_to_string(&pid_file).is_ok_and(|it| !it.is_empty() && it != pid) {
+            return Ok(());
+        }
+        let snapshot = netlink.seen(None).await;
+        if snapshot.is_ok_and(|snapshot| link::find_fault(param, &snapshot).is_none()) {
+            break;
+        }
+        if let Ok(changed) = tokio::time::timeout(RECHECK_INTERVAL, events.changed()).await {
+            changed?;
+        }
+    }
+    let _ = fs::remove_file(pid_file);
+    for _ in 0..MAX_CLEANUP_ATTEMPTS {
+        if clean_up_failures(env).await.is_some() {
+            break;
+        }
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Clears the resource's failures on this node. Returns `None` if that fails.
+async fn clean_up_failures(env: &Env) -> Option<()> {
+    let output = attribute::run_tool(env, "crm_node", &["--name"]).await?;
+    let (resource, node) = (attribute::base_name(env), output.stdout.text());
+    let args = ["--cleanup", "--resource", resource, "--node", node.trim()];
+    attribute::run_tool(env, "crm_resource", &args)
+        .await
+        .map(drop)
+}
