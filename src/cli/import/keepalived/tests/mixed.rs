@@ -69,6 +69,25 @@ fn mixed_mode_creates_vrrp_speaker() {
     assert_eq!(verdicts(&read, "--mixed"), ["5 no equivalent"]);
 }
 
+#[test]
+fn speaker_gets_the_settings_that_keepalived_uses() {
+    let context = ImportContext {
+        is_mixed: true,
+        local_host: "a",
+        ..default_context()
+    };
+    let conf = format!("global_defs {{\n vrrp_strict\n}}\n{PAIR}")
+        .replace("priority 150", "priority 255\n preempt_delay 5")
+        .replace("10.0.0.3\n", "10.0.0.3/32\n");
+    let read = import(&[keepalived_source(None, "k.conf", &conf)], &context)
+        .unwrap_or_else(|error| panic!("{error}"));
+    let text = text(&read);
+    assert!(text.contains("priority=255"), "{text}");
+    for part in ["auth_", "preempt_delay", "/32", "priority=22"] {
+        assert!(!text.contains(part), "{part} is in\n{text}");
+    }
+}
+
 /// The host that migrates first keeps its priority in the VRRP election.
 #[test]
 fn the_cluster_has_one_priority() {

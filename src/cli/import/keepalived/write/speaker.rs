@@ -208,32 +208,50 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
     if it.is_nopreempt() {
         add("preempt", Some("false".to_owned()));
     }
-    add(
-        "preempt_delay",
-        it.effective_preempt_delay_s().map(|s| s.ceil().to_string()),
-    );
+    // keepalived ignores the delay in strict mode.
+    let delay_s = it
+        .effective_preempt_delay_s()
+        .filter(|_| !is_strict(host, it));
+    add("preempt_delay", delay_s.map(|s| s.ceil().to_string()));
     let is_v6 = it
         .addresses
         .first()
         .is_some_and(|address| address.ip.is_ipv6());
     let has_passwords = !is_v6
+        && !is_strict(host, it)
         && it
             .vrrp_params
             .get("version")
             .is_none_or(|version| version == "2");
     for (name, value) in &it.vrrp_params {
         let name = match *name {
-            // keepalived also ignores these if the protocol version has no authentication.
+            // keepalived also ignores these in strict mode, and if the protocol version has no
+            // authentication.
             "auth_type" | "auth_pass" if !has_passwords => continue,
             "group4" if !is_v6 && !it.vrrp_params.contains_key("group") => "group",
             "group6" if is_v6 && !it.vrrp_params.contains_key("group") => "group",
-            "group4" | "group6" => continue,
+            "group4" | "group6" | "strict" => continue,
+            // keepalived accepts and ignores a prefix length here.
+            "source" | "peers" => {
+                let ips = value.split(", ").filter_map(|it| it.split('/').next());
+                add(name, Some(ips.collect::<Vec<_>>().join(", ")));
+                continue;
+            }
             name => name,
         };
         add(name, Some(value.clone()));
     }
     params.extend(vip::garp_params(it, host));
     params
+}
+
+/// Whether keepalived runs the instance in strict mode: by its own `strict_mode`, or else by
+/// `vrrp_strict`, which is the only global setting that sets `accept`.
+fn is_strict(host: &HostConfig, it: &Instance) -> bool {
+    match it.vrrp_params.get("strict") {
+        Some(strict) => strict == "true",
+        None => host.globals.vrrp_params.contains_key("accept"),
+    }
 }
 
 /// Formats an address as a speaker parameter.
@@ -273,6 +291,10 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut Imp
             );
         }
     }
+    if is_strict(host, it) && it.vrrp_params.contains_key("auth_pass") {
+        let why = "keepalived ignores it in strict mode, so the VRRP speaker sends no password";
+        builder.note_not_needed(&it.at, "authentication", why);
+    }
     for address in &it.addresses {
         let more = [
             (address.broadcast.is_some(), "brd"),
@@ -301,6 +323,10 @@ fn weighted_priorities(
     priority: i32,
     builder: &mut ImportBuilder,
 ) -> (i32, String) {
+    // Weights never change the priority of the address owner.
+    if priority == i32::from(u8::MAX) {
+        return (priority, String::new());
+    }
     let own = unit
         .per_host
         .iter()
