@@ -1,5 +1,6 @@
 //! `HTTP_GET` and `SSL_GET`: fetch URLs and validate the responses.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Empty};
@@ -92,18 +93,25 @@ where
     }
 }
 
+/// Returns the `Host` header for a server without `virtualhost`.
+fn default_host(address: SocketAddr) -> String {
+    let host = match address.ip() {
+        IpAddr::V4(ip) => ip.to_string(),
+        IpAddr::V6(ip) => format!("[{ip}]"),
+    };
+    match address.port() {
+        80 => host,
+        port => format!("{host}:{port}"),
+    }
+}
+
 fn build_request(
     target: &CheckTarget,
     version: HttpVersion,
     url: &UrlCheck,
 ) -> Result<Request<Empty<Bytes>>, CheckError> {
-    let host = url
-        .host
-        .clone()
-        .unwrap_or_else(|| match target.address.port() {
-            80 => target.address.ip().to_string(),
-            _ => target.address.to_string(),
-        });
+    let host = url.host.clone();
+    let host = host.unwrap_or_else(|| default_host(target.address));
     let mut request = Request::get(&url.path)
         .header(HOST, host)
         .header(USER_AGENT, "systole");
@@ -166,5 +174,18 @@ async fn verify_response(
         (true, false) | (false, true) => Ok(()),
         (false, false) => Err(format!("'{}' not found in the response", pattern.text)),
         (true, true) => Err(format!("'{}' found in the response", pattern.text)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::default_host;
+
+    #[test]
+    fn host_header_brackets_ipv6_addresses() {
+        let host = |address: &str| default_host(address.parse().unwrap());
+        assert_eq!(host("[fd00::1]:80"), "[fd00::1]");
+        assert_eq!(host("[fd00::1]:81"), "[fd00::1]:81");
+        assert_eq!(host("10.0.0.1:80"), "10.0.0.1");
     }
 }
