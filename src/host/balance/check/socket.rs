@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
@@ -24,7 +25,13 @@ pub(super) async fn connect(target: &CheckTarget) -> Result<TcpStream, CheckErro
 
 /// Opens a connected UDP socket, which receives only the server's datagrams and ICMP errors.
 pub(super) fn connect_udp(target: &CheckTarget) -> io::Result<UdpSocket> {
-    connect_socket(target, Type::DGRAM, None)
+    let socket = connect_socket(target, Type::DGRAM, None)?;
+    // By default the kernel reports a closed port, but not an unreachable host.
+    match target.address {
+        SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true)?,
+        SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true)?,
+    }
+    Ok(socket)
 }
 
 /// Opens a connected socket for any protocol directly above IP.
