@@ -183,7 +183,9 @@ pub fn read(address: &str, config: &str) -> Result<VirtualServerConfig, BlockSyn
             inhibit: deferred.sorry_inhibit,
         });
     }
-    if deferred.protocol.is_none() {
+    // A firewall mark covers every protocol.
+    let mut fronts = service.fronts.iter();
+    if deferred.protocol.is_none() && fronts.any(|it| matches!(it, Frontend::Address(..))) {
         service.without_effect.push(
             "protocol is not set and defaults to UDP; for web servers and most other services add \
              protocol TCP"

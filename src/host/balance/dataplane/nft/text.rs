@@ -225,7 +225,7 @@ impl RuleBuilder<'_> {
         for server in self.servers.clone() {
             let mut lines = Vec::from_iter(self.connection_limit_rule(server));
             lines.extend(self.persistence_rule(server));
-            lines.push(self.dnat(server));
+            lines.extend(self.dnat_rules(server));
             self.output
                 .chains
                 .push((server_object_name("to", server), lines));
@@ -305,7 +305,8 @@ impl RuleBuilder<'_> {
             }
             lines.extend(self.persistence_rule(server));
             if server.method == ForwardingMethod::Nat {
-                translated.push(format!("{key} @{open} {}", self.dnat(server)));
+                let rules = self.dnat_rules(server);
+                translated.extend(rules.iter().map(|rule| format!("{key} @{open} {rule}")));
                 lines.push("accept".to_owned());
             } else if self.local_ips.contains(&server.ip) {
                 lines.push("accept".to_owned());
@@ -321,11 +322,7 @@ impl RuleBuilder<'_> {
                 .push((server_object_name("via", server), lines));
         }
         // Marks are set by chains of priority mangle.
-        let marks = self
-            .fronts
-            .iter()
-            .any(|f| matches!(f, Frontend::Mark { .. }));
-        let priority = if marks { "mangle + 5" } else { "raw" };
+        let priority = if self.has_marks() { "mangle + 5" } else { "raw" };
         let hook = format!("filter hook prerouting priority {priority}");
         // A standby director that is also a real server holds the address on `lo` and must not
         // forward packets from the active director again.
@@ -404,13 +401,23 @@ impl RuleBuilder<'_> {
         Some(line)
     }
 
-    fn dnat(&self, server: &Server) -> String {
-        let protocol = self.protocol();
-        match (server.ip, server.port) {
-            (ip, 0) => format!("dnat to {ip}"),
-            (IpAddr::V4(ip), port) => format!("meta l4proto {protocol} dnat to {ip}:{port}"),
-            (IpAddr::V6(ip), port) => format!("meta l4proto {protocol} dnat to [{ip}]:{port}"),
+    fn has_marks(&self) -> bool {
+        let mut fronts = self.fronts.iter();
+        fronts.any(|f| matches!(f, Frontend::Mark { .. }))
+    }
+
+    /// Builds the rules that translate the destination. As with IPVS, a mark covers every protocol.
+    fn dnat_rules(&self, server: &Server) -> Vec<String> {
+        if server.port == 0 {
+            return vec![format!("dnat to {}", server.ip)];
         }
+        let protocols = match self.has_marks() {
+            true => vec![Protocol::Tcp, Protocol::Udp, Protocol::Sctp],
+            false => vec![self.table.protocol],
+        };
+        let to = SocketAddr::new(server.ip, server.port);
+        let rule = |protocol| format!("meta l4proto {} dnat to {to}", names::protocol(protocol));
+        protocols.into_iter().map(rule).collect()
     }
 
     /// Adds a base chain that matches traffic to the virtual server.
