@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -12,8 +12,9 @@ use super::state_dir::StateDir;
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
-/// Response timeout, after which the process counts as hung. Agents have 20 seconds in total.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(7);
+/// Time without a heartbeat or response after which the process counts as hung. Agents have 20
+/// seconds in total.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(7);
 /// Startup timeout. It includes up to five seconds in which the previous process, still holding the
 /// lock, retries its final attribute updates.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(11);
@@ -34,7 +35,7 @@ pub(super) async fn send_request(
         if !was_running {
             restart_reason.get_or_insert("had exited");
         }
-        match exchange(stream, request).await {
+        match exchange(stream, request, SILENCE_TIMEOUT).await {
             Ok(reply) => return Ok(mark_degraded(request, reply, restart_reason)),
             Err(NoResponse::TimedOut) if restart_reason != Some(HUNG_REASON) => {
                 state_dir.kill_process();
@@ -107,18 +108,65 @@ enum NoResponse {
     Disconnected,
 }
 
-async fn exchange(stream: UnixStream, request: &Request) -> Result<Reply, NoResponse> {
-    let round_trip = async {
-        let mut stream = BufReader::new(stream);
-        let mut line = serde_json::to_vec(request)?;
-        line.push(b'\n');
-        stream.write_all(&line).await?;
-        let mut response = String::new();
-        stream.read_line(&mut response).await?;
-        Ok::<Reply, std::io::Error>(serde_json::from_str(&response)?)
-    };
-    match timeout(RESPONSE_TIMEOUT, round_trip).await {
+/// Sends the request and waits for the response for as long as heartbeats arrive.
+async fn exchange(
+    mut stream: UnixStream,
+    request: &Request,
+    max_silence: Duration,
+) -> Result<Reply, NoResponse> {
+    let mut line = serde_json::to_vec(request).map_err(|_| NoResponse::Disconnected)?;
+    line.push(b'\n');
+    within(max_silence, stream.write_all(&line)).await?;
+    let mut response = Vec::new();
+    while !response.ends_with(b"\n") {
+        if within(max_silence, stream.read_buf(&mut response)).await? == 0 {
+            return Err(NoResponse::Disconnected);
+        }
+    }
+    serde_json::from_slice(&response).map_err(|_| NoResponse::Disconnected)
+}
+
+async fn within<T>(
+    limit: Duration,
+    transfer: impl Future<Output = std::io::Result<T>>,
+) -> Result<T, NoResponse> {
+    match timeout(limit, transfer).await {
         Ok(result) => result.map_err(|_| NoResponse::Disconnected),
         Err(_) => Err(NoResponse::TimedOut),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::protocol::HEARTBEAT;
+    use super::*;
+
+    #[tokio::test]
+    async fn busy_process_is_not_hung() {
+        let request = Request {
+            action: Action::Monitor,
+            name: "web".to_owned(),
+            params: crate::ocf::Env::new(),
+        };
+        let reply = Reply {
+            exit: OcfExit::OK,
+            reason: None,
+        };
+        let limit = Duration::from_secs(1);
+        let (ours, mut theirs) = UnixStream::pair().unwrap();
+        let busy = async {
+            for _ in 0..24 {
+                theirs.write_all(HEARTBEAT).await.unwrap();
+                sleep(limit / 20).await;
+            }
+            let line = serde_json::to_string(&reply).unwrap() + "\n";
+            theirs.write_all(line.as_bytes()).await.unwrap();
+        };
+        let (result, ()) = tokio::join!(exchange(ours, &request, limit), busy);
+        assert_eq!(result, Ok(reply));
+
+        let (ours, _hung) = UnixStream::pair().unwrap();
+        let result = exchange(ours, &request, limit / 100).await;
+        assert_eq!(result, Err(NoResponse::TimedOut));
     }
 }

@@ -7,6 +7,10 @@ use super::dataplane::DataPlaneError;
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
+/// Sent by the balancer process while it works on a request, to show that it is busy and not hung.
+/// It is white space before the response, which JSON parsers skip.
+pub(super) const HEARTBEAT: &[u8] = b" ";
+
 impl From<DataPlaneError> for OcfError {
     fn from(error: DataPlaneError) -> Self {
         let exit = match error {

@@ -33,10 +33,10 @@ use worker::{StateNotification, WorkerHandle};
 
 use super::check;
 use super::config::CheckKind;
-use super::dataplane::{DataPlane, DataPlaneChoice, SyncDaemon};
+use super::dataplane::{DataPlane, DataPlaneChoice, DataPlaneError, SyncDaemon};
 use super::machine::{CheckId, Effect, Event, Machine, PersistedState};
 use super::param::{self, BalancerParams};
-use super::protocol::{Action, Reply, Request};
+use super::protocol::{Action, HEARTBEAT, Reply, Request};
 use super::state_dir::{StateDir, StateRecord};
 use super::status::Picture;
 use crate::clock::Mono;
@@ -51,6 +51,8 @@ const INBOX_CAPACITY: usize = 1024;
 const IDLE_EXIT_MS: u64 = 200;
 /// Delay before exiting if no virtual server was ever requested.
 const UNUSED_EXIT_MS: u64 = 30_000;
+/// Interval of heartbeats to an agent that waits for its response.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Input to the main loop.
 enum LoopEvent {
@@ -434,6 +436,20 @@ impl BalancerProcess {
     }
 
     async fn plane(&mut self, choice: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
+        // Detecting nftables runs `nft`, which would stall the main loop for every virtual server.
+        if let Some(nftables) = self.planes.get("nftables") {
+            let is_chosen = match choice {
+                DataPlaneChoice::Nftables => true,
+                DataPlaneChoice::Ipvs => false,
+                DataPlaneChoice::Auto => matches!(
+                    DataPlane::find(DataPlaneChoice::Ipvs).await,
+                    Err(DataPlaneError::Missing(_))
+                ),
+            };
+            if is_chosen {
+                return Ok(Arc::clone(nftables));
+            }
+        }
         let found = DataPlane::find(choice).await?;
         Ok(Arc::clone(
             self.planes
@@ -635,9 +651,18 @@ async fn serve(stream: UnixStream, sender: mpsc::Sender<LoopEvent>) {
     let reply = match serde_json::from_str(&line) {
         Ok(request) => {
             let (reply, replied) = oneshot::channel();
-            let _ = sender.send(LoopEvent::Request(request, reply)).await;
-            let Ok(reply) = replied.await else { return };
-            reply
+            let mut response = std::pin::pin!(async {
+                let _ = sender.send(LoopEvent::Request(request, reply)).await;
+                replied.await
+            });
+            loop {
+                match tokio::time::timeout(HEARTBEAT_INTERVAL, &mut response).await {
+                    Ok(Ok(reply)) => break reply,
+                    Ok(Err(_)) => return,
+                    // The request is carried out even if the agent is gone.
+                    Err(_) => drop(stream.write_all(HEARTBEAT).await),
+                }
+            }
         }
         Err(error) => Reply {
             exit: OcfExit::ERROR,

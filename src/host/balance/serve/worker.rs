@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::fifo;
 use crate::balance::config::Program;
@@ -20,6 +20,10 @@ const MAX_QUEUED_NOTIFICATIONS: usize = 1024;
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before retrying a table that the kernel rejected.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// Limits concurrent table operations. Hundreds of `nft` processes at once would all time out, and
+/// starve the health checks and the heartbeats to agents.
+static TABLE_OPERATIONS: Semaphore = Semaphore::const_new(4);
 
 /// A table to install or remove, with a sequence number to wait for.
 type TableUpdate = (u64, Option<(Table, bool)>);
@@ -131,6 +135,7 @@ async fn run_table_task(
     loop {
         let (sequence, table) = updates_rx.borrow_and_update().clone();
         if let Some((table, is_wanted)) = &table {
+            let _permit = TABLE_OPERATIONS.acquire().await;
             // The protocol is part of an IPVS service's identity, so changing it requires removing
             // the old service.
             let old = installed
@@ -178,6 +183,7 @@ async fn verify_table(plane: &DataPlane, desired: Option<&(Table, bool)>) -> Ver
     let Some((table, true)) = desired else {
         return Ok(true);
     };
+    let _permit = TABLE_OPERATIONS.acquire().await;
     let is_intact = plane.holds(table).await?;
     if !is_intact {
         plane.put(table).await?;
