@@ -32,7 +32,7 @@ fn virtual_server_settings_are_passed_to_agent() {
         "TCP_CHECK { }; HTTP_GET { url { path /; digest 9b3a0c85a887a256d6939da88aabd8cd }; retry 3 }; FILE_CHECK { weight 3; track_file /run/load } }\"",
         "clone vs-10.0.0.1-80-all vs-10.0.0.1-80",
         "order vs-10.0.0.1-80-before-V Optional: vs-10.0.0.1-80-all V",
-        "colocation V-beside-vs-10.0.0.1-80 inf: V vs-10.0.0.1-80-all",
+        "colocation V-beside-vs-10.0.0.1-80 1000: V vs-10.0.0.1-80-all",
         "rule 1000: lb-vs-10.0.0.1-80 eq 1",
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");

@@ -105,10 +105,11 @@ fn write_virtual_server(
         // The IPVS table is set up before the address starts, but later failures of the health
         // checks do not stop the address. The positive score moves it off a node that reaches too
         // few real servers only if another node reaches enough; a negative score would stop it when
-        // no node does.
+        // no node does. The colocation is finite because the address may have other services, which
+        // must outlive a stop of this one.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),
-            format!("colocation {vip}-beside-{name} inf: {vip} {clone}"),
+            format!("colocation {vip}-beside-{name} 1000: {vip} {clone}"),
             format!("location {vip}-sees-{name} {vip} rule 1000: lb-{name} eq 1"),
         ] {
             builder.add_statement(at, &line)?;
