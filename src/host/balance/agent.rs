@@ -6,10 +6,12 @@ use std::io::{self, Write};
 
 use super::check;
 use super::client;
+use super::config::RealServerConfig;
 use super::dataplane::{DataPlane, UNSHARED};
 use super::param::{BalancerParams, parse_params};
 use super::protocol::{Action, Reply, Request};
 use super::state_dir::StateDir;
+use super::table::ForwardingMethod;
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
@@ -120,6 +122,16 @@ fn resource_name(env: &Env) -> Result<String, OcfError> {
 /// or rejected with `strict=true`.
 async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError> {
     let plane = DataPlane::find(config.plane).await?;
+    // Such a table would refuse every connection while all checks pass.
+    let servers = &config.service.servers;
+    let is_tunnel = |real: &RealServerConfig| matches!(real.method, ForwardingMethod::Tunnel(_));
+    if plane.name() == "nftables" && !servers.is_empty() && servers.iter().all(is_tunnel) {
+        return Err(OcfError::new(
+            OcfExit::NOT_INSTALLED,
+            "lvs_method TUN requires IPVS, and this node uses nftables; load the module ip_vs, or \
+             use NAT or DR",
+        ));
+    }
     let mut unsupported = config
         .table(name)
         .map(|table| plane.unsupported(&table))
