@@ -25,7 +25,7 @@ use pool::Pool;
 
 use super::config::{Check, Program, VirtualServerConfig};
 use super::status::Picture;
-use super::table::Table;
+use super::table::{Frontend, Table};
 use crate::clock::Mono;
 
 /// ID of a scheduled check.
@@ -73,6 +73,35 @@ pub struct LocalAddress {
     pub is_on_loopback: bool,
     /// Whether it is on an interface without ARP or NDP: `lo`, a dummy or a tunnel.
     pub is_silent: bool,
+}
+
+impl LocalAddress {
+    /// Returns the addresses of a snapshot.
+    pub(super) fn list(snapshot: &crate::net::NetworkSnapshot) -> Vec<Self> {
+        let link = |index| snapshot.links.iter().find(|link| link.index == index);
+        let one = |address: &crate::net::AddressInfo| Self {
+            ip: address.ip,
+            is_on_loopback: link(address.link).is_some_and(|link| link.name == "lo"),
+            is_silent: link(address.link).is_some_and(|link| !link.broadcast),
+        };
+        snapshot.addresses.iter().map(one).collect()
+    }
+}
+
+/// Returns the addresses that this host has only as a real server, on an interface such as `lo`:
+/// another director balances them. A firewall mark may stand for any address.
+pub(super) fn standby_addresses(fronts: &[Frontend], local: &[LocalAddress]) -> BTreeSet<IpAddr> {
+    let is_virtual = |ip: IpAddr| {
+        fronts.iter().any(|front| match front {
+            Frontend::Address(address, _) => *address == ip,
+            Frontend::Mark { .. } => !ip.is_loopback(),
+        })
+    };
+    let is_active = |ip| local.iter().any(|it| it.ip == ip && !it.is_silent);
+    let silent = local.iter().filter(|it| it.is_silent).map(|it| it.ip);
+    silent
+        .filter(|ip| is_virtual(*ip) && !is_active(*ip))
+        .collect()
 }
 
 /// Result of a check.

@@ -1,14 +1,16 @@
 //! State of one virtual server: real server health, quorum and the resulting table (spec keepalived
 //! §4.6).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use super::check_state::{CheckState, Verdict};
 use super::notify::{quorum_changed, real_server_changed};
-use super::{CheckId, Effect, LocalAddress, PersistedState, weight_adjustment_key};
+use super::{
+    CheckId, Effect, LocalAddress, PersistedState, standby_addresses, weight_adjustment_key,
+};
 use crate::balance::config::{RealServerConfig, VirtualServerConfig};
 use crate::balance::status::{self, Picture, ServerProblem};
 use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
@@ -27,6 +29,7 @@ pub(super) struct Pool {
     is_new: bool,
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
+    standby: BTreeSet<IpAddr>,
     last_status: Option<(bool, String, PersistedState, Picture)>,
 }
 
@@ -68,6 +71,7 @@ impl Pool {
             quorum: saved.is_some_and(|saved| saved.quorum),
             is_new: saved.is_none(),
             table: None,
+            standby: BTreeSet::new(),
             last_status: None,
         }
     }
@@ -141,7 +145,11 @@ impl Pool {
         let desired = (self.desired_table(name), !self.is_withheld(addresses));
         // While the table is withheld from the kernel, changes to its contents need no effect.
         let is_same = |last: &(Table, bool)| *last == desired || !last.1 && !desired.1;
-        if !self.table.as_ref().is_some_and(is_same) {
+        // The nftables rules exempt standby addresses, so they change when one of several moves.
+        let standby = standby_addresses(&service.fronts, addresses);
+        let has_moved = desired.1 && standby != self.standby;
+        self.standby = standby;
+        if has_moved || !self.table.as_ref().is_some_and(is_same) {
             effects.push(Effect::Table {
                 table: desired.0.clone(),
                 is_wanted: desired.1,

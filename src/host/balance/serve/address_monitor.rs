@@ -8,7 +8,6 @@ use tokio::sync::mpsc;
 
 use super::LoopEvent;
 use crate::balance::machine::{Event, LocalAddress};
-use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
 
 /// Poll interval in the absence of netlink notifications, and after a failed query.
@@ -45,15 +44,5 @@ pub(super) async fn watch(sender: mpsc::Sender<LoopEvent>) {
 /// Returns the current addresses, or `None` if the query fails.
 pub(super) async fn query_addresses() -> Option<Vec<LocalAddress>> {
     let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
-    Some(addresses(&snapshot))
-}
-
-fn addresses(snapshot: &NetworkSnapshot) -> Vec<LocalAddress> {
-    let link = |index| snapshot.links.iter().find(|link| link.index == index);
-    let one = |address: &crate::net::AddressInfo| LocalAddress {
-        ip: address.ip,
-        is_on_loopback: link(address.link).is_some_and(|link| link.name == "lo"),
-        is_silent: link(address.link).is_some_and(|link| !link.broadcast),
-    };
-    snapshot.addresses.iter().map(one).collect()
+    Some(LocalAddress::list(&snapshot))
 }

@@ -14,10 +14,10 @@ mod text;
 mod transaction;
 
 use std::io;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::DataPlaneError;
+use crate::balance::machine::LocalAddress;
 use crate::balance::table::Table;
 use crate::net::link::RouteNetlink;
 use crate::net::nft::{Nft as Program, NftError};
@@ -52,11 +52,11 @@ impl NftPlane {
     }
 
     pub(super) async fn apply(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let local_ips = local_addresses().await?;
+        let local = local_addresses().await?;
         let name = text::nft_table_name(&table.name);
         let mut changed = false;
         for family in Family::BOTH {
-            let family_table = text::build_family_table(table, family, &local_ips);
+            let family_table = text::build_family_table(table, family, &local);
             let listed = self.list(family, &name).await?;
             if transaction::is_sealed(family_table.as_ref(), listed.as_deref()) {
                 continue;
@@ -115,10 +115,10 @@ impl NftPlane {
     }
 
     pub(super) async fn is_applied(&self, table: &Table) -> Result<bool, DataPlaneError> {
-        let local_ips = local_addresses().await?;
+        let local = local_addresses().await?;
         let name = text::nft_table_name(&table.name);
         for family in Family::BOTH {
-            let family_table = text::build_family_table(table, family, &local_ips);
+            let family_table = text::build_family_table(table, family, &local);
             let mut listed = self.list(family, &name).await?;
             for _ in 0..MAX_POLLS {
                 if !listed.as_deref().is_some_and(transaction::is_unfinished) {
@@ -201,12 +201,12 @@ fn conntrack_error(operation: &str, error: &io::Error) -> DataPlaneError {
 }
 
 /// Returns the local addresses.
-async fn local_addresses() -> Result<Vec<IpAddr>, DataPlaneError> {
+async fn local_addresses() -> Result<Vec<LocalAddress>, DataPlaneError> {
     let to_error = |e: crate::net::link::LinkError| DataPlaneError::Refused {
         what: "list the local addresses".to_owned(),
         cause: e.to_string(),
     };
     let netlink = RouteNetlink::connect().map_err(to_error)?;
     let snapshot = netlink.seen(None).await.map_err(to_error)?;
-    Ok(snapshot.addresses.iter().map(|a| a.ip).collect())
+    Ok(LocalAddress::list(&snapshot))
 }

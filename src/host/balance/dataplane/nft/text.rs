@@ -22,6 +22,7 @@ use ipnetwork::IpNetwork;
 
 use super::slots;
 use crate::balance::dataplane::names;
+use crate::balance::machine::{LocalAddress, standby_addresses};
 use crate::balance::table::{
     ForwardingMethod, Frontend, Persistence, Protocol, Scheduler, Server, Table, Timeouts,
 };
@@ -125,12 +126,11 @@ pub(super) fn nft_table_name(table: &str) -> String {
     name
 }
 
-/// Builds the table of one family, or `None` if no front end uses it. `local_ips` lists the local
-/// addresses.
+/// Builds the table of one family, or `None` if no front end uses it.
 pub(super) fn build_family_table(
     table: &Table,
     family: Family,
-    local_ips: &[IpAddr],
+    local: &[LocalAddress],
 ) -> Option<FamilyTable> {
     let frontends: Vec<&Frontend> = table
         .fronts
@@ -152,7 +152,7 @@ pub(super) fn build_family_table(
         family,
         fronts: frontends,
         servers,
-        local_ips,
+        local,
         output: FamilyTable {
             family,
             timeout_policies: Vec::new(),
@@ -214,7 +214,7 @@ struct RuleBuilder<'a> {
     family: Family,
     fronts: Vec<&'a Frontend>,
     servers: Vec<&'a Server>,
-    local_ips: &'a [IpAddr],
+    local: &'a [LocalAddress],
     output: FamilyTable,
 }
 
@@ -308,7 +308,7 @@ impl RuleBuilder<'_> {
                 let rules = self.dnat_rules(server);
                 translated.extend(rules.iter().map(|rule| format!("{key} @{open} {rule}")));
                 lines.push("accept".to_owned());
-            } else if self.local_ips.contains(&server.ip) {
+            } else if self.is_local(server) {
                 lines.push("accept".to_owned());
             } else {
                 lines.push(format!("dup to {}", server.ip));
@@ -322,18 +322,27 @@ impl RuleBuilder<'_> {
                 .push((server_object_name("via", server), lines));
         }
         // Marks are set by chains of priority mangle.
-        let priority = if self.has_marks() { "mangle + 5" } else { "raw" };
+        let priority = if self.has_marks() {
+            "mangle + 5"
+        } else {
+            "raw"
+        };
         let hook = format!("filter hook prerouting priority {priority}");
         // A standby director that is also a real server holds the address on `lo` and must not
         // forward packets from the active director again.
         let is_local_server = self
             .servers
             .iter()
-            .any(|s| s.method == ForwardingMethod::Direct && self.local_ips.contains(&s.ip));
-        let active = if is_local_server {
-            "fib daddr . iif type local "
+            .any(|s| s.method == ForwardingMethod::Direct && self.is_local(s));
+        let standby: Vec<String> = standby_addresses(&self.table.fronts, self.local)
+            .into_iter()
+            .filter(|ip| is_local_server && Family::from_ip(*ip) == self.family)
+            .map(|ip| ip.to_string())
+            .collect();
+        let active = if standby.is_empty() {
+            String::new()
         } else {
-            ""
+            format!("{family_keyword} daddr != {{ {} }} ", standby.join(", "))
         };
         self.add_base_chain(&hook, "pass", &format!("{active}goto known"));
         if !translated.is_empty() {
@@ -399,6 +408,10 @@ impl RuleBuilder<'_> {
             dynamic_set_spec(self.family.address_type(), persistence.timeout_s.max(1));
         self.output.sets.push((set, declaration));
         Some(line)
+    }
+
+    fn is_local(&self, server: &Server) -> bool {
+        self.local.iter().any(|it| it.ip == server.ip)
     }
 
     fn has_marks(&self) -> bool {

@@ -30,7 +30,7 @@ fn table() -> Table {
 }
 
 /// Renders all tables of a resource.
-fn text(table: &Table, local: &[IpAddr]) -> String {
+fn text(table: &Table, local: &[LocalAddress]) -> String {
     let parts = Family::BOTH.map(|family| build_family_table(table, family, local));
     let text = |part: &FamilyTable| {
         let family = part.family.keyword();
@@ -88,8 +88,19 @@ fn direct_routing() {
     table
         .servers
         .push(server("10.0.3.1", 0, ForwardingMethod::Nat));
-    let local = table.servers[1].ip;
-    insta::assert_snapshot!(text(&table, &[local]));
+    let address = |ip, is_silent| LocalAddress {
+        ip,
+        is_on_loopback: is_silent,
+        is_silent,
+    };
+    let (own, vip) = (table.servers[1].ip, "192.0.2.100".parse().unwrap());
+    let local = [address(own, false), address(vip, true), address(vip, false)];
+    insta::assert_snapshot!(text(&table, &local));
+    let standby = text(&table, &local[..2]);
+    assert!(
+        standby.contains("ip daddr != { 192.0.2.100 } goto known"),
+        "{standby}"
+    );
 }
 
 #[test]
