@@ -25,5 +25,16 @@ pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<S
     let guessed = decoded.guessed_from_line.map(|line| {
         format!("{name}: line {line} is not UTF-8, and was read as Latin-1; save the file as UTF-8 to avoid misread characters")
     });
-    Ok((decoded.text.into_owned(), guessed))
+    Ok((convert_cr_line_ends(&decoded.text), guessed))
+}
+
+/// Converts the line ends of a file that uses CR alone. It would otherwise be a single line, and
+/// entirely a comment if it starts with one.
+#[doc(hidden)]
+pub fn convert_cr_line_ends(text: &str) -> String {
+    let body = text.trim_end();
+    match body.contains('\r') && !body.contains('\n') {
+        true => text.replace('\r', "\n"),
+        false => text.to_owned(),
+    }
 }
