@@ -50,7 +50,7 @@ pub const ALERT: [(&str, &str); 4] = [
 ];
 
 /// Resource agents built into this binary and invoked through a symlink.
-pub const NATIVE: [&str; 3] = ["IPaddr2", "VirtualServer", "vrrp"];
+pub const NATIVE: [&str; 4] = ["IPaddr2", "VirtualServer", "linkmonitor", "vrrp"];
 
 /// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::announce;
 use super::drain;
 use super::lease;
+use super::loss;
 use super::param::{self, VipParams};
 use super::plan::{self, AddressPlacement, Health};
 use crate::clock::Mono;
@@ -100,6 +101,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     reclaimed
         .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
     let link = snapshot.link(placement.link);
+    loss::record(env, param, param.address.nic.as_ref().unwrap_or(&link.name));
     if link.broadcast && !link.is_ethernet() {
         let nic = &link.name;
         drop(writeln!(
@@ -113,9 +115,16 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     }
     // Send the first announcement before returning: a takeover that cannot be announced must fail.
     let mut socket = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
-    socket
-        .announce(param.address.ip)
-        .map_err(|e| OcfError::error(e.to_string()))?;
+    if let Err(e) = socket.announce(param.address.ip) {
+        // The link may have gone down, which `check_link_status=false` does not count as a failure.
+        let now = netlink.seen(None).await?;
+        let is_up = now
+            .find_link(&link.name)
+            .is_some_and(|it| it.up && it.carrier);
+        if is_up || param.address.check_link {
+            return Err(OcfError::error(e.to_string()));
+        }
+    }
     if param.announce.background {
         let spawned = announce::spawn(env, "announce", socket.into_socket());
         spawned
@@ -129,6 +138,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
 
 async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     let netlink = RouteNetlink::connect()?;
+    loss::forget(env);
     announce::stop_announcer(env, param);
     lease::stop_holder(env, param);
     // Lock so that an address that another agent removes concurrently is not restored here as a

@@ -190,10 +190,13 @@ pub(super) fn token_path(env: &Env, param: &VipParams) -> Option<PathBuf> {
         Some(dir) => PathBuf::from(dir),
         None => PathBuf::from("/run/resource-agents"),
     };
-    let name = match &param.namespace {
-        Some(namespace) => format!("{}@{namespace}", param.address.ip),
-        None => param.address.ip.to_string(),
-    };
+    let mut name = param.address.ip.to_string();
+    if let (true, Some(nic)) = (param.address.is_link_local(), &param.address.nic) {
+        name = format!("{name}%{nic}");
+    }
+    if let Some(namespace) = &param.namespace {
+        name = format!("{name}@{namespace}");
+    }
     state
         .is_absolute()
         .then(|| state.join("systole-IPaddr2").join(name))

@@ -207,6 +207,14 @@ const PARAMETERS: &[Parameter] = &[
         "Monitor fails when the interface is down or has no carrier.",
     ).reloadable(),
     parameter(
+        "watch",
+        "boolean",
+        Some("false"),
+        "Recover a removed address at once",
+        "If another program removes the address, recover it without waiting for the next monitor. \
+         Requires a clone of ocf:systole:linkmonitor for the interface.",
+    ).reloadable(),
+    parameter(
         "lease",
         "boolean",
         Some("false"),

@@ -1,5 +1,5 @@
 //! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. It
-//! runs as a separate process.
+//! runs as a separate process, as does `ocf:systole:linkmonitor`, which watches its interface.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!
@@ -16,12 +16,17 @@ mod plan;
 mod announce;
 mod drain;
 mod lease;
+mod link_monitor;
+mod loss;
 mod metadata;
 
 use crate::ocf;
 
-/// Runs the agent and returns its exit status, if the binary was invoked as this agent.
+/// Runs the agent and returns its exit status, if the binary was invoked as one of these agents.
 pub fn called_as(args: &[String]) -> Option<u8> {
+    if let Some(rest) = ocf::called_as(link_monitor::METADATA.name, args) {
+        return Some(ocf::main(&link_monitor::METADATA, rest, link_monitor::run));
+    }
     let rest = ocf::called_as("IPaddr2", args)?;
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
 }

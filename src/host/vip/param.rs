@@ -58,6 +58,8 @@ pub(crate) struct VipParams {
     pub(crate) namespace: Option<String>,
     /// How long connections may continue on the old node after a planned move; 0 disables draining.
     pub(crate) drain_s: u32,
+    /// Whether a link watcher reports the loss of the address.
+    pub(crate) watch: bool,
 }
 
 /// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need:
@@ -141,10 +143,16 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
         announce,
         namespace,
         drain_s,
+        watch: !stopping && is_true(env, "watch", false)?,
     })
 }
 
 impl AddressConfig {
+    /// Whether the address is IPv6 link-local, so that each interface may have it.
+    pub(crate) fn is_link_local(&self) -> bool {
+        matches!(self.ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
+    }
+
     /// Minimal settings, sufficient to remove the address.
     fn minimal(ip: IpAddr, nic: Option<String>) -> Self {
         Self {

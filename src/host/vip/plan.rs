@@ -62,7 +62,7 @@ pub(crate) fn start(
             steps.push(remove(old));
         } else if on_loopback && config.lvs_support {
             steps.push(remove(old));
-        } else if !on_loopback {
+        } else if !on_loopback && !config.is_link_local() {
             return Err(OcfError::new(
                 OcfExit::ERROR,
                 format!(
