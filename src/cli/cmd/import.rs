@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     args, blocks, decode,
     failure::Failure,
-    import::{self, BlockSyntaxError, ImportContext, ImportResult, Source},
+    import::{self, BlockSyntaxError, ConversionResult, ImportContext, ImportResult, Source},
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
@@ -18,6 +18,8 @@ use crate::{
 
 /// Maximum size of an included file. Hand-written configurations are smaller; a CIB may be larger.
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
+/// How much of a script is searched for commands that control keepalived.
+const MAX_SCRIPT_SIZE: u64 = 256 << 10;
 
 /// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
@@ -34,11 +36,21 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
     let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let alerts = Paths::from_env().data.join("agents/alert");
+    let (mut existing, mut voters) = (None, 0);
+    if applies {
+        existing = Some(shell.session()?.document.clone());
+        if let (_, Some(cluster)) = shell.access.whole()? {
+            voters = cluster.members.iter().filter(|it| it.role.votes()).count();
+        }
+    }
     let context = ImportContext {
         local_host: hostname.trim(),
         alerts: &alerts.to_string_lossy(),
         is_mixed: import.mixed,
         include: &read_includes,
+        read_program: &read_program,
+        existing: existing.as_ref(),
+        has_third_vote: voters > 2,
     };
     let imported = import::import(&sources, &context).map_err(import_failure)?;
     if applies {
@@ -71,11 +83,17 @@ fn apply(
         shell.say(&as_comments(&imported))?;
     }
     let session = shell.session()?;
-    let stopped = imported
+    let superseded = imported
         .apply_to(&mut session.document)
         .map_err(import_failure)?;
-    if !stopped.is_empty() {
-        let names = stopped.join(" ");
+    if !superseded.removed.is_empty() {
+        let names = superseded.removed.join(" ");
+        shell.warn(&format!(
+            "{names}: removed, because the imported files no longer define them"
+        ));
+    }
+    if !superseded.stopped.is_empty() {
+        let names = superseded.stopped.join(" ");
         shell.warn(&format!(
             "{names}: stopped so that another resource can take over the addresses; afterwards, \
              delete it: crm configure delete {names}"
@@ -179,7 +197,21 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
     paths.into_iter().map(read).collect()
 }
 
-/// Formats the manual steps and notes as configuration comments.
+/// Reads the start of a program, which is a path or a name in `PATH`. An unreadable one is empty.
+fn read_program(program: &str) -> Option<String> {
+    let path = std::env::var("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin:/sbin";
+    // Joining an absolute path replaces the directory.
+    let mut candidates = path.split(':').map(|dir| Path::new(dir).join(program));
+    let found = candidates.find(|path| path.is_file())?;
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(found)
+        .and_then(|file| file.take(MAX_SCRIPT_SIZE).read_to_end(&mut bytes));
+    let is_script = read.is_ok() && !bytes.contains(&0);
+    let text = is_script.then(|| String::from_utf8_lossy(&bytes).into_owned());
+    Some(text.unwrap_or_default())
+}
+
+/// Formats the manual steps, warnings and notes as configuration comments.
 fn as_comments(imported: &ImportResult) -> String {
     let mut out = String::new();
     // The steps come first, so that the many per-line notes do not bury them.
@@ -190,14 +222,22 @@ fn as_comments(imported: &ImportResult) -> String {
         }
         out.push_str("#\n");
     }
-    out.push_str("# How each line was converted:\n");
-    for note in &imported.notes {
-        // Quoted input may contain a line break, which would end the comment.
-        out.push_str(&format!(
-            "#   {}\n",
-            note.to_string().replace(['\n', '\r'], " ")
-        ));
+    let (warnings, others): (Vec<_>, Vec<_>) = imported.notes.iter().partition(|note| {
+        matches!(
+            note.verdict,
+            ConversionResult::Warning(_) | ConversionResult::NoEquivalent(_)
+        )
+    });
+    // Quoted input may contain a line break, which would end the comment.
+    let comment =
+        |note: &import::Note| format!("#   {}\n", note.to_string().replace(['\n', '\r'], " "));
+    if !warnings.is_empty() {
+        out.push_str("# Warnings:\n");
+        out.extend(warnings.into_iter().map(comment));
+        out.push_str("#\n");
     }
+    out.push_str("# How each line was converted:\n");
+    out.extend(others.into_iter().map(comment));
     out
 }
 

@@ -9,6 +9,7 @@ use crate::xml::Element;
 
 use super::handover;
 use super::note::{BlockSyntaxError, ConversionResult, Note, SourceLocation};
+use super::reload::{MARK, PreviousImport};
 
 /// The import result under construction.
 #[derive(Debug, Default)]
@@ -27,6 +28,19 @@ pub(super) struct ImportBuilder {
     nodes_with_steps: BTreeSet<String>,
     /// Location of the first object; errors about the whole configuration are reported there.
     first: Option<SourceLocation>,
+    /// What an earlier import of keepalived files left in the configuration.
+    pub(super) previous: PreviousImport,
+    /// The primitives generated from keepalived files.
+    generated: BTreeSet<String>,
+}
+
+/// The effects of an import on the existing objects.
+#[derive(Debug)]
+pub(crate) struct Superseded {
+    /// Resources set to stopped, because another agent takes over their addresses.
+    pub(crate) stopped: Vec<String>,
+    /// Objects removed, because the files no longer define them.
+    pub(crate) removed: Vec<String>,
 }
 
 /// The result of an import.
@@ -40,6 +54,8 @@ pub(crate) struct ImportResult {
     pub(crate) steps: Vec<String>,
     locations: BTreeMap<String, SourceLocation>,
     first: Option<SourceLocation>,
+    previous: PreviousImport,
+    generated: BTreeSet<String>,
 }
 
 impl ImportBuilder {
@@ -94,6 +110,32 @@ impl ImportBuilder {
         alternative: impl Into<String>,
     ) {
         self.note(at, what, ConversionResult::NoEquivalent(alternative.into()));
+    }
+
+    pub(super) fn note_warning(
+        &mut self,
+        at: &SourceLocation,
+        what: impl Into<String>,
+        problem: impl Into<String>,
+    ) {
+        self.note(at, what, ConversionResult::Warning(problem.into()));
+    }
+
+    /// Runs `generate`, and marks the primitives that it adds so that a later import finds them.
+    pub(super) fn with_marks(
+        &mut self,
+        generate: impl FnOnce(&mut Self) -> Result<(), BlockSyntaxError>,
+    ) -> Result<(), BlockSyntaxError> {
+        let first = self.objects.len();
+        generate(self)?;
+        let added = self.objects[first..].iter_mut();
+        for object in added.filter(|object| object.element.is("primitive")) {
+            let pair = Element::new("nvpair").with("name", MARK.0);
+            let meta = object.element.child_or_new("meta_attributes");
+            meta.push(pair.with("value", MARK.1));
+            self.generated.insert(object.id().to_owned());
+        }
+        Ok(())
     }
 
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
@@ -202,6 +244,8 @@ impl ImportBuilder {
             steps: self.steps,
             locations: self.locations,
             first: self.first,
+            previous: self.previous,
+            generated: self.generated,
         }
     }
 }
@@ -212,17 +256,30 @@ fn is_bare_node(section: Section, element: &Element) -> bool {
 }
 
 impl ImportResult {
-    /// Adds the objects to a configuration. Resources that provide the same addresses with another
-    /// agent are set to stopped; returns their names.
-    pub(crate) fn apply_to(
-        &self,
-        document: &mut Document,
-    ) -> Result<Vec<String>, BlockSyntaxError> {
+    /// Adds the objects to the configuration that the import was given, in place of an earlier
+    /// import of keepalived files. Leaves it unchanged on an error.
+    pub(crate) fn apply_to(&self, document: &mut Document) -> Result<Superseded, BlockSyntaxError> {
+        let refused = |text: String| self.locate_error(SyntaxError::at(0..0, text));
         let mut changed = document.clone();
+        for group in self.previous.dissolved_groups(&self.objects) {
+            self.previous
+                .dissolve(&mut changed, group)
+                .map_err(refused)?;
+        }
         let stopped = handover::add_with_handover(&mut changed, &self.objects)
             .map_err(|error| self.locate_error(error))?;
+        let removed = self
+            .previous
+            .remove_obsolete(&mut changed, &self.objects, &stopped)
+            .map_err(refused)?;
+        if let Some((new, old, ip)) = handover::find_duplicate(&changed, &self.generated) {
+            let text = format!("{new}: the resource {old} already has the address {ip}");
+            return Err(refused(text).cure(format!(
+                "remove the address from the file, or delete that resource: crm configure delete {old}"
+            )));
+        }
         *document = changed;
-        Ok(stopped)
+        Ok(Superseded { stopped, removed })
     }
 
     /// Renders the configuration in crm shell syntax. Nodes are created by joining, so only nodes

@@ -10,32 +10,83 @@ use std::net::IpAddr;
 use crate::language::{Document, Mode, Object, ObjectSection, SyntaxError, parse_all};
 use crate::xml::Element;
 
+/// An address, and the scope in which it must be unique.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HeldAddress {
+    pub(super) ip: IpAddr,
+    /// The interface of an IPv6 link-local address.
+    pub(super) link: Option<String>,
+    pub(super) namespace: Option<String>,
+}
+
+impl HeldAddress {
+    pub(super) fn new(ip: IpAddr, nic: Option<&str>, namespace: Option<&str>) -> Self {
+        let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        HeldAddress {
+            ip,
+            link: nic.filter(|_| is_link_local).map(str::to_owned),
+            namespace: namespace.map(str::to_owned),
+        }
+    }
+}
+
 /// A resource that holds addresses.
 struct AddressHolder {
     id: String,
     is_speaker: bool,
-    addresses: BTreeSet<IpAddr>,
+    addresses: BTreeSet<HeldAddress>,
 }
 
-/// Returns the addresses of a `vrrp` or `IPaddr2` primitive.
+/// Returns the addresses in the parameters of a primitive.
+pub(super) fn held_addresses(element: &Element) -> Vec<HeldAddress> {
+    let values = |names: &[&str]| -> Vec<&str> {
+        let pairs = element.descendants().filter(|it| it.is("nvpair"));
+        let named = pairs.filter(|pair| pair.get("name").is_some_and(|it| names.contains(&it)));
+        named.filter_map(|pair| pair.get("value")).collect()
+    };
+    let nic = values(&["nic", "interface"]).first().copied();
+    let namespace = values(&["network_namespace"]).first().copied();
+    let lists = values(&["ip", "addresses", "excluded"]);
+    // Each entry is an address, optionally followed by a prefix length and options.
+    let parse = |text: &str| {
+        let ip = text.trim().split([' ', '/']).next()?.parse().ok()?;
+        let dev = text.split(' ').skip_while(|word| *word != "dev").nth(1);
+        Some(HeldAddress::new(ip, dev.or(nic), namespace))
+    };
+    let entries = lists.iter().flat_map(|list| list.split(','));
+    entries.filter_map(parse).collect()
+}
+
+/// Returns the addresses of a `vrrp`, `IPaddr` or `IPaddr2` primitive.
 fn address_holder(element: &Element) -> Option<AddressHolder> {
     let is_speaker = match element.get("type") {
         Some("vrrp") => true,
-        Some("IPaddr2") => false,
+        Some("IPaddr" | "IPaddr2") => false,
         _ => return None,
     };
-    let pairs = element.descendants().filter(|it| it.is("nvpair"));
-    let named =
-        pairs.filter(|pair| matches!(pair.get("name"), Some("ip" | "addresses" | "excluded")));
-    let all = named
-        .filter_map(|pair| pair.get("value"))
-        .flat_map(|value| value.split(','));
-    // Each entry is an address, optionally followed by a prefix length and options.
-    let addresses = all.filter_map(|text| text.trim().split([' ', '/']).next()?.parse().ok());
     Some(AddressHolder {
         id: element.id()?.to_owned(),
         is_speaker,
-        addresses: addresses.collect(),
+        addresses: held_addresses(element).into_iter().collect(),
+    })
+}
+
+/// Finds a resource in `generated` whose address another resource of the same kind also has.
+/// Returns both ids and the address.
+pub(super) fn find_duplicate(
+    document: &Document,
+    generated: &BTreeSet<String>,
+) -> Option<(String, String, IpAddr)> {
+    let objects = document.objects();
+    let all = objects.iter().filter_map(|(_, it)| address_holder(it));
+    let (new, old): (Vec<AddressHolder>, Vec<AddressHolder>) =
+        all.partition(|holder| generated.contains(&holder.id));
+    old.iter().find_map(|old| {
+        let mut rivals = new.iter().filter(|new| new.is_speaker == old.is_speaker);
+        rivals.find_map(|new| {
+            let address = new.addresses.intersection(&old.addresses).next()?;
+            Some((new.id.clone(), old.id.clone(), address.ip))
+        })
     })
 }
 

@@ -14,12 +14,14 @@ mod note;
 mod options;
 mod plugins;
 mod quotes;
+mod reload;
 
 pub(crate) use draft::ImportResult;
 pub(crate) use kind::ImportFormat;
-pub(crate) use note::{BlockSyntaxError, Note};
+pub(crate) use note::{BlockSyntaxError, ConversionResult, Note};
 
 use crate::blocks::Include;
+use crate::language::Document;
 use draft::ImportBuilder;
 use note::SourceLocation;
 
@@ -48,6 +50,12 @@ pub(crate) struct ImportContext<'a> {
     pub(crate) is_mixed: bool,
     /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
+    /// Returns the start of a program on this host, or `None` if it is not installed.
+    pub(crate) read_program: &'a dyn Fn(&str) -> Option<String>,
+    /// The configuration that the result will be applied to, if any.
+    pub(crate) existing: Option<&'a Document>,
+    /// Whether the cluster already has a third voter, such as a witness.
+    pub(crate) has_third_vote: bool,
 }
 
 /// Imports all files into one configuration.
@@ -60,10 +68,7 @@ pub(crate) fn import(
     let mut read: Vec<(ImportFormat, Source)> = Vec::new();
     for source in sources {
         let mut source = source.clone();
-        // Convert CR line endings, or the whole file would be one line.
-        if !source.text.contains('\n') {
-            source.text = source.text.replace('\r', "\n");
-        }
+        source.text = crate::decode::convert_cr_line_ends(&source.text);
         let kind = source.kind.or_else(|| ImportFormat::detect(&source.text));
         let Some(kind) = kind else {
             return Err(

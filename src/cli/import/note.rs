@@ -13,6 +13,8 @@ pub(crate) enum ConversionResult {
     NotNeeded(String),
     /// The item has no equivalent; the text says what to do instead.
     NoEquivalent(String),
+    /// The item was converted, but will not work as it did; the text says why.
+    Warning(String),
 }
 
 impl ConversionResult {
@@ -22,6 +24,7 @@ impl ConversionResult {
             ConversionResult::Became(_) => "became",
             ConversionResult::NotNeeded(_) => "not needed",
             ConversionResult::NoEquivalent(_) => "no equivalent",
+            ConversionResult::Warning(_) => "warning",
         }
     }
 
@@ -30,7 +33,8 @@ impl ConversionResult {
         match self {
             ConversionResult::Became(text)
             | ConversionResult::NotNeeded(text)
-            | ConversionResult::NoEquivalent(text) => text,
+            | ConversionResult::NoEquivalent(text)
+            | ConversionResult::Warning(text) => text,
         }
     }
 }

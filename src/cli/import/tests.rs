@@ -24,6 +24,9 @@ pub(super) fn default_context() -> ImportContext<'static> {
         alerts: "/agents",
         is_mixed: false,
         include: &no_includes,
+        read_program: &|_| Some(String::new()),
+        existing: None,
+        has_third_vote: false,
     }
 }
 

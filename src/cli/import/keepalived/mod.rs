@@ -12,12 +12,14 @@
 mod merge;
 mod model;
 mod read;
+mod scripts;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::ImportBuilder;
 use super::note::{BlockSyntaxError, SourceLocation};
+use super::reload::PreviousImport;
 use super::{ImportContext, Source};
 use crate::blocks;
 
@@ -95,7 +97,12 @@ pub(super) fn read(
         );
         builder.note_no_equivalent(at, format!("lines with @{id}"), text);
     }
-    write::write(&hosts, context.alerts, builder)
+    scripts::inspect(&hosts, context, builder);
+    if let Some(existing) = context.existing {
+        let names = hosts.iter().map(|host| host.name.clone()).collect();
+        builder.previous = PreviousImport::find(existing, names);
+    }
+    builder.with_marks(|builder| write::write(&hosts, context, builder))
 }
 
 /// A node that a file applies to, and how that was determined.

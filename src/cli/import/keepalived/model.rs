@@ -6,6 +6,9 @@ use std::net::IpAddr;
 use crate::blocks::Item;
 use crate::import::note::SourceLocation;
 
+/// The priority of the address owner, which weights do not change.
+pub(super) const OWNER_PRIORITY: i32 = 255;
+
 /// Agent parameters by name.
 pub(super) type NamedParams = BTreeMap<&'static str, String>;
 
@@ -40,6 +43,10 @@ pub(super) struct Globals {
     pub(super) mails: Vec<(SourceLocation, String)>,
     /// Mail agent parameters: sender, server and HELO name.
     pub(super) mail: BTreeMap<&'static str, (SourceLocation, String)>,
+    /// The default of `smtp_alert` for everything, for instances, and for virtual servers.
+    pub(super) smtp_alert: Option<bool>,
+    pub(super) smtp_alert_vrrp: Option<bool>,
+    pub(super) smtp_alert_checker: Option<bool>,
     /// The default interface for instances.
     pub(super) nic: Option<String>,
     /// The network namespace of the addresses.
@@ -105,7 +112,8 @@ pub(super) struct Address {
     pub(super) label: Option<String>,
     pub(super) broadcast: Option<String>,
     pub(super) noprefixroute: bool,
-    pub(super) nodad: bool,
+    /// Whether IPv6 duplicate address detection is on (`-nodad`).
+    pub(super) dad: bool,
     /// Whether removal of the address is ignored.
     pub(super) no_track: bool,
     pub(super) preferred_lft: Option<String>,
@@ -120,6 +128,8 @@ pub(super) struct RouteOrRule {
     /// The parameter of `ocf:systole:Routes` that the line belongs to: `routes` or `rules`.
     pub(super) parameter: &'static str,
     pub(super) words: String,
+    /// Whether the state of its interface is ignored.
+    pub(super) no_track: bool,
 }
 
 /// A tracked health check.
@@ -219,6 +229,8 @@ impl ScriptRunSettings {
 pub(super) struct Notify {
     /// Scripts keyed by alert agent parameter.
     pub(super) commands: BTreeMap<&'static str, NotifyScript>,
+    /// The value of `smtp_alert`, if it is given.
+    pub(super) mails: Option<bool>,
 }
 
 /// A notification script.

@@ -116,11 +116,11 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
                 "link state is monitored through kernel notifications",
             );
         }
-        "interface_up_down_delays" => builder.note_not_needed(
+        "interface_up_down_delays" => builder.note_no_equivalent(
             at,
             text,
-            "ocf:heartbeat:ethmonitor checks several times before reporting a link as down \
-             (params repeat_count)",
+            "a change of link state takes effect at once; to ignore short outages, dampen the \
+             attribute: attrd_updater -n carrier-INTERFACE -Y -d SECONDS",
         ),
         "instance" | "use_pid_dir" | "child_wait_time" | "namespace_with_ipsets" => {
             builder.note_not_needed(at, text, KEEPALIVED_ONLY_REASON);

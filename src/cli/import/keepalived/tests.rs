@@ -1,5 +1,6 @@
 mod keywords;
 mod mixed;
+mod reload;
 mod servers;
 mod tracks;
 
@@ -80,12 +81,12 @@ fn imports_one_file_for_two_hosts() {
         "location VI_1-on-lb1 VI_1 150: lb1",
         "location VI_1-on-lb2 VI_1 100: lb2",
         "location VI_1-if-check-proxy VI_1 \\\n\trule -20: check-proxy eq 0",
-        "location VI_1-if-ethmonitor-eth1 VI_1 \\\n\trule -inf: ethmonitor-eth1 eq 0",
-        "location VI_1-if-ethmonitor-eth2 VI_1 \\\n\trule -30: ethmonitor-eth2 eq 0",
+        "location VI_1-if-carrier-eth1 VI_1 \\\n\trule -inf: carrier-eth1 eq 0",
+        "location VI_1-if-carrier-eth2 VI_1 \\\n\trule -30: carrier-eth2 eq 0",
         "group VI_1 VI_1-ip-1 VI_1-ip-2 VI_1-routes",
         "resource-stickiness=0",
         "clone check-proxy-clone check-proxy",
-        "clone link-eth1-clone link-eth1",
+        "clone carrier-eth1-clone carrier-eth1",
         "iflabel=1",
         "cidr_netmask=32",
         "routes=\"198.51.100.0/24 via 192.0.2.1 dev eth0 metric 10\"",
@@ -141,7 +142,7 @@ fn merges_one_file_per_host() {
     assert!(text.contains("resource-stickiness=INFINITY"), "{text}");
     assert!(text.contains("rule #uname eq lb1 nic=eth0"), "{text}");
     assert!(text.contains("rule #uname eq two nic=ens3"), "{text}");
-    assert_eq!(text.matches("primitive").count(), 1, "{text}");
+    assert_eq!(text.matches("IPaddr2").count(), 1, "{text}");
     assert_eq!(verdicts(&read, "preempt_delay"), ["8 not needed"]);
     assert_eq!(verdicts(&read, "vrrp_instance VI_lb2"), ["4 became"]);
 }
@@ -307,9 +308,9 @@ fn each_host_has_its_own_interface() {
         "params ip=10.0.0.1 cidr_netmask=8",
         "rule #uname eq a nic=eth0",
         "rule #uname eq b nic=ens3",
-        "rule -inf: ethmonitor-eth0 eq 0 and #uname eq a",
-        "rule -inf: ethmonitor-ens3 eq 0 and #uname eq b",
-        "location link-eth0-on-a link-eth0 resource-discovery=exclusive 0: a",
+        "rule -inf: carrier-eth0 eq 0 and #uname eq a",
+        "rule -inf: carrier-ens3 eq 0 and #uname eq b",
+        "location carrier-eth0-on-a carrier-eth0 resource-discovery=exclusive 0: a",
     ] {
         assert!(text.contains(line), "{line} is not in\n{text}");
     }

@@ -12,6 +12,7 @@
 mod alert;
 mod check;
 mod fifo_reader;
+mod ids;
 mod params;
 mod placement;
 mod server;
@@ -20,6 +21,7 @@ mod vip;
 
 use std::collections::BTreeSet;
 
+use crate::import::ImportContext;
 use crate::import::draft::ImportBuilder;
 use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::is_id;
@@ -31,9 +33,10 @@ use check::Checks;
 /// Generates all statements.
 pub(super) fn write(
     hosts: &[HostConfig],
-    alerts: &str,
+    context: &ImportContext<'_>,
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
+    let alerts = context.alerts;
     let routers = merge::merge_routers(hosts);
     for router in &routers {
         let first = router.first();
@@ -50,29 +53,32 @@ pub(super) fn write(
     let units = failover_units(&routers, &groups);
     let is_mixed = hosts.iter().any(|host| host.is_mixed);
     let mut written = BTreeSet::new();
+    let mut ids = ids::ResourceIds::new(&routers, builder);
     let mut checks = Checks::default();
     let mut subjects = alert::MailSubjects::default();
+    let mut timers = placement::DelayTimers::default();
     let mut placed = Vec::new();
     for unit in &units {
-        let (name, ids) = match is_mixed {
+        let (name, primitives) = match is_mixed {
             true => speaker::write_speakers(unit, &mut written, builder)?,
-            false => vip::write_vip_resources(unit, &mut written, builder)?,
+            false => vip::write_vip_resources(unit, &mut written, &mut ids, builder)?,
         };
-        placement::write_priorities(unit, &name, hosts, builder)?;
+        placement::write_priorities(unit, &name, hosts, &mut timers, builder)?;
+        placement::write_master_bonus(unit, &name, builder)?;
         checks.write_location_rules(unit, &name, builder)?;
         if !is_mixed {
-            alert::write_notify_alerts(unit, &name, &ids, alerts, builder)?;
+            alert::write_notify_alerts(unit, &name, &primitives, alerts, builder)?;
         }
-        subjects.add_unit(unit, &ids);
+        subjects.add_unit(unit, &primitives);
         placed.push((unit, name));
     }
     checks.write(hosts, builder)?;
-    placement::write_uptime_checks(&units, hosts, builder)?;
+    timers.write(hosts, builder)?;
     let clones = server::write(hosts, &placed, &mut subjects, builder)?;
     fifo_reader::write(hosts, &placed, &clones, alerts, builder)?;
     alert::write_mail_alert(hosts, &subjects, alerts, builder)?;
     if let Some(at) = units.first().map(|unit| unit.at) {
-        disable_fencing_without_device(at, hosts, builder)?;
+        disable_fencing_without_device(at, hosts, context, builder)?;
     }
     if is_mixed && let Some(unit) = units.first() {
         speaker::warn_mixed_mode(unit.at, builder);
@@ -137,6 +143,22 @@ impl<'m> FailoverUnit<'m> {
             .flat_map(|router| router.per_host.iter().copied())
     }
 
+    /// Returns what each host tracks, for the unit as a whole and for its instances.
+    fn tracks(&self) -> impl Iterator<Item = (&'m str, &'m Track)> {
+        let own = self
+            .per_host
+            .iter()
+            .map(|(host, tracks, _)| (*host, *tracks));
+        let inner = self.instances().map(|(host, it)| (host, &it.tracks[..]));
+        own.chain(inner)
+            .flat_map(|(host, tracks)| tracks.iter().map(move |it| (host.name.as_str(), it)))
+    }
+
+    /// Whether a check can change a host's priority.
+    fn has_weights(&self) -> bool {
+        self.tracks().any(|(_, track)| track.weight != 0)
+    }
+
     /// Returns the hosts that can run the unit, in file order.
     fn hosts(&self) -> Vec<&'m str> {
         let mut names: Vec<&str> = Vec::new();
@@ -185,12 +207,15 @@ fn unique_id(name: &str, builder: &ImportBuilder) -> String {
 fn disable_fencing_without_device(
     at: &SourceLocation,
     hosts: &[HostConfig],
+    context: &ImportContext<'_>,
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
-    if builder.has_fence_device() {
+    let existing = context.existing.into_iter();
+    let mut existing = existing.flat_map(|it| it.configuration().descendants());
+    if builder.has_fence_device() || existing.any(|it| it.get("class") == Some("stonith")) {
         return Ok(());
     }
-    if hosts.len() == 2 {
+    if hosts.len() == 2 && !context.has_third_vote {
         let names = format!("{} and {}", hosts[0].name, hosts[1].name);
         builder.note_no_equivalent(
             at,

@@ -43,7 +43,7 @@ pub(super) fn read_address(
         label: None,
         broadcast: None,
         noprefixroute: false,
-        nodad: false,
+        dad: false,
         no_track: false,
         preferred_lft: None,
         is_excluded,
@@ -69,7 +69,7 @@ pub(super) fn read_address(
                 broadcast => address.broadcast = Some(broadcast.to_owned()),
             },
             "noprefixroute" => address.noprefixroute = true,
-            "-nodad" | "nodad" => address.nodad = true,
+            "-nodad" | "nodad" => address.dad = word == "-nodad",
             "no_track" => address.no_track = true,
             "preferred_lft" => address.preferred_lft = Some(next()),
             "use_vmac" => builder.note_no_equivalent(
@@ -122,7 +122,10 @@ pub(super) fn read_address(
         (true, true) => "params excluded of ocf:systole:vrrp".to_owned(),
     };
     builder.note_converted(&line.at, line.text(), new);
-    if !instance.addresses.iter().any(|known| known.ip == ip) {
+    // Each interface may have the same link-local address.
+    let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+    let is_same = |known: &Address| known.ip == ip && (!is_link_local || known.dev == address.dev);
+    if !instance.addresses.iter().any(is_same) {
         instance.addresses.push(address);
     }
 }
@@ -166,6 +169,7 @@ pub(super) fn read_route_or_rule(
         at: line.at.clone(),
         parameter,
         words: words.join(" "),
+        no_track: line.words.iter().any(|word| word == "no_track"),
     };
     let new = format!("ocf:systole:Routes with {parameter}=\"{}\"", route.words);
     builder.note_converted(&line.at, line.text(), new);

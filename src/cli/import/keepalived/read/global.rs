@@ -125,10 +125,19 @@ fn read_mail_keyword(
             Some(seconds) => ("email_timeout", seconds),
             None => return Ok(true),
         },
-        "smtp_alert" | "smtp_alert_vrrp" | "smtp_alert_checker" | "email_faults" => {
+        word @ ("smtp_alert" | "smtp_alert_vrrp" | "smtp_alert_checker" | "email_faults") => {
+            match word {
+                "smtp_alert" => globals.smtp_alert = Some(is_on(line)),
+                "smtp_alert_vrrp" => globals.smtp_alert_vrrp = Some(is_on(line)),
+                "smtp_alert_checker" => globals.smtp_alert_checker = Some(is_on(line)),
+                _ => {}
+            }
             let new = "the alert with alert_mail, if there is a notification_email";
             match is_on(line) {
                 true => builder.note_converted(&line.at, line.text(), new),
+                false if word != "email_faults" => {
+                    builder.note_not_needed(&line.at, line.text(), "it is disabled");
+                }
                 false => builder.note_no_equivalent(
                     &line.at,
                     line.text(),

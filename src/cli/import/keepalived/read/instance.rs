@@ -3,7 +3,9 @@
 
 use crate::blocks::Item;
 use crate::import::draft::ImportBuilder;
-use crate::import::keepalived::model::{HostConfig, Instance, NamedParams, Notify, SyncGroup};
+use crate::import::keepalived::model::{
+    HostConfig, Instance, NamedParams, Notify, OWNER_PRIORITY, SyncGroup,
+};
 use crate::import::note::BlockSyntaxError;
 
 use super::{
@@ -30,6 +32,16 @@ pub(super) fn read_instance(
     }
     if instance.nic.is_none() {
         instance.nic.clone_from(&host.globals.nic);
+    }
+    if instance.priority.1 == OWNER_PRIORITY {
+        for track in instance.tracks.extract_if(.., |track| track.weight != 0) {
+            let why = "weights do not change priority 255";
+            builder.note_not_needed(&track.at, track.check.name(), why);
+        }
+    }
+    // A VRRP speaker follows its interfaces itself.
+    if !host.is_mixed {
+        track::track_used_interfaces(&mut instance);
     }
     host.instances.push(instance);
     Ok(())
@@ -100,7 +112,7 @@ pub(super) fn read_speaker_keyword(
         }
         "mcast_src_ip" | "unicast_src_ip" | "unicast_bind" => (
             "source",
-            Some(value(line)?.to_owned()),
+            Some(without_prefix(value(line)?)),
             PEER_ADDRESSES_REASON,
         ),
         "mcast_dst_ip" => (
@@ -243,7 +255,7 @@ fn read_instance_line(
         "track_src_ip" => builder.note_not_needed(&line.at, text, "the monitor detects a missing address"),
         "dont_track_primary" => {
             instance.dont_track_primary = true;
-            builder.note_converted(&line.at, text, "params check_link_status=false of the addresses");
+            builder.note_converted(&line.at, text, "no location rule on the state of its interface");
         }
         "use_vmac" if host.is_mixed => {
             instance.vrrp_params.insert("vmac", "true".to_owned());
@@ -314,6 +326,11 @@ fn read_authentication(
     Ok(())
 }
 
+/// Removes the prefix length that keepalived accepts, and ignores, after a unicast address.
+fn without_prefix(address: &str) -> String {
+    address.split('/').next().unwrap_or(address).to_owned()
+}
+
 /// Reads the unicast peers.
 fn read_unicast_peers(
     line: &Item,
@@ -333,7 +350,7 @@ fn read_unicast_peers(
     };
     for peer in lines {
         let mut words = peer.words.iter();
-        peers.extend(words.next().cloned());
+        peers.extend(words.next().map(|word| without_prefix(word)));
         while let Some(word) = words.next() {
             let parameter = match word.as_str() {
                 "min_ttl" => "min_ttl",

@@ -52,13 +52,12 @@ pub(super) fn read_notify_keyword(
             return Ok(true);
         }
         "smtp_alert" => {
+            notify.mails = Some(is_on(line));
             if is_on(line) {
                 let new = "the alert with alert_mail, if there is a notification_email";
                 builder.note_converted(at, text, new);
             } else {
-                let alternative = "mail covers the whole cluster: use a rule or select in the alert to define \
-                     what is left out";
-                builder.note_no_equivalent(at, text, alternative);
+                builder.note_not_needed(at, text, "it is disabled");
             }
             return Ok(true);
         }

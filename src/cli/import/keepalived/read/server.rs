@@ -48,8 +48,10 @@ pub(super) fn read_virtual_server(
             group_name(name)
         }
         _ => {
-            frontends.add(item, &item.words[1..], builder);
-            let plain = words.join("-").replace(':', "-");
+            // keepalived ignores any words after the port.
+            let count = words.len().min(2);
+            frontends.add(item, &item.words[1..=count], builder);
+            let plain = words[..count].join("-").replace(':', "-");
             format!("vs-{plain}")
         }
     };
@@ -61,7 +63,8 @@ pub(super) fn read_virtual_server(
         note_ignored(item, "this virtual server is already defined", builder);
         return Ok(());
     }
-    let mut mails = false;
+    let default = host.globals.smtp_alert_checker.or(host.globals.smtp_alert);
+    let mut mails = default == Some(true);
     let config = normalize_lines(block(item)?, host, &mut mails, builder);
     let Some(config) = drop_rejected_lines(item, &frontends.texts.join(", "), config, builder)
     else {

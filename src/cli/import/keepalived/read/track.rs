@@ -4,7 +4,7 @@
 use crate::blocks::Item;
 use crate::import::draft::ImportBuilder;
 use crate::import::keepalived::model::{
-    HostConfig, Script, ScriptRunSettings, Track, TrackedCheck,
+    HostConfig, Instance, Script, ScriptRunSettings, Track, TrackedCheck,
 };
 use crate::import::note::BlockSyntaxError;
 
@@ -136,7 +136,7 @@ pub(super) fn read_track_process(
 ) -> Result<(), BlockSyntaxError> {
     let name = name(item)?.to_owned();
     let resource = format!("process-{name}");
-    let mut script = new_script(item, TrackedCheck::Process(name), 1);
+    let mut script = new_script(item, TrackedCheck::Process(name), 0);
     let mut required = RequiredProcesses::default();
     for line in block(item)? {
         let converted = match keyword_of(line) {
@@ -348,6 +348,35 @@ pub(super) fn is_tracking(word: &str) -> bool {
     )
 }
 
+/// Tracks the interfaces of an instance, its addresses and its routes, as keepalived does. Losing
+/// one is a fault, even if `track_interface` gives it a weight.
+pub(super) fn track_used_interfaces(instance: &mut Instance) {
+    let addresses = instance.addresses.iter().filter(|it| !it.no_track);
+    let addresses = addresses.filter_map(|it| it.dev.as_deref());
+    let routes = instance.routes.iter();
+    let routes = routes.filter(|it| it.parameter == "routes" && !it.no_track);
+    let routes = routes.filter_map(|route| {
+        let words = route.words.split(' ');
+        words.skip_while(|it| !matches!(*it, "dev" | "oif")).nth(1)
+    });
+    let primary = instance.nic.as_deref();
+    for nic in primary.into_iter().chain(addresses).chain(routes) {
+        if instance.dont_track_primary && Some(nic) == primary {
+            continue;
+        }
+        let check = TrackedCheck::Link(nic.to_owned());
+        match instance.tracks.iter_mut().find(|it| it.check == check) {
+            Some(track) => (track.weight, track.reverse) = (0, false),
+            None => instance.tracks.push(Track {
+                at: instance.at.clone(),
+                check,
+                weight: 0,
+                reverse: false,
+            }),
+        }
+    }
+}
+
 /// Reads the checks that an instance or group tracks.
 pub(super) fn read_tracks(
     item: &Item,
@@ -413,7 +442,7 @@ pub(super) fn read_tracks(
         }
         let what = match &track.check {
             TrackedCheck::Link(nic) => {
-                format!("ocf:heartbeat:ethmonitor, and a location rule on ethmonitor-{nic}")
+                format!("ocf:systole:linkmonitor, and a location rule on carrier-{nic}")
             }
             TrackedCheck::Script(name) => {
                 format!("a location rule on the node attribute check-{name}")

@@ -19,10 +19,10 @@ vrrp_instance V {
   auth_type PASS
   auth_pass 1111
  }
-@a unicast_src_ip 10.0.0.2
+@a unicast_src_ip 10.0.0.2/32
 @b unicast_src_ip 10.0.0.3
  unicast_peer {
-@a 10.0.0.3
+@a 10.0.0.3/32
 @b 10.0.0.2
  }
  virtual_ipaddress {
@@ -169,26 +169,14 @@ fn addresses_are_handed_over_in_both_directions() {
         };
         ids.filter(is_stopped).collect::<Vec<_>>().join(" ")
     };
-    assert!(
-        read(true)
-            .apply_to(&mut document)
-            .expect("the import applies")
-            .is_empty()
-    );
+    assert!(reload::reload(&mut document, PAIR, true).stopped.is_empty());
     for _ in 0..2 {
-        let names = read(false)
-            .apply_to(&mut document)
-            .expect("the import applies");
+        let names = reload::reload(&mut document, PAIR, false).stopped;
         assert_eq!(names, ["V-vrrp", "V-vrrp-routes"]);
         assert_eq!(stopped(&document), "V-vrrp V-vrrp-routes");
         let order = document.text("V-vrrp-before-V").expect("there is an order");
         assert!(order.contains("V-vrrp:stop V:start"), "{order}");
-        assert_eq!(
-            read(true)
-                .apply_to(&mut document)
-                .expect("the import applies"),
-            ["V"]
-        );
+        assert_eq!(reload::reload(&mut document, PAIR, true).stopped, ["V"]);
         assert_eq!(stopped(&document), "V");
         assert!(
             document.find("V-before-V-vrrp").is_some()

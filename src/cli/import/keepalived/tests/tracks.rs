@@ -52,7 +52,7 @@ fn tracked_process_becomes_check_command() {
         &text,
         &[
             "rise=4 fall=4",
-            "rule 1: process-p eq 1",
+            "rule -inf: process-p eq 0",
             "clone process-p-clone process-p",
         ],
     );
@@ -141,7 +141,7 @@ fn notify_fifo_gets_reader_resource() {
 fn mail_uses_keepalived_subjects() {
     let text = single_host(
         "global_defs {\n notification_email {\n a@example.com\n }\n smtp_server ::1 2525\n stmp_connect_timeout 5\n smtp_helo_name lb\n}\n",
-        "",
+        "smtp_alert",
     );
     assert_contains(
         &text,
@@ -165,4 +165,125 @@ fn two_hosts_need_a_witness() {
             .steps
             .is_empty()
     );
+}
+
+#[test]
+fn witness_is_not_demanded_from_a_cluster_with_three_votes() {
+    let context = ImportContext {
+        has_third_vote: true,
+        ..default_context()
+    };
+    let source = keepalived_source(None, "k.conf", BOTH);
+    let read = import(&[source], &context).expect("the import succeeds");
+    assert!(read.steps.is_empty(), "{:?}", read.steps);
+}
+
+#[test]
+fn mail_requires_smtp_alert() {
+    let globals = |more: &str| {
+        format!("global_defs {{\n notification_email {{\n a@example.com\n }}\n{more}\n}}\n")
+    };
+    let mails = |more: &str, own: &str| single_host(&globals(more), own).contains("alert_mail");
+    assert!(!mails("", "") && !mails("smtp_alert", "smtp_alert off"));
+    assert!(mails("smtp_alert", "") && mails("smtp_alert_vrrp", "") && mails("", "smtp_alert"));
+}
+
+#[test]
+fn every_interface_in_use_is_tracked() {
+    let lines = "virtual_ipaddress {\n 10.1.0.1 dev eth1\n 10.2.0.1 dev eth2 no_track\n }\n\
+                 virtual_routes {\n 10.9.0.0/16 dev eth3\n }\n";
+    let text = single_host("", lines);
+    assert_contains(
+        &text,
+        &[
+            "rule -inf: carrier-eth0 eq 0",
+            "rule -inf: carrier-eth1 eq 0",
+            "rule -inf: carrier-eth3 eq 0",
+            "check_link_status=false watch=true",
+        ],
+    );
+    assert!(!text.contains("carrier-eth2"), "{text}");
+    assert!(!single_host("", "dont_track_primary").contains("carrier-"));
+}
+
+#[test]
+fn addresses_wait_for_the_first_result_of_a_check() {
+    let text = single_host(
+        "vrrp_script s {\n script /bin/a\n}\n",
+        "track_script {\n s\n }",
+    );
+    assert_contains(
+        &text,
+        &[
+            "first=result",
+            "Optional: check-s-clone:start V:start symmetrical=false",
+            "Optional: check-s-clone:start V:stop symmetrical=false",
+        ],
+    );
+}
+
+#[test]
+fn ipv6_addresses_have_keepalived_defaults() {
+    let lines =
+        "virtual_ipaddress {\n fd00::1\n fd00::2/64 -nodad\n fe80::1/64\n fe80::1/64 dev eth1\n }";
+    let text = single_host("", lines);
+    assert_contains(
+        &text,
+        &[
+            "cidr_netmask=128 nic=eth0 nodad=true preferred_lft=0",
+            "cidr_netmask=64 nic=eth0 check_link_status",
+        ],
+    );
+    assert_eq!(text.matches("fe80::1").count(), 2, "{text}");
+}
+
+#[test]
+fn weights_and_faults_affect_preemption() {
+    let with_script = |weight: i32, lines: &str| {
+        let conf = format!(
+            "vrrp_script s {{\n script /bin/a\n weight {weight}\n}}\nvrrp_instance V {{\n@a priority 150\n\
+             @b priority 100\n track_script {{\n s\n }}\n{lines}\n}}\n"
+        );
+        text(&imported(&[keepalived_source(None, "k.conf", &conf)]))
+    };
+    let text = with_script(-80, "@a nopreempt");
+    assert_contains(&text, &["rule 600: master-V eq 1 and #uname eq b"]);
+    assert!(
+        !text.contains("INFINITY") && !text.contains("eq a"),
+        "{text}"
+    );
+    let text = with_script(0, "preempt_delay 10");
+    assert_contains(
+        &text,
+        &["settled-10-clone \\\n\trule -inf: check-s eq 0 and #uname eq a"],
+    );
+    let text = with_script(200, "@a priority 255");
+    assert_contains(
+        &text,
+        &["V 855: a", "rule 200: check-s eq 1 and #uname eq b"],
+    );
+}
+
+#[test]
+fn warns_of_scripts_that_are_missing_or_stop_keepalived() {
+    let warns = |script: Option<&str>| {
+        let context = ImportContext {
+            read_program: &|_| script.map(str::to_owned),
+            ..default_context()
+        };
+        let source = keepalived_source(Some("n"), "k", "vrrp_script s {\n script /bin/a\n}\n");
+        let read = import(&[source], &context).expect("the import succeeds");
+        verdicts(&read, "/bin/a") == ["1 warning"]
+    };
+    assert!(warns(None));
+    for line in [
+        "pidof nginx || systemctl stop keepalived",
+        "/etc/init.d/keepalived stop",
+        "kill $(cat /run/keepalived.pid)",
+    ] {
+        assert!(warns(Some(line)), "{line}");
+    }
+    for line in ["# pkill keepalived", "killall -0 keepalived", "exit 1"] {
+        assert!(!warns(Some(line)), "{line}");
+    }
 }

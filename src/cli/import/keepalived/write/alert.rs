@@ -151,7 +151,15 @@ pub(super) struct MailSubjects {
 impl MailSubjects {
     /// Adds a failover unit, so that mail is sent when it starts, stops or fails.
     pub(super) fn add_unit(&mut self, unit: &FailoverUnit<'_>, ids: &[String]) {
-        let Some(last) = ids.last() else { return };
+        let own = unit.per_host.iter().map(|(host, _, it)| (*host, *it));
+        let mut all = own.chain(unit.instances().map(|(host, it)| (host, &it.notify)));
+        let is_wanted = all.any(|(host, notify)| {
+            let default = host.globals.smtp_alert_vrrp.or(host.globals.smtp_alert);
+            notify.mails.or(default) == Some(true)
+        });
+        let Some(last) = ids.last().filter(|_| is_wanted) else {
+            return;
+        };
         let kind = if unit.kind == "GROUP" {
             "Group"
         } else {
@@ -173,6 +181,9 @@ impl MailSubjects {
     /// Adds a virtual server, so that mail is sent when it loses or regains its quorum of real
     /// servers.
     pub(super) fn add_virtual_server(&mut self, name: &str, server: &VirtualServerBlock) {
+        if !server.mails {
+            return;
+        }
         let protocol = server.config.iter().find(|line| line.is("protocol"));
         let protocol = protocol
             .and_then(|line| line.words.get(1))
@@ -185,9 +196,7 @@ impl MailSubjects {
         self.about
             .push(format!("lb-{name}=Virtualserver {frontend}"));
         self.attributes.push(format!("lb-{name}"));
-        if server.mails {
-            self.attributes.push(format!("lb-{name}-servers"));
-        }
+        self.attributes.push(format!("lb-{name}-servers"));
     }
 }
 
@@ -214,6 +223,11 @@ pub(super) fn write_mail_alert(
     let Some((at, _)) = hosts.iter().find_map(|host| host.globals.mails.first()) else {
         return Ok(());
     };
+    if subjects.about.is_empty() {
+        let text = "nothing has smtp_alert, so no mail is sent, as with keepalived";
+        builder.note_not_needed(at, "notification_email", text);
+        return Ok(());
+    }
     let name = unique_id("mail", builder);
     let mut params: BTreeMap<&'static str, String> = BTreeMap::new();
     for (key, (at, text)) in hosts.iter().flat_map(|host| &host.globals.mail) {

@@ -8,19 +8,23 @@ use crate::import::keepalived::model::{HostConfig, ScriptRunSettings, Track, Tra
 use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::value_text;
 
-use super::{FailoverUnit, params::format_pairs, sanitize_name, unique_id};
+use super::{
+    FailoverUnit, params::format_pairs, params::format_per_host, sanitize_name, unique_id,
+};
 
 /// The hosts that run each check.
 #[derive(Default)]
 pub(super) struct Checks<'m> {
     checks: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
+    /// The top-level resources that depend on each check.
+    dependents: BTreeMap<&'m TrackedCheck, Vec<String>>,
 }
 
 /// Returns the node attribute that holds a check's result.
 pub(super) fn result_attribute(check: &TrackedCheck) -> String {
     let name = sanitize_name(check.name());
     match check {
-        TrackedCheck::Link(_) => format!("ethmonitor-{name}"),
+        TrackedCheck::Link(_) => format!("carrier-{name}"),
         TrackedCheck::Script(_) => format!("check-{name}"),
         TrackedCheck::Process(_) => format!("process-{name}"),
         TrackedCheck::File(_, 1) => format!("file-{name}"),
@@ -29,7 +33,7 @@ pub(super) fn result_attribute(check: &TrackedCheck) -> String {
 }
 
 /// Returns the id suffixes and scored rules for a tracked check.
-fn rules(track: &Track) -> Vec<(&'static str, String)> {
+pub(super) fn rules(track: &Track) -> Vec<(&'static str, String)> {
     let attribute = result_attribute(&track.check);
     if let TrackedCheck::File(_, factor) = track.check {
         return match (factor, track.reverse) {
@@ -106,15 +110,7 @@ impl<'m> Checks<'m> {
     ) -> Result<(), BlockSyntaxError> {
         let hosts = unit.hosts();
         let mut found: Vec<(&'m TrackedCheck, Vec<(&'m str, &'m Track)>)> = Vec::new();
-        let own = unit.per_host.iter().flat_map(|(host, tracks, _)| {
-            let host = host.name.as_str();
-            tracks.iter().map(move |track| (host, track))
-        });
-        let inner = unit.instances().flat_map(|(host, it)| {
-            let host = host.name.as_str();
-            it.tracks.iter().map(move |track| (host, track))
-        });
-        for (host, track) in own.chain(inner) {
+        for (host, track) in unit.tracks() {
             let at = found.iter().position(|(check, _)| **check == track.check);
             let at = at.unwrap_or_else(|| {
                 found.push((&track.check, Vec::new()));
@@ -134,6 +130,8 @@ impl<'m> Checks<'m> {
                 .entry(check)
                 .or_insert((&first.at, BTreeSet::new()));
             tracking_hosts.extend(per_host.iter().map(|(host, _)| *host));
+            let dependents = self.dependents.entry(check).or_default();
+            dependents.push(name.to_owned());
             let uniform = per_host.len() == hosts.len()
                 && per_host
                     .iter()
@@ -167,22 +165,22 @@ impl<'m> Checks<'m> {
         builder: &mut ImportBuilder,
     ) -> Result<(), BlockSyntaxError> {
         for (check, (at, tracking_hosts)) in &self.checks {
-            match check {
-                TrackedCheck::Link(nic) => {
-                    let name = unique_id(&format!("link-{nic}"), builder);
-                    let params = [
-                        ("interface", nic.clone()),
-                        ("name", result_attribute(check)),
-                    ];
-                    let body = format!(
-                        "ocf:heartbeat:ethmonitor params {} op start interval=0 timeout=60s op stop interval=0 \
-                         timeout=20s op monitor interval=10s timeout=60s",
-                        format_pairs(&params)
-                    );
-                    let on_hosts: Vec<&str> = tracking_hosts.iter().copied().collect();
-                    write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
+            let resources = match check {
+                TrackedCheck::Link(_) => {
+                    vec![write_link_resource(
+                        at,
+                        check,
+                        tracking_hosts,
+                        hosts,
+                        builder,
+                    )?]
                 }
                 _ => write_script_resources(check, tracking_hosts, hosts, builder)?,
+            };
+            for resource in &resources {
+                for unit in &self.dependents[check] {
+                    write_first_result_orders(at, resource, unit, builder)?;
+                }
             }
         }
         for (host, script) in hosts
@@ -205,6 +203,53 @@ impl<'m> Checks<'m> {
     }
 }
 
+/// Generates the resource that follows the state of an interface. Returns its name.
+fn write_link_resource(
+    at: &SourceLocation,
+    check: &TrackedCheck,
+    tracking_hosts: &BTreeSet<&str>,
+    hosts: &[HostConfig],
+    builder: &mut ImportBuilder,
+) -> Result<String, BlockSyntaxError> {
+    let name = unique_id(&result_attribute(check), builder);
+    let per_host: Vec<_> = hosts
+        .iter()
+        .filter(|host| tracking_hosts.contains(host.name.as_str()))
+        .map(|host| {
+            let mut params = vec![
+                ("interface", check.name().to_owned()),
+                ("attribute", result_attribute(check)),
+            ];
+            let namespace = host.globals.namespace.clone();
+            params.extend(namespace.map(|name| ("network_namespace", name)));
+            (host.name.as_str(), params)
+        })
+        .collect();
+    let body = format!(
+        "ocf:systole:linkmonitor {} {}",
+        format_per_host(&per_host),
+        super::operations(Some(30))
+    );
+    let on_hosts: Vec<&str> = tracking_hosts.iter().copied().collect();
+    write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)
+}
+
+/// Makes a failover unit wait for the first result of a check, which then changes the plan. A rule
+/// on the undefined attribute would also stop the addresses whenever a check is added or restarted.
+fn write_first_result_orders(
+    at: &SourceLocation,
+    check: &str,
+    unit: &str,
+    builder: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    for action in ["start", "stop"] {
+        let id = unique_id(&format!("{check}-before-{unit}-{action}"), builder);
+        let line = format!("order {id} Optional: {check}:start {unit}:{action} symmetrical=false");
+        builder.add_statement(at, &line)?;
+    }
+    Ok(())
+}
+
 /// Generates one resource for each set of hosts that run a script identically. Each sets the same
 /// attribute on its own host.
 fn write_script_resources(
@@ -212,7 +257,8 @@ fn write_script_resources(
     tracking_hosts: &BTreeSet<&str>,
     hosts: &[HostConfig],
     builder: &mut ImportBuilder,
-) -> Result<(), BlockSyntaxError> {
+) -> Result<Vec<String>, BlockSyntaxError> {
+    let mut resources = Vec::new();
     let mut variants: Vec<(&SourceLocation, &ScriptRunSettings, Vec<&str>)> = Vec::new();
     for host in hosts
         .iter()
@@ -240,16 +286,12 @@ fn write_script_resources(
             ),
         };
         builder.note_converted(at, format!("{} {}", check.keyword(), check.name()), what);
-        write_resource_on_hosts(
-            at,
-            &name,
-            &check_resource_body(run, check),
-            on_hosts,
-            hosts,
-            builder,
-        )?;
+        let body = check_resource_body(run, check);
+        resources.push(write_resource_on_hosts(
+            at, &name, &body, on_hosts, hosts, builder,
+        )?);
     }
-    Ok(())
+    Ok(resources)
 }
 
 fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String {
@@ -277,6 +319,13 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
         if !matches!(factor, 0 | 1) {
             params.push(("factor", factor.to_string()));
         }
+        params.push(("immediate", "true".to_owned()));
+    } else {
+        if run.first.is_none() {
+            params.push(("first", "result".to_owned()));
+        }
+        let reason = format!("{}-reason", result_attribute(check));
+        params.push(("reason_attribute", reason));
     }
     // keepalived uses fractional seconds; cluster intervals are whole milliseconds.
     let ms = |seconds: &str| {
@@ -287,9 +336,10 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
     };
     let timeout_s = (ms(limit) / 1000.0).ceil() + 10.0;
     format!(
-        "ocf:systole:check params {} op start interval=0 timeout=20s op stop interval=0 timeout=20s op monitor \
+        "ocf:systole:check params {} op start interval=0 timeout={}s op stop interval=0 timeout=20s op monitor \
          interval={}ms timeout={timeout_s}s",
         format_pairs(&params),
+        timeout_s.max(20.0),
         ms(&run.interval),
     )
 }

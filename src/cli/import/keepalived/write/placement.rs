@@ -1,16 +1,20 @@
 //! Derives placement and failback from the priorities, states and `nopreempt` settings of all
 //! hosts.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use crate::import::draft::ImportBuilder;
-use crate::import::keepalived::model::{HostConfig, Instance};
+use crate::import::keepalived::model::{HostConfig, Instance, OWNER_PRIORITY};
 use crate::import::note::{BlockSyntaxError, SourceLocation};
 use crate::language::value_text;
 
-use super::{FailoverUnit, check, unique_id};
+use super::{FailoverUnit, check, operations, unique_id};
+
+/// A score that outweighs any difference in priority, but not a virtual server without real servers.
+const DECISIVE_SCORE: i32 = 600;
 
 /// One host's placement settings for a failover unit.
+#[derive(Clone)]
 struct HostPreference<'m> {
     host: &'m str,
     at: &'m SourceLocation,
@@ -75,6 +79,54 @@ fn is_failback_disabled(preferences: &[HostPreference<'_>]) -> bool {
         .any(|preference| preference.nopreempt)
 }
 
+/// Whether weights can make a host preempt while another has `nopreempt`. Stickiness cannot express
+/// that, since it is the same on all hosts.
+fn needs_master_bonus(unit: &FailoverUnit<'_>) -> bool {
+    let preferences = host_preferences(unit);
+    let count = preferences.iter().filter(|it| it.nopreempt).count();
+    let is_mixed = unit.instances().any(|(host, _)| host.is_mixed);
+    !is_mixed && unit.has_weights() && (1..preferences.len()).contains(&count)
+}
+
+/// Keeps the unit on each host whose rivals have `nopreempt`, through an attribute that is set
+/// where the unit runs.
+pub(super) fn write_master_bonus(
+    unit: &FailoverUnit<'_>,
+    name: &str,
+    builder: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    if !needs_master_bonus(unit) {
+        return Ok(());
+    }
+    let marker = unique_id(
+        &format!("master-{}", super::sanitize_name(unit.name)),
+        builder,
+    );
+    let mut lines = vec![
+        format!(
+            "primitive {marker} ocf:systole:check params command=\"/bin/true\" attribute={marker} {}",
+            operations(Some(10))
+        ),
+        format!("colocation {marker}-beside-{name} inf: {marker} {name}"),
+    ];
+    let preferences = host_preferences(unit);
+    for master in &preferences {
+        let mut rivals = preferences.clone();
+        rivals.retain(|it| it.host != master.host);
+        if is_failback_disabled(&rivals) {
+            lines.push(format!(
+                "location {name}-if-master-{} {name} rule {DECISIVE_SCORE}: {marker} eq 1 and #uname eq {}",
+                master.host,
+                value_text(master.host)
+            ));
+        }
+    }
+    for line in lines {
+        builder.add_statement(unit.at, &line)?;
+    }
+    Ok(())
+}
+
 /// Returns the hosts with the highest priority.
 fn highest_priority_hosts<'s, 'm>(
     preferences: &'s [HostPreference<'m>],
@@ -113,6 +165,9 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             let why = "keepalived clears it if the state is MASTER: the address fails back to the host \
                  with the highest priority";
             builder.note_not_needed(at, "nopreempt", why);
+        } else if needs_master_bonus(unit) {
+            let new = "a score for the current master, which this host does not preempt";
+            builder.note_converted(at, "nopreempt", new);
         } else if no_failback {
             let new = "meta resource-stickiness=INFINITY: it does not fail back";
             builder.note_converted(at, "nopreempt", new);
@@ -156,9 +211,8 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             }
             Some(s) => {
                 let new = format!(
-                    "the host's priority applies once it has been online for {s} s, as shown by \
-                     the node attribute {}",
-                    uptime_attribute_name(s)
+                    "the host's priority applies once it has been online without a fault for {s} s, \
+                     as shown by a node attribute settled-{s}"
                 );
                 builder.note_converted(at, "preempt_delay", new);
             }
@@ -179,6 +233,9 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
     let has_delay = preferences
         .iter()
         .any(|preference| preference.preempt_delay_s.is_some());
+    if needs_master_bonus(unit) {
+        return "1";
+    }
     match (
         no_failback,
         has_delay || best.len() > 1 && initial_master(&preferences).is_none(),
@@ -191,10 +248,11 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
 }
 
 /// Generates a location score for each host.
-pub(super) fn write_priorities(
-    unit: &FailoverUnit<'_>,
+pub(super) fn write_priorities<'m>(
+    unit: &FailoverUnit<'m>,
     name: &str,
     hosts: &[HostConfig],
+    timers: &mut DelayTimers<'m>,
     builder: &mut ImportBuilder,
 ) -> Result<(), BlockSyntaxError> {
     let preferences = host_preferences(unit);
@@ -245,12 +303,17 @@ pub(super) fn write_priorities(
         }
     }
     for preference in &preferences {
-        let score = preference.priority + i32::from(master == Some(preference.host));
+        let mut score = preference.priority + i32::from(master == Some(preference.host));
+        if preference.priority == OWNER_PRIORITY && unit.has_weights() {
+            // keepalived limits the weighted priorities of other hosts to 254.
+            score += DECISIVE_SCORE;
+        }
         let is_mixed = hosts.iter().any(|host| host.is_mixed);
         match preference.preempt_delay_s.filter(|_| !is_mixed) {
             Some(s) => {
                 let location = unique_id(&format!("{name}-on-{}", preference.host), builder);
-                let (host, settled) = (value_text(preference.host), uptime_attribute_name(s));
+                let host = value_text(preference.host);
+                let settled = timers.add(unit, preference, s);
                 let rule = format!("rule {score}: {settled} eq 1 and #uname eq {host}");
                 builder
                     .add_statement(preference.at, &format!("location {location} {name} {rule}"))?;
@@ -290,43 +353,79 @@ fn write_location(
     builder.add_statement(at, &format!("location {location} {name} {score}: {host}"))
 }
 
-/// Returns the name of the node attribute that is 1 once a host has been online for `s` seconds.
-fn uptime_attribute_name(s: u32) -> String {
-    format!("settled-{s}")
+/// A node attribute that is 1 once a host has been online without a fault for a `preempt_delay`.
+struct DelayTimer<'m> {
+    at: &'m SourceLocation,
+    attribute: String,
+    delay_s: u32,
+    /// The hosts and location rules of the faults that restart the delay.
+    faults: BTreeSet<(&'m str, String)>,
+    hosts: Vec<&'m str>,
 }
 
-/// Generates the resources that maintain the uptime attributes for `preempt_delay`. Each is a check
-/// that always succeeds, and sets its attribute after enough consecutive results.
-pub(super) fn write_uptime_checks(
-    units: &[FailoverUnit<'_>],
-    hosts: &[HostConfig],
-    builder: &mut ImportBuilder,
-) -> Result<(), BlockSyntaxError> {
-    if hosts.iter().any(|host| host.is_mixed) {
-        return Ok(());
+/// The timers of all failover units. Units with the same delay and faults share one.
+#[derive(Default)]
+pub(super) struct DelayTimers<'m>(Vec<DelayTimer<'m>>);
+
+impl<'m> DelayTimers<'m> {
+    /// Adds a host to the timer of a unit, and returns the timer's attribute.
+    fn add(&mut self, unit: &FailoverUnit<'m>, host: &HostPreference<'m>, delay_s: u32) -> &str {
+        let rules = unit.tracks().flat_map(|(host, track)| {
+            let rules = check::rules(track).into_iter();
+            rules.map(move |(_, rule)| (host, rule))
+        });
+        let faults = rules.filter(|(_, rule)| rule.starts_with("-inf")).collect();
+        let mut known = self.0.iter();
+        let at = known.position(|it| it.delay_s == delay_s && it.faults == faults);
+        let at = at.unwrap_or_else(|| {
+            let attribute = match self.0.iter().filter(|it| it.delay_s == delay_s).count() {
+                0 => format!("settled-{delay_s}"),
+                others => format!("settled-{delay_s}-{}", others + 1),
+            };
+            self.0.push(DelayTimer {
+                at: host.at,
+                attribute,
+                delay_s,
+                faults,
+                hosts: Vec::new(),
+            });
+            self.0.len() - 1
+        });
+        let timer = &mut self.0[at];
+        if !timer.hosts.contains(&host.host) {
+            timer.hosts.push(host.host);
+        }
+        &timer.attribute
     }
-    let mut by_delay: BTreeMap<u32, (&SourceLocation, Vec<&str>)> = BTreeMap::new();
-    for unit in units {
-        for preference in host_preferences(unit) {
-            if let Some(s) = preference.preempt_delay_s {
-                let (_, on_hosts) = by_delay.entry(s).or_insert((preference.at, Vec::new()));
-                if !on_hosts.contains(&preference.host) {
-                    on_hosts.push(preference.host);
-                }
+
+    /// Generates the timers. Each is a check that always succeeds, and sets its attribute after
+    /// enough consecutive results. A fault stops it.
+    pub(super) fn write(
+        &self,
+        hosts: &[HostConfig],
+        builder: &mut ImportBuilder,
+    ) -> Result<(), BlockSyntaxError> {
+        for timer in &self.0 {
+            let DelayTimer { at, attribute, .. } = timer;
+            // The first check runs at time 0, so the delay spans one more check than it has
+            // intervals.
+            let interval_s = timer.delay_s.min(10);
+            let rise = timer.delay_s.div_ceil(interval_s) + 1;
+            let body = format!(
+                "ocf:systole:check params command=\"/bin/true\" attribute={attribute} first=bad rise={rise} {}",
+                operations(Some(interval_s))
+            );
+            let name = unique_id(attribute, builder);
+            let id =
+                check::write_resource_on_hosts(at, &name, &body, &timer.hosts, hosts, builder)?;
+            let faults = timer.faults.iter();
+            for (host, rule) in faults.filter(|(host, _)| timer.hosts.contains(host)) {
+                let location = unique_id(&format!("{name}-if-no-fault-{host}"), builder);
+                let host = value_text(host);
+                let line = format!("location {location} {id} rule {rule} and #uname eq {host}");
+                builder.add_statement(at, &line)?;
             }
         }
+        Ok(())
     }
-    for (s, (at, on_hosts)) in by_delay {
-        let attribute = uptime_attribute_name(s);
-        // The first check runs at time 0, so the delay spans one more check than it has intervals.
-        let interval_s = s.min(10);
-        let rise = s.div_ceil(interval_s) + 1;
-        let body = format!(
-            "ocf:systole:check params command=\"/bin/true\" attribute={attribute} first=bad rise={rise} op start interval=0 \
-             timeout=20s op stop interval=0 timeout=20s op monitor interval={interval_s}s timeout=20s"
-        );
-        let name = unique_id(&attribute, builder);
-        check::write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
-    }
-    Ok(())
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::import::draft::ImportBuilder;
+use crate::import::handover::HeldAddress;
 use crate::import::keepalived::merge::Router;
 use crate::import::keepalived::model::{Address, HostConfig, Instance, Track, TrackedCheck};
 use crate::import::note::{BlockSyntaxError, SourceLocation};
@@ -24,7 +25,7 @@ const MAX_WEIGHTED_CHECKS: usize = 4;
 /// names.
 pub(super) fn write_speakers(
     unit: &FailoverUnit<'_>,
-    written: &mut BTreeSet<IpAddr>,
+    written: &mut BTreeSet<HeldAddress>,
     builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
     // Use a different name than in non-mixed mode, because a running resource cannot change its
@@ -48,8 +49,9 @@ pub(super) fn write_speakers(
         for (host, it) in &router.per_host {
             note_unsupported_settings(host, it, builder);
         }
-        for (ip, per_host) in vip::distinct_addresses(router) {
-            if !written.insert(ip) {
+        for (address, per_host) in vip::distinct_addresses(router) {
+            let ip = address.ip;
+            if !written.insert(address) {
                 let text = "another instance already has this address, and two speakers must not hold it \
                      at the same time";
                 builder.note_no_equivalent(&per_host[0].2.at, ip.to_string(), text);
@@ -299,7 +301,7 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut Imp
         let more = [
             (address.broadcast.is_some(), "brd"),
             (address.noprefixroute, "noprefixroute"),
-            (address.nodad, "nodad"),
+            (address.dad, "-nodad"),
             (address.preferred_lft.is_some(), "preferred_lft"),
         ];
         for (_, word) in more.iter().filter(|(has, _)| *has) {

@@ -2,41 +2,97 @@
 //! more.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use crate::import::draft::ImportBuilder;
+use crate::import::handover::HeldAddress;
 use crate::import::keepalived::merge::Router;
 use crate::import::keepalived::model::{Address, HostConfig, Instance, RouteOrRule};
 use crate::import::note::{BlockSyntaxError, SourceLocation};
 
+use super::ids::ResourceIds;
 use super::params::{Params, format_per_host};
 use super::{FailoverUnit, operations, placement, unique_id};
+
+/// Lets a failure expire, since keepalived needs no cleanup either.
+const FAILURE_TIMEOUT: &str = "failure-timeout=30s";
+
+/// A primitive of a failover unit.
+struct Part<'m> {
+    at: &'m SourceLocation,
+    id: String,
+    body: String,
+    /// Its position in the existing configuration, for an address that is already there.
+    position: Option<usize>,
+}
 
 /// Generates the resources of a failover unit. Returns the top-level resource name and the
 /// primitives' names.
 pub(super) fn write_vip_resources(
     unit: &FailoverUnit<'_>,
-    written: &mut BTreeSet<IpAddr>,
+    written: &mut BTreeSet<HeldAddress>,
+    ids: &mut ResourceIds,
     builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
     let name = unique_id(unit.name, builder);
-    let mut parts: Vec<(&SourceLocation, String, String)> = Vec::new();
+    let mut parts = unit_parts(unit, &name, written, ids, builder);
+    let meta = format!(
+        "meta resource-stickiness={} {FAILURE_TIMEOUT}",
+        placement::stickiness(unit, builder)
+    );
+    // A group stays a group, and a primitive cannot pass its id on to one.
+    let previous = &builder.previous;
+    let other_name = unique_id(&format!("{name}-group"), builder);
+    let is_primitive = ids.is_reserved(&name) || previous.primitive(&name).is_some();
+    let group = match is_primitive || previous.is_collective(&other_name) {
+        true => other_name,
+        false => name.clone(),
+    };
+    if let [part] = parts.as_mut_slice()
+        && !previous.is_collective(&group)
+    {
+        if part.position.is_none() && !ids.is_reserved(&name) {
+            part.id = name;
+        }
+        let Part { at, id, body, .. } = part;
+        builder.add_statement(at, &format!("primitive {id} {body} {meta}"))?;
+        return Ok((id.clone(), vec![id.clone()]));
+    }
+    // Outside the group, a member added by hand would no longer follow the addresses.
+    let added = previous.added_members.iter().filter(|(of, _)| *of == group);
+    let added: String = added.map(|(_, id)| format!(" {id}")).collect();
+    for Part { at, id, body, .. } in &parts {
+        builder.add_statement(at, &format!("primitive {id} {body}"))?;
+    }
+    let members: Vec<String> = parts.into_iter().map(|part| part.id).collect();
+    let line = format!("group {group} {}{added} {meta}", members.join(" "));
+    builder.add_statement(unit.at, &line)?;
+    Ok((group, members))
+}
+
+/// Returns the primitives of a failover unit in start order. New addresses follow the existing
+/// ones, because a group restarts the members after one that starts.
+fn unit_parts<'m>(
+    unit: &FailoverUnit<'m>,
+    name: &str,
+    written: &mut BTreeSet<HeldAddress>,
+    ids: &mut ResourceIds,
+    builder: &mut ImportBuilder,
+) -> Vec<Part<'m>> {
+    let (mut parts, mut routes) = (Vec::new(), Vec::new());
     for router in &unit.routers {
         let base = match unit.routers.len() {
-            1 => name.clone(),
+            1 => name.to_owned(),
             _ => unique_id(&format!("{name}-{}", router.first().name), builder),
         };
-        let mut number = 0;
-        for (ip, per_host) in distinct_addresses(router) {
+        for (address, per_host) in distinct_addresses(router) {
             let at = &per_host[0].2.at;
-            if !written.insert(ip) {
+            if !written.insert(address.clone()) {
                 let text = "another instance already has this address, and two hosts must not hold it at \
                      the same time";
-                builder.note_no_equivalent(at, ip.to_string(), text);
+                builder.note_no_equivalent(at, address.ip.to_string(), text);
                 continue;
             }
             note_partial_address(router, &per_host, builder);
-            number += 1;
             let params: Vec<(&str, Params)> = per_host
                 .iter()
                 .map(|(host, it, address)| (host.name.as_str(), vip_params(address, it, host)))
@@ -47,47 +103,58 @@ pub(super) fn write_vip_resources(
                 format_per_host(&params),
                 operations(interval_s)
             );
-            parts.push((at, format!("{base}-ip-{number}"), body));
+            let (position, id) = ids.retained(&address).unzip();
+            parts.push(Part {
+                at,
+                id: id.unwrap_or_else(|| ids.allocate(&base, builder)),
+                body,
+                position,
+            });
         }
-        if let Some((at, body)) = routes_resource_body(router) {
-            parts.push((at, format!("{base}-routes"), body));
-        }
+        routes.extend(routes_resource_body(router).map(|(at, body)| Part {
+            at,
+            id: format!("{base}-routes"),
+            body,
+            position: None,
+        }));
     }
+    parts.sort_by_key(|part| part.position.unwrap_or(usize::MAX));
+    parts.extend(routes);
     if parts.is_empty() {
         let text = format!(
             "{name}, a dummy resource: the instance has no address, so only its placement matters"
         );
         builder.note_converted(unit.at, unit.name, text);
-        let body = "ocf:systole:Dummy op monitor interval=10s timeout=20s".to_owned();
-        parts.push((unit.at, format!("{name}-place"), body));
+        parts.push(Part {
+            at: unit.at,
+            id: format!("{name}-place"),
+            body: "ocf:systole:Dummy op monitor interval=10s timeout=20s".to_owned(),
+            position: None,
+        });
     }
-    let meta = format!(
-        "meta resource-stickiness={}",
-        placement::stickiness(unit, builder)
-    );
-    if let [(at, _, body)] = parts.as_slice() {
-        builder.add_statement(at, &format!("primitive {name} {body} {meta}"))?;
-        return Ok((name.clone(), vec![name]));
-    }
-    for (at, id, body) in &parts {
-        builder.add_statement(at, &format!("primitive {id} {body}"))?;
-    }
-    let ids: Vec<String> = parts.into_iter().map(|(_, id, _)| id).collect();
-    builder.add_statement(unit.at, &format!("group {name} {} {meta}", ids.join(" ")))?;
-    Ok((name, ids))
+    parts
 }
 
 /// The hosts whose files define an address.
 type AddressDefinitions<'m> = Vec<(&'m HostConfig, &'m Instance, &'m Address)>;
 
 /// Returns the distinct addresses of a router.
-pub(super) fn distinct_addresses<'m>(router: &Router<'m>) -> Vec<(IpAddr, AddressDefinitions<'m>)> {
-    let mut found: Vec<(IpAddr, AddressDefinitions<'m>)> = Vec::new();
+pub(super) fn distinct_addresses<'m>(
+    router: &Router<'m>,
+) -> Vec<(HeldAddress, AddressDefinitions<'m>)> {
+    let mut found: Vec<(HeldAddress, AddressDefinitions<'m>)> = Vec::new();
     for (host, instance) in router.per_host.iter().copied() {
         for address in &instance.addresses {
-            match found.iter_mut().find(|(known, _)| *known == address.ip) {
+            // Interface names may differ between hosts, so a link-local address that is on several
+            // interfaces is matched in order.
+            let same = found.iter_mut().find(|(known, per_host)| {
+                known.ip == address.ip && per_host.iter().all(|(it, ..)| it.name != host.name)
+            });
+            let nic = address.dev.as_deref().or(instance.nic.as_deref());
+            let held = HeldAddress::new(address.ip, nic, host.globals.namespace.as_deref());
+            match same {
                 Some((_, per_host)) => per_host.push((host, instance, address)),
-                None => found.push((address.ip, vec![(host, instance, address)])),
+                None => found.push((held, vec![(host, instance, address)])),
             }
         }
     }
@@ -125,13 +192,19 @@ fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Para
     add("iflabel", address.label.clone());
     add("broadcast", address.broadcast.clone());
     add("noprefixroute", yes(address.noprefixroute, "true"));
-    add("nodad", yes(address.nodad, "true"));
-    add("preferred_lft", address.preferred_lft.clone());
-    add("network_namespace", host.globals.namespace.clone());
+    add("nodad", yes(address.ip.is_ipv6() && !address.dad, "true"));
+    // Like keepalived, deprecate a /128 so that it is not chosen as a source address.
+    let deprecated = yes(address.prefix == 128, "0");
     add(
-        "check_link_status",
-        yes(instance.dont_track_primary, "false"),
+        "preferred_lft",
+        address.preferred_lft.clone().or(deprecated),
     );
+    add("network_namespace", host.globals.namespace.clone());
+    // A rule follows the link. If the agent failed without it, the node would be banned.
+    let has_nic = address.dev.is_some() || instance.nic.is_some();
+    let ignores_link = has_nic || instance.dont_track_primary;
+    add("check_link_status", yes(ignores_link, "false"));
+    add("watch", yes(has_nic && !address.no_track, "true"));
     params.extend(garp_params(instance, host));
     params
 }

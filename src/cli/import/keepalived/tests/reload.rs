@@ -1,0 +1,160 @@
+//! Tests of a repeated import, which works like a reload.
+
+use super::*;
+use crate::import::draft::Superseded;
+use crate::import::note::BlockSyntaxError;
+use crate::language::{Document, Mode, parse_all};
+use crate::xml::Element;
+
+fn try_reload(
+    document: &mut Document,
+    conf: &str,
+    is_mixed: bool,
+) -> Result<Superseded, BlockSyntaxError> {
+    let context = ImportContext {
+        is_mixed,
+        existing: Some(&*document),
+        ..default_context()
+    };
+    import(&[keepalived_source(None, "k.conf", conf)], &context)?.apply_to(document)
+}
+
+pub(super) fn reload(document: &mut Document, conf: &str, is_mixed: bool) -> Superseded {
+    try_reload(document, conf, is_mixed).unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn instance(name: &str, addresses: &[u8]) -> String {
+    let lines: Vec<String> = addresses.iter().map(|n| format!("10.0.0.{n}/24")).collect();
+    format!(
+        "vrrp_instance {name} {{\n interface eth0\n@a priority 150\n@b priority 100\n virtual_ipaddress {{\n{}\n }}\n}}\n",
+        lines.join("\n")
+    )
+}
+
+fn configured(text: &str) -> Document {
+    let mut document = Document::new(Element::new("configuration"));
+    add(&mut document, text);
+    document
+}
+
+fn add(document: &mut Document, text: &str) {
+    let objects = parse_all(text).expect("the statements parse");
+    document.put_all(objects, Mode::Update).expect("they apply");
+}
+
+fn show(document: &Document) -> String {
+    document.show(|_, _| true)
+}
+
+/// Imports twice, and returns `TOP/ID=LAST_OCTET` for each address, in start order.
+fn addresses_after(document: &mut Document, conf: &str) -> String {
+    reload(document, conf, false);
+    let once = show(document);
+    assert!(reload(document, conf, false).removed.is_empty());
+    assert_eq!(show(document), once);
+    let resources = document.configuration().child("resources");
+    let mut found = Vec::new();
+    for top in resources.expect("there are resources").children() {
+        for it in top.children().chain([top]).filter(|it| it.is("primitive")) {
+            let mut values = it.descendants().filter_map(|pair| pair.get("value"));
+            if let Some(n) = values.find_map(|value| value.strip_prefix("10.0.0.")) {
+                let ids = [top, it].map(|it| it.id().unwrap_or_default());
+                found.push(format!("{}={n}", ids.join("/")));
+            }
+        }
+    }
+    found.join(" ")
+}
+
+#[test]
+fn addresses_keep_their_ids() {
+    let mut document = configured("");
+    let mut after = |conf: String| addresses_after(&mut document, &conf);
+    assert_eq!(after(instance("V", &[1, 2])), "V/V-ip-1=1 V/V-ip-2=2");
+    assert_eq!(after(instance("V", &[3, 2])), "V/V-ip-2=2 V/V-ip-3=3");
+    assert_eq!(after(instance("V", &[3])), "V/V-ip-3=3");
+    assert_eq!(after(instance("V", &[4])), "V/V-ip-1=4");
+    assert_eq!(after(instance("W", &[4, 5])), "W/V-ip-1=4 W/W-ip-1=5");
+    let split = after(instance("X", &[4]) + &instance("W", &[5]));
+    assert_eq!(split, "W/W-ip-1=5 V-ip-1/V-ip-1=4");
+}
+
+#[test]
+fn single_address_keeps_its_id_in_a_new_group() {
+    let mut document = configured("");
+    assert_eq!(
+        addresses_after(&mut document, &instance("V", &[1])),
+        "V/V=1"
+    );
+    add(&mut document, "location mine V 5: b");
+    assert_eq!(
+        addresses_after(&mut document, &instance("V", &[2, 1])),
+        "V-group/V=1 V-group/V-ip-1=2"
+    );
+    let text = show(&document);
+    assert!(text.contains("location mine V-group 5: b"), "{text}");
+    assert_eq!(text.matches("150: a").count(), 1, "{text}");
+}
+
+#[test]
+fn what_left_the_file_is_removed() {
+    let mut document = configured("");
+    reload(&mut document, BOTH, false);
+    let own =
+        "primitive own ocf:systole:IPaddr2 params ip=10.9.0.1\nlocation own-on-lb1 own 5: lb1\n";
+    add(&mut document, own);
+    let conf = instance("W", &[1])
+        .replace("@a", "@lb1")
+        .replace("@b", "@lb2");
+    reload(&mut document, &conf, false);
+    let mut fresh = configured(own);
+    reload(&mut fresh, &conf, false);
+    assert_eq!(show(&document), show(&fresh));
+}
+
+#[test]
+fn additions_and_other_hosts_are_left_alone() {
+    let mut document = configured("primitive f stonith:fence_hook\nproperty stonith-enabled=true");
+    let other = instance("O", &[9]).replace("@a", "@c").replace("@b", "@d");
+    reload(&mut document, &other, false);
+    reload(&mut document, &instance("V", &[1, 2]), false);
+    add(
+        &mut document,
+        "primitive web ocf:systole:Dummy\ngroup V V-ip-1 V-ip-2 web",
+    );
+    reload(&mut document, &instance("V", &[2]), false);
+    let text = show(&document);
+    for part in ["group V V-ip-2 web", "O 150: c", "stonith-enabled=true"] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+}
+
+/// Those releases set no mark, and their second import left an address behind.
+#[test]
+fn import_of_an_earlier_release_is_adopted() {
+    let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
+    let address = |id: u8, n: u8| {
+        format!("primitive V-ip-{id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}\n")
+    };
+    let mut document = configured(&format!(
+        "{}{}{}group V V-ip-1 V-ip-2 meta resource-stickiness=0\nlocation V-on-a V 150: a\n\
+         primitive link-eth1 ocf:heartbeat:ethmonitor params interface=eth1 name=ethmonitor-eth1 {ops}\n\
+         clone link-eth1-clone link-eth1\nlocation V-if-ethmonitor-eth1 V rule -inf: ethmonitor-eth1 eq 0\n",
+        address(3, 3),
+        address(1, 2),
+        address(2, 3),
+    ));
+    let after = addresses_after(&mut document, &instance("V", &[3]));
+    assert_eq!(after, "V/V-ip-2=3");
+    assert!(!show(&document).contains("eth1"));
+}
+
+#[test]
+fn address_of_another_resource_is_refused() {
+    let mut document = configured("primitive own ocf:heartbeat:IPaddr2 params ip=10.0.0.1");
+    let before = show(&document);
+    let error = try_reload(&mut document, &instance("V", &[1]), false).expect_err("a duplicate");
+    let message = error.to_string();
+    assert!(message.contains("own already has the address"), "{message}");
+    assert_eq!(show(&document), before);
+}

@@ -1,0 +1,57 @@
+//! Chooses the ids of address resources. The cluster restarts a resource whose id or address
+//! changes, so an address keeps the id that an earlier import gave it, wherever it is in the files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::import::draft::ImportBuilder;
+use crate::import::handover::HeldAddress;
+use crate::import::keepalived::merge::Router;
+
+use super::vip;
+
+/// The ids that addresses keep, and those handed out so far.
+pub(super) struct ResourceIds {
+    /// The id of each address that is already configured, and its position in the configuration.
+    retained: BTreeMap<HeldAddress, (usize, String)>,
+    reserved: BTreeSet<String>,
+}
+
+impl ResourceIds {
+    pub(super) fn new(routers: &[Router<'_>], builder: &ImportBuilder) -> Self {
+        let addresses = routers.iter().flat_map(vip::distinct_addresses);
+        let wanted: BTreeSet<HeldAddress> = addresses.map(|(address, _)| address).collect();
+        let mut retained = BTreeMap::new();
+        for (position, primitive) in builder.previous.primitives.iter().enumerate() {
+            if let Some(address) = primitive.addresses.iter().find(|it| wanted.contains(it)) {
+                let entry = retained.entry(address.clone());
+                entry.or_insert_with(|| (position, primitive.id.clone()));
+            }
+        }
+        let reserved = retained.values().map(|(_, id)| id.clone()).collect();
+        ResourceIds { retained, reserved }
+    }
+
+    /// Returns the position and id of an address that is already configured.
+    pub(super) fn retained(&self, address: &HeldAddress) -> Option<(usize, String)> {
+        self.retained.get(address).cloned()
+    }
+
+    /// Whether an address keeps this id, or was given it.
+    pub(super) fn is_reserved(&self, id: &str) -> bool {
+        self.reserved.contains(id)
+    }
+
+    /// Returns an id for a new address that no resource has.
+    pub(super) fn allocate(&mut self, base: &str, builder: &ImportBuilder) -> String {
+        let mut candidates = (1..).map(|number: u32| format!("{base}-ip-{number}"));
+        let id = candidates
+            .find(|id| {
+                !builder.previous.resource_ids.contains(id)
+                    && !builder.is_taken(id)
+                    && !self.reserved.contains(id)
+            })
+            .expect("the candidates are unlimited");
+        self.reserved.insert(id.clone());
+        id
+    }
+}

@@ -1,0 +1,315 @@
+//! Makes a repeated import of keepalived files work like a reload: an address keeps its resource,
+//! and what the files no longer define is removed.
+//!
+//! Generated primitives carry the meta attribute [`MARK`]. Groups, clones, constraints and alerts
+//! are recognized by the primitives that they refer to and by their ids. Releases that set no mark
+//! are recognized by the exact form of their output.
+
+use std::collections::BTreeSet;
+
+use crate::language::{Document, Object, ObjectSection};
+use crate::xml::Element;
+
+use super::handover::{self, HeldAddress};
+
+/// Name and value of the meta attribute on generated primitives.
+pub(super) const MARK: (&str, &str) = ("imported-from", "keepalived");
+
+/// A primitive that an earlier import generated.
+#[derive(Debug)]
+pub(super) struct ImportedPrimitive {
+    pub(super) id: String,
+    /// The group or clone that contains it, or else its own id.
+    pub(super) top: String,
+    /// The addresses, if it is an `IPaddr2` resource.
+    pub(super) addresses: Vec<HeldAddress>,
+    /// Whether it is a check, virtual server or FIFO reader, which failover units may share.
+    is_shared: bool,
+    /// Whether it certainly comes from an import, and is not a copy made by hand.
+    is_certain: bool,
+}
+
+/// What earlier imports for the same hosts left in a configuration.
+#[derive(Debug, Default)]
+pub(super) struct PreviousImport {
+    /// In the order of their groups.
+    pub(super) primitives: Vec<ImportedPrimitive>,
+    /// The members that were added to imported groups by hand, each with its group.
+    pub(super) added_members: Vec<(String, String)>,
+    /// The ids of all resources in the configuration.
+    pub(super) resource_ids: BTreeSet<String>,
+    hosts: Vec<String>,
+}
+
+/// Returns the value of a parameter or meta attribute of the element itself.
+fn attribute<'e>(element: &'e Element, set: &'e str, name: &str) -> Option<&'e str> {
+    let mut pairs = element.children_named(set).flat_map(Element::children);
+    pairs.find(|it| it.get("name") == Some(name))?.get("value")
+}
+
+fn is_marked(primitive: &Element) -> bool {
+    attribute(primitive, "meta_attributes", MARK.0) == Some(MARK.1)
+}
+
+fn id_of(element: &Element) -> &str {
+    element.id().unwrap_or_default()
+}
+
+fn section<'d>(document: &'d Document, tag: &str) -> Vec<&'d Element> {
+    let section = document.configuration().child(tag);
+    section.into_iter().flat_map(Element::children).collect()
+}
+
+/// Whether `id` is `base`, or `base` with a suffix.
+fn extends(id: &str, base: &str) -> bool {
+    let rest = id.strip_prefix(base);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+}
+
+/// Whether an unmarked primitive has the form that earlier releases generated. `units` are the
+/// top-level resources that have a stickiness and a priority on an imported host.
+fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
+    let id = id_of(primitive);
+    let param = |name| attribute(primitive, "instance_attributes", name);
+    let has_operation = |name: &str| {
+        let mut all = primitive.descendants();
+        all.any(|op| op.is("op") && op.get("name") == Some(name) && op.get("interval") == Some("0"))
+    };
+    let agent = (primitive.get("provider"), primitive.get("type"));
+    if agent == (Some("systole"), Some("Dummy")) {
+        return units.contains(&id);
+    }
+    if units.is_empty() || !has_operation("start") || !has_operation("stop") {
+        return false;
+    }
+    let has_prefix = |all: &[&str]| all.iter().any(|prefix| id.starts_with(prefix));
+    match agent {
+        // Those releases left a removed address behind, outside its group.
+        (Some("systole"), Some("IPaddr2" | "Routes" | "vrrp")) => units.iter().any(|unit| {
+            let is_part = id.contains("-ip-") || id.ends_with("-routes");
+            extends(id, unit) && (top == *unit || top == id && is_part)
+        }),
+        (Some("systole"), Some("check")) => {
+            has_prefix(&["check-", "process-", "file-", "settled-"])
+                && param("attribute").is_some_and(|name| extends(id, name))
+        }
+        (Some("systole"), Some("VirtualServer")) => {
+            has_prefix(&["vs-"]) && top == format!("{id}-all")
+        }
+        (Some("systole"), Some("process")) => has_prefix(&["notify-reader"]),
+        (Some("heartbeat"), Some("ethmonitor")) => {
+            has_prefix(&["link-"]) && param("name").is_some_and(|it| it.starts_with("ethmonitor-"))
+        }
+        _ => false,
+    }
+}
+
+impl PreviousImport {
+    /// Finds the earlier import for `hosts`. Failover units of other hosts are not part of it.
+    pub(super) fn find(document: &Document, hosts: Vec<String>) -> Self {
+        let resources = section(document, "resources");
+        let constraints = section(document, "constraints");
+        let priorities = constraints.iter().filter_map(|location| {
+            let resource = location.get("rsc")?;
+            Some((resource, id_of(location).rsplit_once("-on-")?.1))
+        });
+        let (mut here, mut anywhere) = (BTreeSet::new(), BTreeSet::new());
+        for (resource, host) in priorities {
+            anywhere.insert(resource);
+            if hosts.iter().any(|known| known == host) {
+                here.insert(resource);
+            }
+        }
+        let units: Vec<&str> = resources
+            .iter()
+            .filter(|top| attribute(top, "meta_attributes", "resource-stickiness").is_some())
+            .map(|top| id_of(top))
+            .filter(|id| here.contains(id))
+            .collect();
+        let mut all = resources.iter().flat_map(|top| top.descendants());
+        let has_marks = all.any(is_marked);
+        let mut previous = PreviousImport {
+            hosts,
+            ..PreviousImport::default()
+        };
+        for element in resources {
+            let top = id_of(element);
+            let is_foreign = anywhere.contains(top) && !here.contains(top);
+            previous.resource_ids.insert(top.to_owned());
+            let members = element.children_named("primitive");
+            for primitive in members.chain(element.is("primitive").then_some(element)) {
+                let id = id_of(primitive).to_owned();
+                previous.resource_ids.insert(id.clone());
+                let is_marked = is_marked(primitive);
+                if is_foreign || !is_marked && !has_unmarked_form(primitive, top, &units) {
+                    if element.is("group") {
+                        previous.added_members.push((top.to_owned(), id));
+                    }
+                    continue;
+                }
+                let kind = primitive.get("type").unwrap_or_default();
+                previous.primitives.push(ImportedPrimitive {
+                    id,
+                    top: top.to_owned(),
+                    addresses: match kind {
+                        "IPaddr2" => handover::held_addresses(primitive),
+                        _ => Vec::new(),
+                    },
+                    is_shared: !matches!(kind, "IPaddr2" | "Routes" | "vrrp" | "Dummy"),
+                    is_certain: is_marked || !has_marks,
+                });
+            }
+        }
+        // If an address has two resources, the one in a group comes first and is kept.
+        previous.primitives.sort_by_key(|it| it.top == it.id);
+        previous
+    }
+
+    /// Returns the imported primitive with this id.
+    pub(super) fn primitive(&self, id: &str) -> Option<&ImportedPrimitive> {
+        self.primitives.iter().find(|it| it.id == id)
+    }
+
+    /// Whether this is a group or clone of imported primitives.
+    pub(super) fn is_collective(&self, id: &str) -> bool {
+        let mut all = self.primitives.iter();
+        all.any(|it| it.top == id && it.id != id)
+    }
+
+    /// Whether the import generated this constraint between the `imported` resources.
+    fn is_generated(&self, constraint: &Element, imported: &BTreeSet<&str>) -> bool {
+        let id = id_of(constraint);
+        let ends = ["rsc", "with-rsc", "first", "then"].map(|name| constraint.get(name));
+        let ends: Vec<&str> = ends.into_iter().flatten().collect();
+        let has_infix = |all: &[&str]| all.iter().any(|infix| id.contains(infix));
+        let is_priority = |host: &String| id.ends_with(&format!("-on-{host}"));
+        let mut prefixes = id.match_indices('-').map(|(at, _)| &id[..at]);
+        !ends.is_empty()
+            && ends.iter().all(|end| imported.contains(end))
+            && prefixes.any(|prefix| imported.contains(prefix))
+            && (has_infix(&["-if-", "-sees-", "-beside-", "-before-", "-with-master"])
+                || self.hosts.iter().any(is_priority))
+    }
+
+    /// Removes what the earlier import generated and `objects` no longer contain, except the
+    /// resources in `spared`. Returns the ids of the removed resources and alerts, and of the
+    /// hand-written constraints that were removed with them.
+    pub(super) fn remove_obsolete(
+        &self,
+        document: &mut Document,
+        objects: &[Object],
+        spared: &[String],
+    ) -> Result<Vec<String>, String> {
+        if self.primitives.is_empty() {
+            return Ok(Vec::new());
+        }
+        let wanted: BTreeSet<&str> = objects.iter().map(Object::id).collect();
+        let primitives: Vec<&ImportedPrimitive> = self
+            .primitives
+            .iter()
+            .filter(|it| it.is_certain || wanted.contains(it.top.as_str()))
+            .filter(|it| !spared.contains(&it.top))
+            .collect();
+        let imported: BTreeSet<&str> = primitives
+            .iter()
+            .flat_map(|it| [it.id.as_str(), it.top.as_str()])
+            .chain(wanted.iter().copied())
+            .collect();
+        let mut configuration = document.configuration().clone();
+        let mut removed = Vec::new();
+        if let Some(constraints) = configuration.child_mut("constraints") {
+            constraints.retain_children(|it| {
+                wanted.contains(id_of(it)) || !self.is_generated(it, &imported)
+            });
+        }
+        if let Some(alerts) = configuration.child_mut("alerts") {
+            alerts.retain_children(|alert| {
+                let stays = wanted.contains(id_of(alert)) || !is_generated_alert(alert, &imported);
+                removed.extend((!stays).then(|| id_of(alert).to_owned()));
+                stays
+            });
+        }
+        *document = Document::new(configuration);
+        // Failover units go first, since their constraints keep shared resources in use.
+        for is_shared in [false, true] {
+            for it in primitives.iter().filter(|it| it.is_shared == is_shared) {
+                if wanted.contains(it.id.as_str()) || is_shared && is_in_use(document, it) {
+                    continue;
+                }
+                removed.push(it.id.clone());
+                removed.extend(document.delete(&it.id)?);
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Deletes a group and its generated constraints. Its members stay, and the first inherits the
+    /// other constraints.
+    pub(super) fn dissolve(&self, document: &mut Document, group: &str) -> Result<(), String> {
+        let all = self.primitives.iter();
+        let imported = all.flat_map(|it| [&*it.id, &*it.top]).collect();
+        let obsolete: Vec<String> = section(document, "constraints")
+            .into_iter()
+            .filter(|it| it.attrs().any(|(_, value)| value == group))
+            .filter(|it| self.is_generated(it, &imported))
+            .map(|it| id_of(it).to_owned())
+            .collect();
+        for id in obsolete.iter().map(String::as_str).chain([group]) {
+            document.delete(id)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the imported groups that lose a member to another place in `objects`, and that
+    /// `objects` do not define any more.
+    pub(super) fn dissolved_groups(&self, objects: &[Object]) -> BTreeSet<&str> {
+        let resources = objects
+            .iter()
+            .filter(|it| it.place == ObjectSection::Resource);
+        let wanted: BTreeSet<&str> = resources.map(Object::id).collect();
+        self.primitives
+            .iter()
+            .filter(|it| wanted.contains(it.id.as_str()) && !wanted.contains(it.top.as_str()))
+            .map(|it| it.top.as_str())
+            .collect()
+    }
+}
+
+fn is_generated_alert(alert: &Element, imported: &BTreeSet<&str>) -> bool {
+    let param = |name| attribute(alert, "instance_attributes", name);
+    let path = alert.get("path").unwrap_or_default();
+    if path.ends_with("/alert_notify") && param("instance").is_some() && param("kind").is_some() {
+        let mut resources = param("resources").unwrap_or_default().split(' ');
+        return id_of(alert).contains("-notify") && resources.all(|id| imported.contains(id));
+    }
+    // Each subject is `RESOURCE=TEXT`, or the same for an attribute named after the resource.
+    let is_imported = |subject: &str| {
+        let name = subject.split('=').next().unwrap_or_default();
+        let resource = name.strip_prefix("vrrp-").or(name.strip_prefix("lb-"));
+        imported.contains(name) || resource.is_some_and(|id| imported.contains(id))
+    };
+    extends(id_of(alert), "mail")
+        && param("email_style") == Some("keepalived")
+        && param("email_about").is_some_and(|about| about.split(", ").all(is_imported))
+}
+
+/// Whether a remaining constraint needs a shared resource or the attribute that it maintains.
+fn is_in_use(document: &Document, primitive: &ImportedPrimitive) -> bool {
+    let element = document.find(&primitive.id).map(|(_, element)| element);
+    let param = |name| attribute(element?, "instance_attributes", name);
+    let published = param("attribute").or(param("name"));
+    // A check that was renamed, or split by host, has a successor for its attribute.
+    let has_successor = section(document, "resources").into_iter().any(|top| {
+        let mut all = top.children().chain([top]);
+        all.any(|other| {
+            is_marked(other)
+                && id_of(other) != primitive.id
+                && attribute(other, "instance_attributes", "attribute") == published
+        })
+    });
+    section(document, "constraints").into_iter().any(|it| {
+        let mut read = it.descendants().filter_map(|rule| rule.get("attribute"));
+        it.get("with-rsc") == Some(primitive.top.as_str())
+            || !has_successor && read.any(|name| Some(name) == published)
+    })
+}
