@@ -169,8 +169,8 @@ pub(super) fn reject_if_remote_node(paths: &Paths) -> Result<(), Error> {
     Err(Error::Refused {
         exit: CrmExit::EXISTS,
         message: format!(
-            "this machine is already a remote node: first delete its resource from the cluster, \
-             and the file {}",
+            "this machine is already a remote node: to enroll it again, remove its resource from \
+             the cluster and move {} aside",
             path.display()
         ),
     })

@@ -432,8 +432,10 @@ impl PeerGrpcService {
             return Err(Status::unauthenticated(why));
         }
         if self.raft.local().was_removed(from) {
-            let why =
-                format!("node {from} was removed from the cluster; delete its data and join again");
+            let why = format!(
+                "node {from} was removed from the cluster; move its data directory aside and join \
+                 again"
+            );
             return Err(Status::permission_denied(why));
         }
         Ok(from)

@@ -349,8 +349,8 @@ fn check_cib_divergence(reports: &[&NodeHealthReport]) -> Option<Finding> {
         ),
         why: "The next leader may use a different configuration, or treat running resources as \
              stopped.",
-        command: "crm node delete NODE      (for each node in the minority; then empty its data \
-             directory and join again)"
+        command: "crm node delete NODE      (for each node in the minority; then move its data \
+             directory aside and join again)"
             .into(),
     })
 }

@@ -256,8 +256,8 @@ impl Machine {
             self.phase = Phase::Superseded;
             effects.push(Effect::Say(
                 "stopping: the peer continued alone after this node did, so this node's data is \
-                 obsolete; remove this node from the cluster, delete its data directory and join \
-                 again"
+                 obsolete; remove this node from the cluster, move its data directory aside and \
+                 join again"
                     .into(),
             ));
         }

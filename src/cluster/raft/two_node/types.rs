@@ -231,8 +231,8 @@ impl TwoNodeStatus {
             }
             Phase::Superseded => format!(
                 "stopped permanently: {peer} continued alone after this node did, so this node's \
-                 data is obsolete; remove this node on {peer} (`crm cluster remove`), delete its \
-                 data directory and join again"
+                 data is obsolete; remove this node on {peer} (`crm cluster remove`), move its \
+                 data directory aside and join again"
             ),
             Phase::Leaving => "this node is shutting down".into(),
         }
