@@ -392,6 +392,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
         () = shutdown_handle.requested() => None,
+        () = stop::await_cluster_stop(&raft, me, &shared) => None,
         why = raft.stopped() => Some(format!("raft has stopped: {why}")),
         ended = routing => Some(ended.unwrap_or_else(|e| format!("the daemon's main loop failed: {e}"))),
         Some(why) = failures.recv() => Some(why),

@@ -88,6 +88,27 @@ impl ShutdownHandle {
     }
 }
 
+/// Completes when this node must exit because of `crm cluster stop --all`.
+pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedState) {
+    let mut released = shared.leave.subscribe();
+    // The sender lives as long as `shared`.
+    let _ = released.wait_for(|released| *released).await;
+    while !is_cluster_stopping(&raft.local().cib, me) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether all resources are disabled and a shutdown of this node is requested. The permission to
+/// exit is not enough, since it may have been meant for the node's previous incarnation.
+fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
+    let state = cib.section("status");
+    let state = state.and_then(|status| status.child_by_id("node_state", &me.to_string()));
+    let attributes = state.and_then(|state| state.child("transient_attributes"));
+    let mut pairs = attributes.into_iter().flat_map(Element::descendants);
+    options::boolean(cib, "stop-all-resources")
+        && pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+}
+
 /// The outcome of a shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ShutdownOutcome {
@@ -250,7 +271,8 @@ impl GracefulShutdown<'_> {
         let identity = NodeIdentity::new(self.me, self.name.clone());
         let now_s = wall_s();
         let request = attribute::set(&identity, None, "shutdown", Some(&now_s.to_string()));
-        let is_recorded = self.write(request).await;
+        let is_recorded =
+            is_cluster_stopping(&self.raft.local().cib, self.me) || self.write(request).await;
         if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"

@@ -110,9 +110,20 @@ pub enum ClusterCommand {
         /// The new leader (default: chosen by the cluster)
         node: Option<String>,
     },
-    /// Stop the daemon on this node, after moving its resources away
-    #[command(after_help = "Example:\n  crm cluster stop")]
+    /// Stop the daemon on this node; the same as `StopNodes` without options
+    #[command(skip)]
     Stop,
+    /// Stop the daemon on this node, after moving its resources away
+    #[command(
+        name = "stop",
+        after_help = "Examples:\n  crm cluster stop\n  crm cluster stop --all"
+    )]
+    StopNodes {
+        /// Stop all resources where they run, then the daemons of all nodes; resume with crm
+        /// cluster start --all
+        #[arg(long)]
+        all: bool,
+    },
     /// List configuration changes with author, time and tool
     #[command(after_help = "Example:\n  crm cluster log -n 5")]
     Log {
@@ -139,8 +150,8 @@ pub enum ClusterCommand {
     /// Check the cluster for latent problems; same as crm doctor
     #[command(after_help = "Example:\n  crm cluster health")]
     Health,
-    /// Unsupported crmsh command; run it to see the alternative
-    #[command(hide = true)]
+    /// With --all: start resources after crm cluster stop --all, once every daemon is running
+    #[command(after_help = "Example:\n  crm cluster start --all")]
     Start(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative
     #[command(hide = true)]

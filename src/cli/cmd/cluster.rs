@@ -14,7 +14,7 @@ use crate::{
     xml::Element,
 };
 
-use super::unsupported;
+use super::{cluster_stop, unsupported};
 
 /// Runs a `crm cluster` subcommand.
 pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
@@ -58,7 +58,11 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
             super::confirm_fencing::confirm(shell, node, &how)
         }
         ClusterCommand::StepDown { node } => shell.pass(AdminRequest::StepDown { node }),
-        ClusterCommand::Stop => shell.pass(AdminRequest::Shutdown),
+        ClusterCommand::Stop | ClusterCommand::StopNodes { all: false } => {
+            shell.pass(AdminRequest::Shutdown)
+        }
+        ClusterCommand::StopNodes { all: true } => cluster_stop::stop_all(shell),
+        ClusterCommand::Start(words) if words.words == ["--all"] => cluster_stop::start_all(shell),
         ClusterCommand::Log { last } => log(shell, AdminRequest::Log { last }, false),
         ClusterCommand::Show { number } => log(shell, AdminRequest::Show { number }, true),
         ClusterCommand::Wait { seconds } => wait::until_ready(&mut *shell.access, seconds),

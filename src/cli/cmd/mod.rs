@@ -6,6 +6,7 @@
 
 pub mod cib;
 pub mod cluster;
+mod cluster_stop;
 pub(crate) mod commit;
 pub mod configure;
 mod configure_item;
