@@ -75,6 +75,19 @@ enum Command {
     /// Stop the daemon on this node, after moving its resources away
     #[command(after_help = "Examples:\n  systole stop\n  systole stop --within 5m")]
     Stop(daemon::StopArgs),
+    /// Save the configuration, secrets and history to a file; the daemon may be stopped
+    #[command(after_help = "Examples:\n  systole backup /root/cluster.backup\n  \
+        systole backup --dir /mnt/var/lib/systole /root/cluster.backup\n  \
+        systole backup --verify /root/cluster.backup\n\n\
+        The file contains passwords in clear text and is readable only by its owner.")]
+    Backup(daemon::BackupArgs),
+    /// Load the configuration and secrets of a backup into the running cluster
+    #[command(
+        after_help = "Examples:\n  systole restore --dry-run /root/cluster.backup\n  \
+        systole restore /root/cluster.backup --node host1=new1 --without host3\n\n\
+        To keep the history too, create the cluster with `systole init --history FILE`."
+    )]
+    Restore(daemon::RestoreArgs),
     /// The crm shell
     #[command(disable_help_flag = true)]
     Crm(PassthroughArgs),
@@ -298,6 +311,8 @@ fn main() -> ExitCode {
             None => daemon::remote::run(&remote.options),
         },
         Command::Stop(stop) => daemon::stop(&stop),
+        Command::Backup(backup) => daemon::backup(&backup),
+        Command::Restore(restore) => daemon::restore(&restore),
         Command::Sbd(tool) => ExitCode::from(sbd::run(&tool)),
         Command::Guard(dir) => daemon::guard_process(dir.dir.as_deref()),
         #[cfg(any(debug_assertions, feature = "simulation"))]

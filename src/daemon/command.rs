@@ -8,15 +8,19 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::backup::Archive;
 use super::outcome::{Failure, rpc_failure, run_and_report};
 use super::web_token::WebTokenArgs;
 use super::{preflight, systemd_unit};
-use crate::raft::MemberRole;
-use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
+use crate::clock::Mono;
+use crate::raft::{Member, MemberRole};
+use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
 use crate::terms::{CrmExit, NodeName, span};
 
 /// Timeout for a request to the daemon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Pause between the attempts of `join --wait`.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The systemd unit of a node.
 const NODE_UNIT: &str = "systole.service";
 
@@ -28,6 +32,13 @@ pub struct InitArgs {
     /// Name of the cluster
     #[arg(long, default_value = "systole")]
     cluster: String,
+    /// Continue the configuration history in this file, written by `systole backup`
+    #[arg(long, value_name = "BACKUP")]
+    history: Option<PathBuf>,
+    /// Succeed without a change if this node is already a member of a cluster with that name. The
+    /// output starts with "changed" or "unchanged"
+    #[arg(long)]
+    if_needed: bool,
     #[command(flatten)]
     setup: SetupArgs,
 }
@@ -51,6 +62,15 @@ pub struct JoinArgs {
     node: LocalNodeArgs,
     #[command(flatten)]
     token: TokenSource,
+    /// Succeed without a change if this node is already a member of the token's cluster. The output
+    /// starts with "changed" or "unchanged"
+    #[arg(long)]
+    if_needed: bool,
+    /// Retry for this long (5m if no span is given) while the cluster is unreachable or has no
+    /// quorum
+    #[arg(long, value_name = "SPAN", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "5m")]
+    wait: Option<String>,
     #[command(flatten)]
     setup: SetupArgs,
 }
@@ -74,6 +94,11 @@ impl TokenSource {
     /// Returns the token. A short token is resolved by contacting a member, whose clock (Unix time
     /// in seconds) is then returned too.
     pub(super) fn read(&self) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
+        resolve_token(&self.text()?)
+    }
+
+    /// Returns the token as the operator gave it.
+    fn text(&self) -> Result<String, Failure> {
         let text = match (self.token.as_deref(), &self.file) {
             (Some("-"), _) => {
                 let input = std::io::stdin();
@@ -91,15 +116,20 @@ impl TokenSource {
             }
             (None, None) => String::new(),
         };
-        if text.contains('/') {
-            let short: rpc::ShortToken = text.parse().map_err(rpc_failure)?;
-            let resolved = build_runtime()?
-                .block_on(short.whole())
-                .map_err(rpc_failure)?;
-            return Ok((resolved.token, Some(resolved.now_s)));
-        }
-        Ok((text.parse().map_err(rpc_failure)?, None))
+        Ok(text)
     }
+}
+
+/// Parses a token; see [`TokenSource::read`].
+fn resolve_token(text: &str) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
+    if text.contains('/') {
+        let short: rpc::ShortToken = text.parse().map_err(rpc_failure)?;
+        let resolved = build_runtime()?
+            .block_on(short.whole())
+            .map_err(rpc_failure)?;
+        return Ok((resolved.token, Some(resolved.now_s)));
+    }
+    Ok((text.parse().map_err(rpc_failure)?, None))
 }
 
 /// Reads one line, so that interactive input ends at Enter.
@@ -159,6 +189,14 @@ struct LocalNodeArgs {
 /// Creates a cluster.
 pub fn init(init: &InitArgs) -> ExitCode {
     run_and_report("init", || {
+        let paths = Paths::of(init.node.dir.as_deref());
+        if init.if_needed && paths.config().exists() {
+            return init
+                .node
+                .check_membership(&paths, |config, _| Ok(config.cluster_name == init.cluster));
+        }
+        let backup = init.history.as_deref().map(Archive::read).transpose()?;
+        let history = backup.map(|backup| backup.history).unwrap_or_default();
         let mut addresses = init.node.addresses()?;
         if addresses.is_empty() {
             addresses.push(preflight::sole_address()?);
@@ -169,15 +207,17 @@ pub fn init(init: &InitArgs) -> ExitCode {
             addresses,
             lease_addresses: Vec::new(),
         };
-        let paths = Paths::of(init.node.dir.as_deref());
-        rpc::refuse_member(&paths).map_err(rpc_failure)?;
+        refuse_member(&paths)?;
         if !init.setup.force {
             preflight::check(&params.name, &params.addresses, None)?;
         }
-        let config = rpc::init(&paths, params).map_err(rpc_failure)?;
+        let config = rpc::init_with_history(&paths, params, &history).map_err(rpc_failure)?;
         let created = format!(
-            "created cluster {} with {} as node {}",
-            config.cluster_name, config.name, config.node
+            "{}created cluster {} with {} as node {}",
+            changed_prefix(init.if_needed),
+            config.cluster_name,
+            config.name,
+            config.node
         );
         let next = "run `systole token --short` to add another node";
         Ok(
@@ -193,9 +233,41 @@ pub fn init(init: &InitArgs) -> ExitCode {
 pub fn join(join: &JoinArgs) -> ExitCode {
     run_and_report("join", || {
         let paths = Paths::of(join.node.dir.as_deref());
-        rpc::refuse_member(&paths).map_err(rpc_failure)?;
-        let mut addresses = join.node.addresses()?;
-        let (token, cluster_s) = join.token.read()?;
+        let wait_ms = join.wait.as_deref().map_or(Ok(0), span::parse_ms);
+        let wait_ms = wait_ms.map_err(|e| (CrmExit::USAGE, e.to_string()))?;
+        if !join.if_needed {
+            refuse_member(&paths)?;
+        }
+        let token = join.token.text()?;
+        let deadline = Mono::now().plus(wait_ms);
+        if paths.config().exists() {
+            return join.node.check_membership(&paths, |config, members| {
+                Ok(is_issued_by(&token, members)
+                    || retry(deadline, || resolve_token(&token))?.0.cluster == config.cluster)
+            });
+        }
+        let config = retry(deadline, || join.attempt(&paths, &token))?;
+        let joined = format!(
+            "{}{} is node {} of cluster {}",
+            changed_prefix(join.if_needed),
+            config.name,
+            config.node,
+            config.cluster_name
+        );
+        Ok(
+            match join.setup.start_unit(NODE_UNIT, join.node.dir.as_deref())? {
+                true => format!("{joined}, and is running"),
+                false => format!("{joined}; start it with `systole daemon`"),
+            },
+        )
+    })
+}
+
+impl JoinArgs {
+    /// Makes one attempt to join.
+    fn attempt(&self, paths: &Paths, token: &str) -> Result<NodeConfig, Failure> {
+        let mut addresses = self.node.addresses()?;
+        let (token, cluster_s) = resolve_token(token)?;
         if addresses.is_empty() {
             let routed = token
                 .addresses
@@ -205,26 +277,49 @@ pub fn join(join: &JoinArgs) -> ExitCode {
         }
         let params = rpc::JoinParams {
             token,
-            name: join.node.name(),
+            name: self.node.name(),
             addresses,
             lease_addresses: Vec::new(),
         };
-        if !join.setup.force {
+        if !self.setup.force {
             preflight::check(&params.name, &params.addresses, cluster_s)?;
         }
-        let joined = build_runtime()?.block_on(rpc::join(&paths, params));
-        let config = joined.map_err(rpc_failure)?;
-        let joined = format!(
-            "{} is node {} of cluster {}",
-            config.name, config.node, config.cluster_name
-        );
-        Ok(
-            match join.setup.start_unit(NODE_UNIT, join.node.dir.as_deref())? {
-                true => format!("{joined}, and is running"),
-                false => format!("{joined}; start it with `systole daemon`"),
-            },
-        )
+        let joined = build_runtime()?.block_on(rpc::join(paths, params));
+        joined.map_err(rpc_failure)
+    }
+}
+
+/// Repeats an attempt until the deadline while the cluster is unreachable or has no quorum.
+fn retry<T>(deadline: Mono, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+    loop {
+        match attempt() {
+            Err((CrmExit::DISCONNECTED | CrmExit::QUORUM | CrmExit::INDETERMINATE, _))
+                if Mono::now() < deadline =>
+            {
+                std::thread::sleep(RETRY_INTERVAL);
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Whether a short token has the address of one of these members. This holds even after the token
+/// has expired, when it can no longer be resolved.
+fn is_issued_by(token: &str, members: &[Member]) -> bool {
+    let address = token.trim().rsplit_once('/').map(|(address, _)| address);
+    let address = address.and_then(|text| rpc::parse_address(text, rpc::PORT).ok());
+    address.is_some_and(|address| members.iter().any(|it| it.addresses.contains(&address)))
+}
+
+fn refuse_member(paths: &Paths) -> Result<(), Failure> {
+    rpc::refuse_member(paths).map_err(|e| match e {
+        rpc::Error::Joined { .. } => (e.exit(), format!("{e}. In scripts, use --if-needed")),
+        e => rpc_failure(e),
     })
+}
+
+fn changed_prefix(if_needed: bool) -> &'static str {
+    if if_needed { "changed: " } else { "" }
 }
 
 /// Creates and prints a join token, or with `--web` a login link or an API token.
@@ -332,6 +427,37 @@ impl SetupArgs {
 }
 
 impl LocalNodeArgs {
+    /// Returns the "unchanged" message if the existing node is the one that these options describe.
+    /// `is_same_cluster` gets the current members, or none if the daemon is not running.
+    fn check_membership(
+        &self,
+        paths: &Paths,
+        is_same_cluster: impl FnOnce(&NodeConfig, &[Member]) -> Result<bool, Failure>,
+    ) -> Result<String, Failure> {
+        let config = NodeConfig::load(paths).map_err(rpc_failure)?;
+        let members =
+            match rpc::call_blocking(&paths.socket, &AdminRequest::Status, REQUEST_TIMEOUT) {
+                Ok(AdminResponse::Status(status)) => status.members,
+                _ => Vec::new(),
+            };
+        let addresses = self.addresses()?;
+        let node = format!(
+            "{} is already node {} of cluster {}",
+            config.name, config.node, config.cluster_name
+        );
+        let difference = if !is_same_cluster(&config, &members)? {
+            "which is not the requested cluster".to_owned()
+        } else if self.name.is_some() && self.name() != config.name {
+            format!("and cannot be renamed to {}", self.name())
+        } else if !addresses.is_empty() && addresses != config.addresses {
+            "with other addresses (see `crm cluster set-address`)".to_owned()
+        } else {
+            return Ok(format!("unchanged: {node}"));
+        };
+        let text = format!("{node}, {difference}; nothing was changed");
+        Err((CrmExit::EXISTS, text))
+    }
+
     fn name(&self) -> NodeName {
         let host = || {
             rustix::system::uname()

@@ -14,6 +14,7 @@ use systole_host::{clock, counts, files, process};
 
 mod addresses;
 mod agent_env;
+mod backup;
 mod certificates;
 mod command;
 mod containers;
@@ -46,6 +47,8 @@ mod systemd_unit;
 mod voter_replacement;
 mod web_token;
 
+#[doc(hidden)]
+pub use backup::{BackupArgs, RestoreArgs, backup, restore};
 pub use command::{InitArgs, JoinArgs, TokenArgs, init, join, links, man, schemas, token, unit};
 pub use guard::process::guard_process;
 pub use log::init as start_log;

@@ -175,7 +175,7 @@ pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: Pat
 }
 
 /// Returns the resource and parameter names of all secrets that the configuration references.
-fn referenced_secrets(cib: &Cib) -> Vec<(String, String)> {
+pub(super) fn referenced_secrets(cib: &Cib) -> Vec<(String, String)> {
     let resources = cib.section("resources").into_iter();
     let primitives = resources
         .flat_map(|it| it.descendants())

@@ -8,6 +8,7 @@ mod one_node;
 mod admission;
 mod agents;
 mod attributes_live;
+mod backup;
 mod clients;
 mod compatibility;
 mod config_entry_points;

@@ -27,6 +27,7 @@ mod log;
 mod machine;
 mod membership;
 mod network;
+mod offline;
 mod ownership;
 mod records;
 mod snapshot;

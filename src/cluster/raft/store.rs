@@ -32,8 +32,8 @@ use crate::files::{SEAL, seal, unseal};
 use crate::terms::NodeId;
 
 /// Names of the two files.
-const DATABASE_FILE: &str = "raft.redb";
-const TAIL_FILE: &str = "raft.tail";
+pub(super) const DATABASE_FILE: &str = "raft.redb";
+pub(super) const TAIL_FILE: &str = "raft.tail";
 /// Maximum number of queued writes per group commit.
 const MAX_GROUP_COMMIT_WRITES: usize = 64;
 

@@ -15,7 +15,9 @@ use super::{short_token, tls};
 use crate::cib::Cib;
 use crate::cib::config::options;
 use crate::clock;
-use crate::raft::{ClusterChange, Identity, Level, MemberRole, Outcome, Raft, State, Store};
+use crate::raft::{
+    ClusterChange, HistoryEntry, Identity, Level, MemberRole, Outcome, Raft, State, Store,
+};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
 /// Parameters of `init`.
@@ -49,6 +51,19 @@ pub struct JoinParams {
 /// # Errors
 /// Fails if the node is already a member, or a file cannot be written.
 pub fn init(paths: &Paths, params: BootstrapParams) -> Result<NodeConfig, Error> {
+    init_with_history(paths, params, &[])
+}
+
+/// Like [`init`], but the new cluster continues the configuration history of an earlier one.
+///
+/// # Errors
+/// Fails if the node is already a member, or a file cannot be written.
+#[doc(hidden)]
+pub fn init_with_history(
+    paths: &Paths,
+    params: BootstrapParams,
+    history: &[HistoryEntry],
+) -> Result<NodeConfig, Error> {
     refuse_member(paths)?;
     check_name(&params.name)?;
     create_data_dir(&paths.data)?;
@@ -83,7 +98,7 @@ pub fn init(paths: &Paths, params: BootstrapParams) -> Result<NodeConfig, Error>
         web: None,
     };
     let ca = tls::to_pem(authority.certificate());
-    write_member_files(paths, &config, &ca, &certificate)?;
+    write_member_files(paths, &config, &ca, &certificate, history)?;
     Ok(config)
 }
 
@@ -94,6 +109,7 @@ fn write_member_files(
     config: &NodeConfig,
     ca: &str,
     own: &[u8],
+    history: &[HistoryEntry],
 ) -> Result<(), Error> {
     write_private_file(&paths.data.join("ca.pem"), ca)?;
     write_private_file(&paths.data.join("node.pem"), &tls::to_pem(own))?;
@@ -109,6 +125,7 @@ fn write_member_files(
     }
     let Identity { .. } = config.identity();
     Store::create(&paths.data, config.identity())?;
+    Store::import_history(&paths.data, history)?;
     config.save(paths)
 }
 
@@ -449,7 +466,7 @@ pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error
         metrics: None,
         web: None,
     };
-    write_member_files(paths, &config, &accepted.ca, &own)?;
+    write_member_files(paths, &config, &accepted.ca, &own, &[])?;
     Ok(config)
 }
 

@@ -51,6 +51,8 @@ pub use health_report::{
     CHECKUP, DISK_FULL_MIB, DISK_HANGS_MS, HealthReportRequest, NodeHealthReport,
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential};
+#[doc(hidden)]
+pub use join::init_with_history;
 pub use join::{
     BootstrapParams, JoinHandler, JoinParams, LIFETIME, good_until, init, join, refuse_member,
 };
@@ -160,8 +162,8 @@ pub enum Error {
     },
     /// This node is a member already.
     #[error(
-        "this node is already node {node} of cluster `{cluster}`: remove it from that cluster and \
-         delete {path} first"
+        "this node is already node {node} of cluster `{cluster}`, with its data in {path}; \
+         nothing was changed"
     )]
     Joined {
         /// The node id.

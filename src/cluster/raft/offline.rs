@@ -1,0 +1,112 @@
+//! Access to the store of a node whose daemon is not running, for backup and restore.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+
+use openraft::{CommittedLeaderId, EmptyNode, EntryPayload, Membership};
+
+use super::dedup::Dedup;
+use super::history::{History, HistoryEntry};
+use super::snapshot;
+use super::state::{self, State};
+use super::store::{Contents, DATABASE_FILE, Store, TAIL_FILE, Write, disk_error};
+use super::type_config::{LogId, SnapshotMeta, StoredMembership, Vote, term_of};
+use super::types::Error;
+use crate::terms::Term;
+
+impl Store {
+    /// Returns the state after the last entry in the log of the node in `dir`. That includes
+    /// entries not known to be committed, because the stored commit index lags behind acknowledged
+    /// writes.
+    ///
+    /// Opening a store writes to it, so its files are first copied to the directory `scratch`.
+    ///
+    /// # Errors
+    /// Fails if the store is missing, corrupt or from a newer release.
+    #[doc(hidden)]
+    pub fn read_state(dir: &Path, scratch: &Path) -> Result<State, Error> {
+        // The tail file comes first: a copy that is ahead of the database would indicate lost data.
+        for name in [TAIL_FILE, DATABASE_FILE] {
+            let file = dir.join(name);
+            if name == DATABASE_FILE || file.exists() {
+                std::fs::copy(&file, scratch.join(name))
+                    .map_err(|e| disk_error("copy", &file, &e))?;
+            }
+        }
+        let (store, contents) = Self::open_with_contents(scratch, None)?;
+        let state = store.replay(&contents, &dir.join(DATABASE_FILE));
+        store.close();
+        state
+    }
+
+    fn replay(&self, contents: &Contents, path: &Path) -> Result<State, Error> {
+        let (mut state, mut dedup, first) = match &contents.snapshot {
+            Some((meta, data)) => {
+                let (state, dedup) =
+                    snapshot::restore(data).map_err(|e| disk_error("read", path, &e))?;
+                (state, dedup, meta.last_log_id.map_or(0, |id| id.index + 1))
+            }
+            None => (State::default(), Dedup::default(), 0),
+        };
+        for (entry, _) in self.read_log(first, u64::MAX)? {
+            let EntryPayload::Normal(request) = entry.payload else {
+                continue;
+            };
+            if let Some(level) = request.unsupported_level() {
+                let why = format!("cluster level {level} requires a newer release");
+                return Err(disk_error("read", path, &why));
+            }
+            let (index, term) = (entry.log_id.index, Term(term_of(&entry.log_id)));
+            for write in request.0 {
+                state::apply(&mut state, &mut dedup, index, term, write);
+            }
+        }
+        Ok(state)
+    }
+
+    /// Gives the newly created store of a cluster's first node the history of an earlier cluster,
+    /// as a snapshot of an otherwise empty state.
+    ///
+    /// The entries lose their full configurations, so that no undo or rollback can start the
+    /// earlier cluster's resources.
+    pub(crate) fn import_history(dir: &Path, entries: &[HistoryEntry]) -> Result<(), Error> {
+        let Some(newest) = entries.iter().map(|entry| entry.number).max() else {
+            return Ok(());
+        };
+        let imported = entries.iter().map(|entry| HistoryEntry {
+            index: 0,
+            configuration: None,
+            ..entry.clone()
+        });
+        let state = State {
+            history: Arc::new(History::from_snapshot(newest, imported.collect())),
+            ..State::default()
+        };
+        let store = Self::open(dir, None)?;
+        let me = store.identity().node;
+        let id = LogId::new(CommittedLeaderId::new(1, me), 1);
+        let voters = Membership::new(
+            vec![BTreeSet::from([me])],
+            BTreeMap::from([(me, EmptyNode {})]),
+        );
+        let meta = SnapshotMeta {
+            last_log_id: Some(id),
+            last_membership: StoredMembership::new(Some(id), voters),
+            snapshot_id: "1-1".into(),
+        };
+        let data = Arc::new(snapshot::save(&state, &Dedup::default()));
+        store.set_committed(Some(id));
+        let (sender, results) = mpsc::channel();
+        for write in [
+            Write::Vote(Vote::new(1, me)),
+            Write::Snapshot(meta, data),
+            Write::Purge(id),
+        ] {
+            let sender = sender.clone();
+            store.write(write, Box::new(move |result| drop(sender.send(result))));
+        }
+        store.close();
+        results.try_iter().collect()
+    }
+}

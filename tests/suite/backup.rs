@@ -1,0 +1,176 @@
+//! Backup, disaster recovery, repeatable setup and a full shutdown, against real daemons on
+//! loopback.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use crate::fencing_live::Cluster;
+use crate::one_node::{Node, free_address};
+
+const MANUAL: &str = include_str!("../../docs/administration.md");
+
+/// Returns the commands in the `sh` blocks of a section of the manual, with the paths of node `n`.
+fn manual_commands(cluster: &Cluster, n: usize, heading: &str) -> Vec<String> {
+    let (_, rest) = MANUAL.split_once(heading).expect("the section exists");
+    let section = rest.split("\n## ").next().unwrap_or_default();
+    let blocks = section.split("```sh\n").skip(1);
+    let lines = blocks.flat_map(|block| block.split("```").next().unwrap_or_default().lines());
+    let commands = lines.map(|line| line.split('#').next().unwrap_or_default().trim());
+    let localize = |line: &str| {
+        line.replace("/root", &cluster.dir.path().display().to_string())
+            .replace("/var/lib/systole", &cluster.home(n).display().to_string())
+            .replace("systole ", "")
+    };
+    let commands = commands.filter(|line| !line.is_empty());
+    commands.map(localize).collect()
+}
+
+fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
+    let (ok, text) = cluster.run(n, &line.split(' ').collect::<Vec<_>>());
+    assert!(!ok && text.contains(reason), "{line} on n{n}: {text}");
+}
+
+#[test]
+fn survivor_recovers_by_the_manual() {
+    let mut cluster = Cluster::start();
+    for line in [
+        "crm configure property stonith-enabled=false",
+        "crm configure primitive db ocf:systole:Dummy",
+        "crm resource secret db set passwd s3cret",
+        "crm node attribute n2 set rack b",
+        "crm -w configure location db-home db 100: n1",
+    ] {
+        cluster.say(2, line);
+    }
+    let old_log = cluster.say(2, "crm cluster log");
+    for lost in [0, 2] {
+        cluster.daemons[lost].kill().expect("the signal is sent");
+    }
+
+    let mut restore = String::new();
+    for line in manual_commands(&cluster, 2, "## Recover from permanent loss of quorum") {
+        let words: Vec<&str> = line.split(' ').collect();
+        match words[0] {
+            "mv" => std::fs::rename(words[1], words[2]).expect("the directory is moved"),
+            "init" => {
+                cluster.say(2, &format!("{line} --name n2 --address {}", free_address()));
+                cluster.daemon(2);
+                cluster.say(2, "crm cluster wait 30");
+            }
+            "restore" => restore = line,
+            _ => drop(cluster.say(2, &line)),
+        }
+    }
+    let token = cluster.say(2, "token");
+    let join = format!("join --name new1 --address {}", free_address());
+    cluster.say(4, &format!("{join} {}", token.trim()));
+    cluster.daemon(4);
+    cluster.eventually("new1 is online", |c| {
+        c.say(2, "crm_node -l").contains("new1 member")
+    });
+
+    rejected(&cluster, 2, &restore, "not members of this cluster: n1, n3");
+    let restore = format!("{restore} --node n1=new1 --without n3");
+    rejected(&cluster, 2, &restore, "confirm with --yes");
+    assert!(!cluster.home(2).join("secrets/db").exists());
+    rejected(&cluster, 2, "crm configure show db", "db");
+    cluster.say(2, &format!("{restore} --yes"));
+    cluster.say(2, "crm cluster wait 30");
+    assert_eq!(cluster.say(2, "crm_resource -W -r db -Q"), "new1\n");
+    let secret = cluster.say(4, "crm resource secret db show passwd");
+    assert_eq!(secret, "s3cret\n");
+    assert_eq!(cluster.say(2, "crm_attribute -N n2 -n rack -G -q"), "b\n");
+    let log = cluster.say(4, "crm cluster log -n 99");
+    assert!(log.contains(&old_log), "{log}");
+}
+
+#[test]
+fn damaged_or_foreign_backup_changes_nothing() {
+    let (source, target) = (Node::start(), Node::start());
+    source.ok("crm -F configure primitive db ocf:systole:Dummy");
+    source.ok("crm resource secret db set passwd theirs");
+    target.ok("crm -F configure primitive db ocf:systole:Dummy params state=/nonexistent");
+    target.ok("crm resource secret db set passwd ours");
+    let path = source.dir.path().join("backup");
+    let file = path.display();
+    source.ok(&format!("backup {file}"));
+    let mode = path.metadata().expect("written").permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    assert_eq!(source.refused(&format!("backup {file}")).0, 108);
+
+    let intact = std::fs::read_to_string(&path).expect("readable");
+    let before = target.ok("cibadmin -Q -o configuration");
+    for (content, code) in [
+        (intact.replace("theirs", "Theirs"), 65),
+        (before.clone(), 65),
+        (intact, 108),
+    ] {
+        std::fs::write(&path, content).expect("writable");
+        assert_eq!(target.refused(&format!("restore {file} --yes")).0, code);
+        assert_eq!(target.ok("cibadmin -Q -o configuration"), before);
+        assert_eq!(target.ok("crm resource secret db show passwd"), "ours\n");
+    }
+    target.ok(&format!("restore {file} --yes --replace"));
+    assert_eq!(target.ok("crm resource secret db show passwd"), "theirs\n");
+    assert!(!target.ok("crm configure show db").contains("nonexistent"));
+
+    std::fs::write(source.home().join("secrets/db/passwd"), "corrupt").expect("writable");
+    let (_, text) = source.refused(&format!("backup {file} --overwrite"));
+    assert!(text.contains("passwd of db"), "{text}");
+}
+
+#[test]
+fn init_and_join_are_repeatable() {
+    let (node, other) = (Node::start(), Node::start());
+    let (code, text) = node.refused("init --name n1 --address 127.0.0.1");
+    assert!(code == 108 && !text.contains("delete"), "{text}");
+    assert!(node.ok("init --if-needed").starts_with("unchanged"));
+    for difference in ["--cluster other", "--name n9", "--address 127.0.0.1:9"] {
+        let line = format!("init --if-needed {difference}");
+        assert_eq!(node.refused(&line).0, 108);
+    }
+
+    let dir = node.dir.path().join("n2");
+    let join = format!("join --dir {} --name n2", dir.display());
+    let join = format!("{join} --address {}", free_address());
+    let token = node.ok("token --role learner --short");
+    let repeatable = format!("{join} --if-needed --wait {}", token.trim());
+    assert!(node.ok(&repeatable).starts_with("changed"));
+    assert!(node.ok(&repeatable).starts_with("unchanged"));
+    assert_eq!(node.refused(&format!("{join} {}", token.trim())).0, 108);
+    let foreign = format!("{join} --if-needed {}", other.ok("token").trim());
+    assert_eq!(node.refused(&foreign).0, 108);
+}
+
+#[test]
+fn full_shutdown_and_restart_move_nothing() {
+    let mut cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster.say(1, "crm configure primitive app ocf:systole:Dummy");
+    cluster.say(1, "crm -w configure location app-home app 100: n3");
+    let commands = manual_commands(&cluster, 1, "## Stop and start the whole cluster");
+    let starts = |c: &Cluster| {
+        let log: String = (1..=3).map(|n| c.file(&format!("log{n}"))).collect();
+        let lines = log.lines().filter(|line| line.contains("app"));
+        lines.filter(|line| line.contains("start")).count()
+    };
+    let starts_before = starts(&cluster);
+    assert!(starts_before > 0, "{}", cluster.logs());
+    cluster.say(2, &commands[0]);
+    cluster.eventually("all daemons have exited", |c| {
+        (1..=3).all(|n| (c.file(&format!("log{n}"))).contains("cluster services stopped"))
+    });
+    for n in 1..=3 {
+        let exit = cluster.daemons[n - 1].wait().expect("the daemon exits");
+        assert!(exit.success(), "{}", cluster.logs());
+    }
+    // Two nodes have quorum, but must not take over the resource of the third.
+    cluster.daemon(1);
+    cluster.daemon(2);
+    cluster.say(1, "crm cluster wait 30");
+    assert!(!cluster.say(1, "crm_mon -1").contains("UNCLEAN"));
+    assert_eq!(starts(&cluster), starts_before, "{}", cluster.logs());
+    cluster.daemon(3);
+    cluster.say(1, commands.last().expect("the way back"));
+    cluster.say(1, "crm cluster wait 30");
+    assert_eq!(cluster.say(1, "crm_resource -W -r app -Q"), "n3\n");
+}
