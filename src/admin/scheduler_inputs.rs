@@ -127,8 +127,8 @@ pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Returns the transition number if the text was saved by a DC. Such a text has not been sanitized:
-/// code that masks sensitive values also removes the leading comment.
+/// Returns the transition number from the leading comment that the DC writes. An input with this
+/// comment has not been sanitized, because masking sensitive values also removes the comment.
 #[must_use]
 pub fn transition_of(text: &[u8]) -> Option<i64> {
     let line = text.strip_prefix(COMPLETE_INPUT_MARKER.as_bytes())?;

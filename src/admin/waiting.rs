@@ -179,7 +179,7 @@ mod ctrl_c {
 
     pub(super) fn set_action(action: Action) {
         HANDLERS_INSTALLED.get_or_init(listen);
-        // During a temporary change, keep the signals received between two waits.
+        // While a temporary change is pending, the signal count carries over from wait to wait.
         if DEFERRALS.load(Ordering::SeqCst) == 0 {
             SIGNAL_COUNT.store(0, Ordering::SeqCst);
         }
@@ -220,7 +220,7 @@ mod ctrl_c {
         for kind in kinds.into_iter().filter(|kind| !is_ignored(*kind)) {
             let (ready, listening) = mpsc::channel();
             std::thread::spawn(move || handle_signal(kind, ready));
-            // Also returns if the thread has already exited.
+            // Wait until the handler is installed or its thread has exited.
             let _ = listening.recv();
         }
     }

@@ -1,6 +1,6 @@
 //! The pure core of Systole: the CIB, the crm language, the policy engine and the simulation of
-//! transitions. Each module imports only those listed above it. Nothing here reads a clock, a file
-//! or the network, or draws a random number.
+//! transitions. Each module imports only the modules declared before it in this file. Nothing here
+//! reads a clock, a file or the network, or draws a random number.
 
 pub mod seeded;
 

@@ -30,7 +30,8 @@ pub enum Bug {
     FenceFailureIsSuccess,
     /// An unresponsive node is immediately treated as proven lost.
     SilenceIsProof,
-    /// A node accepts commands for an earlier incarnation, and without a lease.
+    /// A node accepts commands meant for an earlier incarnation, and accepts commands without
+    /// holding a lease.
     TakeAnyOrder,
     /// The guard is not notified of resources that may be running.
     GuardNotTold,
@@ -120,20 +121,22 @@ pub enum Bug {
     TwoNodeOldTerm,
     /// Two-node mode: the survivor acts before its decision is on disk.
     TwoNodeActsBeforeDisk,
-    /// Two-node mode: the survivor tells its peer that it is a voter again before persisting that
-    /// change.
+    /// Two-node mode: the survivor tells its peer that the peer is a voter again before persisting
+    /// that change.
     TwoNodeWordBeforeDisk,
     /// Lease grants: a restarted voter assumes that its grants have expired.
     PromiseForgotten,
-    /// Lease grants: a restarted voter grants immediately, even to a node it refused before.
+    /// Lease grants: a restarted voter grants a lease immediately, even to a node it refused
+    /// before.
     PromiseAtOnce,
-    /// Lease grants: a voter grants again to a node that it has refused.
+    /// Lease grants: a voter again grants a lease to a node that it has refused.
     RefusalForgotten,
-    /// Lease grants: a voter assumes that all grants have the same length as its own lease.
+    /// Lease grants: a voter records each grant with a fixed duration instead of the duration that
+    /// it granted.
     OwnLength,
     /// Lease grants: a refusal never expires.
     OldRefusalCounts,
-    /// Lease grants: a voter grants to a node whose voter set is outdated.
+    /// Lease grants: a voter grants a lease to a node whose voter set is outdated.
     OutdatedVotersCount,
     /// Lease grants: the node that evaluates a loss uses a voter set that is not the newest in its
     /// log.
@@ -142,11 +145,13 @@ pub enum Bug {
     FormerVotersForgotten,
     /// Lease grants: leases that a leader granted before voter grants were enabled are not awaited.
     OlderLeasesForgotten,
-    /// Lease grants: a voter grants for longer than the duration it has persisted.
+    /// Lease grants: a voter grants a lease for longer than the maximum duration that it has
+    /// persisted.
     LongerBeforeNoted,
     /// Lease grants: a voter persists a duration shorter than one of its outstanding grants.
     ShorterTooSoon,
-    /// Lease grants: former voters are persisted as irrelevant while their grants are still valid.
+    /// Lease grants: a voter change is persisted as settled while leases granted by the former
+    /// voters are still valid.
     SettledTooSoon,
     /// Takeover: a suspected node counts as lost at once.
     SuspectIsLost,
@@ -163,7 +168,8 @@ pub enum Bug {
     UnmanagedStopped,
     /// Takeover: a restart of the daemon drops its node's transient attributes.
     AttributesDropped,
-    /// Takeover: a restarted daemon with an outdated CIB weakens the guard's stop plan.
+    /// Takeover: a restarted daemon with an outdated CIB relaxes the stop deadlines that the guard
+    /// process already holds.
     PlanWeakened,
     /// Takeover: the boot ID of a node that joined at an older cluster level is not recorded.
     BootUnrecorded,

@@ -30,8 +30,9 @@ pub(super) fn agent_environment(paths: &Paths, name: &NodeName) -> AgentEnvironm
     agent_env
 }
 
-/// Returns the environment with which tools called by agents find this daemon. It is empty for the
-/// default paths: the tools look there anyway, and the socket is not in the data directory.
+/// Returns the environment variables that let the tools run by agents find this daemon. There are
+/// none for the default paths: the tools look there anyway, and the default socket is not in the
+/// data directory.
 fn daemon_env_vars(paths: &Paths) -> Vec<(String, String)> {
     let dir = Some(paths.data.clone());
     if Paths::new(dir).socket != paths.socket {
@@ -78,7 +79,7 @@ fn alert_user() -> Option<crate::alerts::driver::User> {
     }
     let user = User::find("hacluster")?;
     let ids = (user.uid, user.gid);
-    // In a user namespace, most users are not mapped.
+    // In a user namespace most ids are not mapped, so check that this user's are.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
     let is_mapped = maps.iter().all(|(file, id)| is_id_mapped(file, *id));
     is_mapped.then_some(crate::alerts::driver::User {

@@ -396,8 +396,8 @@ impl CertificateManager {
         }
     }
 
-    /// Creates a new CA. As members learn of it, it becomes trusted, then signs, then replaces the
-    /// current CA.
+    /// Creates a new CA. As members learn of it, they first trust it, then use it for signing, and
+    /// finally drop the old CA.
     pub(super) async fn replace_authority(&self) -> Result<String, Failure> {
         let tls = |e: crate::rpc::Error| (e.exit(), e.to_string());
         let state = self.raft.barrier().await.map_err(write_failure)?;

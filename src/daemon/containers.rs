@@ -58,8 +58,8 @@ impl ContainerEnrollment {
         Ok(rpc::authkey(&signing, &trusted))
     }
 
-    /// Issues a certificate for `name` to the server, if it is a container without one. Returns
-    /// false otherwise.
+    /// Issues a certificate for `name` to the remote node at `server`, if that is a container
+    /// without a certificate. Returns false otherwise.
     pub(super) async fn enroll(
         &self,
         name: &NodeName,

@@ -1,6 +1,6 @@
 //! Delivers commands to other nodes, retrying until they are accepted, rejected or obsolete.
 //! Results are read from the CIB, never from the response. A command that will not run leaves no
-//! result there, so the node that knows this notifies the coordinator ([`CoordinatorNotifier`]).
+//! result there, so the node that detects this notifies the coordinator ([`CoordinatorNotifier`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -123,8 +123,8 @@ pub(super) fn deliver_command(
     let (notifier, highest_term) = (notifier.clone(), Arc::clone(highest_term));
     let mut incarnations = incarnations.subscribe();
     let Some(incarnation) = incarnations.borrow().get(&to).copied() else {
-        // The coordinator learned that the node is offline before it issued the command, so no
-        // later event may tell it that the command will not run.
+        // The coordinator learned that the node is offline before it issued the command, so there
+        // may be no later event that tells it that the command will not run.
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };
@@ -154,8 +154,8 @@ pub(super) fn deliver_command(
                         }
                     }
                     Ok(_) => return,
-                    // The coordinator gives up when the failure detector does; until then the node
-                    // may respond.
+                    // Keep retrying: the node may still respond until the failure detector declares
+                    // it lost, which is when the coordinator gives up.
                     Err(e) => tracing::debug!(
                         peer = %to,
                         error = %e,

@@ -63,8 +63,8 @@ pub fn init() {
     }
 }
 
-/// Log targets begin with the name of a crate. This adds them for directives that name a module by
-/// its library path, such as `systole::raft=debug`.
+/// Log targets begin with the name of a crate. This adds the equivalent crate targets for
+/// directives that name a module by its library path, such as `systole::raft=debug`.
 fn with_crate_targets(filter: &str) -> String {
     let mut directives = vec![filter.to_owned()];
     for path in filter
@@ -120,8 +120,8 @@ impl<'w> FormatFields<'w> for TextFields {
     }
 }
 
-/// Passes the fields to show on to tracing's own visitor, which escapes control characters in the
-/// message. The logging macros always record the message first.
+/// Forwards the fields that should be printed to tracing's own visitor, which escapes control
+/// characters in the message. The logging macros always record the message first.
 struct TextVisitor<'w> {
     output: DefaultVisitor<'w>,
     message: String,

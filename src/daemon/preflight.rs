@@ -80,8 +80,9 @@ pub(super) fn source_address_for(peer: SocketAddr) -> Option<SocketAddr> {
     Some(SocketAddr::new(socket.local_addr().ok()?.ip(), PORT))
 }
 
-/// Filters out virtual addresses that the machine currently holds. They are recognized by source
-/// address selection: the kernel reaches their neighbours from the primary address.
+/// Filters out virtual addresses that the machine currently holds. An address counts as virtual if
+/// the kernel selects another local address (the primary one) as the source for reaching an
+/// adjacent address.
 fn without_virtual_addresses(
     all: &[IpAddr],
     source_for: impl Fn(IpAddr) -> Option<SocketAddr>,

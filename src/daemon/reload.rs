@@ -2,7 +2,7 @@
 //! `systemctl reload systole` and package upgrades trigger it with SIGUSR2.
 //!
 //! The daemon exits as if it had crashed, which its successor is designed to handle. It first waits
-//! for running starts and stops, and transfers leadership.
+//! for start and stop operations in progress, and transfers leadership.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
     {
         tracing::warn!("timed out waiting for running operations; the restart interrupts them");
     }
-    // The next daemon must be up before the lease ends, so a snapshot shortens its log replay.
+    // Take a snapshot to shorten the next daemon's log replay: that daemon must be up before the
+    // lease ends.
     if let Some(raft) = &raft
         && let Err(error) = raft.snapshot_now().await
     {

@@ -33,8 +33,8 @@ pub(super) struct ResultWriter {
 /// Delay between retries of a write.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// How long a migration waits for its target's reset guarantee. A healthy target records it within
-/// one tick of its daemon.
+/// How long a migration waits for its target node to record that it will reset itself on losing its
+/// lease. A healthy target does so within one tick of its daemon.
 const RESET_GUARANTEE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ResultWriter {
@@ -65,12 +65,14 @@ impl ResultWriter {
         }
     }
 
-    /// Sets the rules that determine the stop guarantees of new ownership claims.
+    /// Sets the rules that determine the stop guarantee of each new entry in the ownership record
+    /// (where each resource may be active).
     pub(super) fn set_rules(&self, rules: Arc<StopRules>) {
         self.rules.send_replace(Some(rules));
     }
 
-    /// Queues reports. The executor is notified once a majority has persisted its pending entries.
+    /// Queues reports. The executor is notified once a majority has persisted the history entries
+    /// of its pending operations.
     pub(super) fn write(&self, incarnation: Option<u64>, reports: Vec<Report>) {
         let generation = (*self.isolations.borrow(), incarnation);
         let _ = self.reports.send((generation, reports));

@@ -66,9 +66,11 @@ pub(super) struct Router {
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
     pub(super) guard_upgrade: GuardUpgrade,
-    /// Handed to the lease thread once the cluster level ensures that the guard supports renewals.
+    /// Forwards lease renewals to the guard process. Handed to the lease thread at cluster level 3
+    /// (ownership tracking), which ensures that the guard supports renewal messages.
     pub(super) renewals: Option<RenewalSender>,
-    /// The file in which the guard publishes the expiry of the short lease.
+    /// The file in which the guard process publishes the expiry of the short lease, which covers
+    /// independent IP addresses.
     pub(super) lease_file: Option<std::path::PathBuf>,
     /// The fencing history last sent to the state machine.
     pub(super) fencing_history: Arc<Vec<fencer::Record>>,
@@ -82,8 +84,8 @@ pub(super) struct Router {
     pub(super) event_counter: EventCounter,
 }
 
-/// Tracks the replacement of a guard that still runs the binary from before an upgrade. It is
-/// replaced once, after the executor has probed all resources that it guards.
+/// Tracks the replacement of a guard that still runs the binary from before an upgrade. The guard
+/// process is replaced once, after the executor has probed all guarded resources.
 #[derive(Debug, Default)]
 pub(super) struct GuardUpgrade {
     /// Since when this node has been a member and has run no operations other than recurring
@@ -121,7 +123,8 @@ enum Input {
     Tick,
 }
 
-/// Tick interval. Each tick sends the lease to the guard and re-evaluates this node's authority.
+/// Tick interval. Each tick sends the lease to the guard process and re-evaluates whether this
+/// node's coordinator may issue commands.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Router {
@@ -249,8 +252,9 @@ impl Router {
         self.event_counter.observe_leader(now.leader);
         let (voters, (term, index)) = self.raft.voters_and_place();
         self.step(Event::Leadership(now, voters)).await;
-        // Send this after the voter set. A node that advertised a newer set than it uses could keep
-        // running on grants from former voters.
+        // Announce the voter set's log position only after the state machine has the set itself. A
+        // node that advertised a newer set than it uses could keep running on leases from former
+        // voters.
         self.announced_voters = presence::VoterConfigId { term, index };
         let event = presence::Event::Roll(self.announced_voters);
         self.presence.tell(event).await;

@@ -1,5 +1,6 @@
 //! Saves scheduler inputs, so that a decision can be replayed and explained later: one compressed
-//! file per transition, in three series that each wrap around to 0. // rules/cluster §9.1
+//! file per transition. The files form three numbered series, and each series' numbering wraps
+//! around to 0. // rules/cluster §9.1
 //!
 //! A separate thread compresses and writes, so nothing blocks. If it falls behind or the disk is
 //! full, the input is dropped with a log message and the transition continues.

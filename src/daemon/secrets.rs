@@ -24,8 +24,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks between two syncs with peers.
 const CHECKS_PER_SYNC: u32 = 10;
-/// While a secret is missing, sync on every check up to this many times, since it may be needed
-/// soon.
+/// While a secret is missing, sync on every check, at most this many times in a row, since the
+/// secret may be needed soon.
 const MAX_URGENT_SYNCS: u32 = 30;
 
 /// Handles a secrets request from another member or from this one.
@@ -76,8 +76,8 @@ pub(super) fn stamp_as_newest(request: SecretRequest, dir: &Path) -> SecretReque
     }
 }
 
-/// Returns those of the listed secrets that are newer on this node. A manually created secret never
-/// replaces another.
+/// Returns those of the listed secrets that the requester lacks or that are newer on this node. A
+/// manually created secret has no timestamp, so it never replaces an existing one.
 fn newer_secrets(dir: &Path, versions: &[SecretVersionInfo]) -> Vec<Secret> {
     let read_if_newer = |it: &SecretVersionInfo| {
         let secret = Secret::read(dir, &it.rsc, &it.param)?;

@@ -77,7 +77,8 @@ impl PeerService for Service {
                 remote,
             } => {
                 let mut me = self.presence.view();
-                // The main loop must also have seen the lease; until then it stops local resources.
+                // The main loop must also have seen the run lease, because it stops local resources
+                // until then.
                 me.held &= self.shared.held.load(Ordering::Acquire);
                 if let Err(why) = deliver::check_can_accept(&me, incarnation) {
                     return PeerResponse::Refused(why.into());
@@ -179,8 +180,8 @@ impl AdminService for Service {
                         ChangeNotice {
                             index: change.index,
                             version: change.after.version().to_string(),
-                            // A patch could reveal data that the client may not read, so it rereads
-                            // the CIB instead.
+                            // A patch could reveal data that the client may not read, so such a
+                            // client gets no patch and rereads the CIB instead.
                             patch: match (&change.patch, grant) {
                                 (Some(patch), AccessGrant::All) => {
                                     Some(crate::xml::write::compact(&patch.to_element()))
@@ -468,8 +469,8 @@ impl Service {
         NodeName::from(super::route::member_name(&self.raft.local().members, id))
     }
 
-    /// Returns the remote node with this name, if any. Fails if it is connected, since its fencing
-    /// cannot be confirmed manually then.
+    /// Returns the remote node with this name, if any. Fails if that node is connected, because it
+    /// cannot then be manually confirmed as fenced.
     fn find_lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
         let cib = self.local_cib();
         let remotes = super::remote::remote_node_hosts(&cib);
@@ -501,7 +502,8 @@ impl Service {
         let active = states
             .iter()
             .any(|state| state.id == id.to_string() && state.is_active());
-        // Without fencing, a lost node that keeps its resources stays active until it is confirmed.
+        // Without fencing, a lost node that keeps its resources stays active in the CIB until an
+        // operator confirms that it is powered off.
         let is_up = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
         if id == self.me || is_up {
             let why = format!(

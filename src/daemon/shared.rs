@@ -38,7 +38,8 @@ pub(super) struct SharedState {
     pub(super) held: AtomicBool,
     /// The local CIB of an isolated node.
     pub(super) overlay: std::sync::Mutex<Option<Cib>>,
-    /// The incarnations to which commands for other nodes are bound.
+    /// The incarnation of each online node. A command for another node is valid only for that
+    /// node's current incarnation.
     pub(super) incarnations: deliver::NodeIncarnations,
     /// When this node last heard from each peer that it expects to hear from.
     pub(super) heard: std::sync::Mutex<LastPeerContact>,

@@ -89,8 +89,8 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
         Ok(()) => 0,
         Err(e) => {
             tracing::error!("{e:#}");
-            // A crashed daemon is restarted immediately, because its resources depend on it.
-            // Startup failures are throttled.
+            // A crashed daemon should be restarted immediately, because its resources depend on it.
+            // Delay the exit only after a startup failure, to throttle systemd's restarts.
             if Mono::now().since(started_at) < STARTUP_WINDOW_MS
                 && std::env::var_os("INVOCATION_ID").is_some()
             {
@@ -492,8 +492,8 @@ fn resolve_timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<
     })
 }
 
-/// Entries of the data directory that stay accessible to other users: agents that switch user, and
-/// pcs.
+/// Entries of the data directory that stay accessible to other users. They are needed by pcs and by
+/// agents that switch to another user.
 const PUBLIC_ENTRIES: &[&str] = &["agents", "tools", "run", "corosync.conf"];
 
 /// Sets permissions so that other users can traverse the data directory to reach what agents need,
@@ -508,7 +508,7 @@ fn restrict_permissions(data: &Path) -> std::io::Result<()> {
             }
         });
         match done {
-            // The running guard has replaced one of its files.
+            // The running guard process has replaced this file in the meantime.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
             done => done,
         }

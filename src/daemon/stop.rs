@@ -200,7 +200,8 @@ impl ShutdownProgress {
             self.idle = Some((now, snapshot.active.clone()));
         }
         let idle_ms = self.idle.as_ref().map_or(0, |(since, _)| now.since(*since));
-        // While the cluster can reach this node, it stops the active resources in dependency order.
+        // While the cluster can reach this node, keep waiting: the cluster stops the active
+        // resources in dependency order.
         let enough = match (outcome, self.stops_locally) {
             (ShutdownOutcome::Clean, _) => idle_ms >= IDLE_BEFORE_EXIT_MS,
             (ShutdownOutcome::Incomplete, true) => idle_ms >= STUCK_IDLE_MS,
@@ -327,8 +328,8 @@ impl GracefulShutdown<'_> {
                 Mono::now().since(started_at) / 1000,
                 self.snapshot(false, &mut unmanaged).active.join(", ")
             ),
-            // A node that the cluster released is already expected down. One that exits on its own
-            // must record that, or it would be fenced.
+            // If the cluster allowed the exit, it has already marked the node as expected down. A
+            // node that exits on its own must write that itself, or it would be fenced.
             ShutdownOutcome::Clean
                 if is_recorded && !*released.borrow() && !progress.stops_locally =>
             {

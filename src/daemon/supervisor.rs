@@ -122,7 +122,8 @@ impl WatchedTasks {
         ];
         loop {
             std::thread::sleep(CHECK_INTERVAL);
-            // A new daemon could not start on that disk, and would lose the lease.
+            // Skip the hang check while the disk is stalled: a restarted daemon could not start on
+            // that disk, and the node would lose its run lease.
             if self.raft.disk_busy_ms() > 1_000 {
                 continue;
             }

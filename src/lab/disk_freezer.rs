@@ -237,8 +237,8 @@ fn hung_up(connection: &UnixStream, wait_ms: u64) -> bool {
     })
 }
 
-/// Thaws a file system, retrying until it succeeds or is not frozen, because no other process can
-/// do it.
+/// Thaws a file system. No other process can thaw it, so this retries until it succeeds or the file
+/// system is not frozen.
 fn thaw(dir: &OwnedFd) {
     while let Err(e) = freeze("--unfreeze", dir)
         && !e.to_string().contains("Invalid argument")

@@ -185,7 +185,7 @@ impl Disk {
         })
     }
 
-    /// Mounts the disk at power-on, with the data that had reached it.
+    /// Mounts the disk at power-on. It holds only the data that reached it before the power cut.
     pub(super) fn mount(&self) -> io::Result<()> {
         self.await_release()?;
         let options = Some("errors=remount-ro");

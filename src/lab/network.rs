@@ -75,8 +75,8 @@ impl LinkManager {
         self.set_port_up(port, true).await
     }
 
-    /// Attaches a link to a bridge without bringing it up, because a powered-off host's network
-    /// stack lingers for a while.
+    /// Attaches a link to a bridge without bringing it up. A powered-off host's network stack
+    /// lingers for a while, and would respond if its link came up.
     pub(super) async fn attach(&self, bridge: &str, port: &str) -> io::Result<()> {
         let bridge = self.link_index(bridge).await?;
         let near = LinkUnspec::new_with_index(self.link_index(port).await?).controller(bridge);

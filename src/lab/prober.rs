@@ -155,7 +155,8 @@ impl ProbeLog {
     }
 }
 
-/// Counts A, B, A sequences that are too fast to be a move and a move back.
+/// Counts reply sequences from host A, then B, then A that are too fast to be a move and a move
+/// back.
 fn count_alternations(replies: &[ProbeReply]) -> usize {
     let mut changes: Vec<&ProbeReply> = Vec::new();
     let mut found = 0;

@@ -51,7 +51,7 @@ pub(super) struct ChangeFeed {
     entries: VecDeque<FeedEntry>,
     /// Number of changes recorded so far.
     recorded: u64,
-    /// The daemon has skipped changes before the next notice.
+    /// Whether the daemon has skipped changes, so that the next notice follows a gap.
     has_gap: bool,
 }
 
@@ -112,9 +112,9 @@ impl ChangeFeed {
         self.entries.back().map_or(self.from, |it| it.index)
     }
 
-    /// Returns the changes up to the index `until` that follow the index `sent`, or `None` if not
-    /// all of them are retained. With the `serial` of the previous call, it includes changes at the
-    /// index `sent` that have arrived since.
+    /// Returns the changes after index `sent` and up to index `until`, or `None` if not all of them
+    /// are retained. Given the `serial` from the previous call, it also returns changes at index
+    /// `sent` that have arrived since that call.
     pub(super) fn unsent(&self, sent: u64, serial: Option<u64>, until: u64) -> Option<Unsent> {
         if !(self.from..=self.latest_index()).contains(&sent.min(until)) {
             return None;

@@ -52,7 +52,7 @@ struct Device {
 struct Connection {
     peer_node_id: u32,
     peer_role: String,
-    // The only key with an underscore.
+    // The only key in `drbdsetup`'s output that has an underscore instead of a hyphen.
     #[serde(rename = "peer_devices")]
     peer_devices: Vec<PeerDevice>,
 }

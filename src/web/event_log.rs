@@ -11,7 +11,8 @@ use systole_admin::analysis::explain::{ExplainContext, summarize_changes};
 
 /// Maximum number of entries.
 const MAX_ENTRIES: usize = 1_000;
-/// Interval after which the monotonic and wall clocks are compared again, in case the time was set.
+/// Interval after which the monotonic and wall clocks are compared again, in case the wall clock
+/// was changed.
 const CLOCK_RESYNC_MS: u64 = 60_000;
 /// Maximum number of sentences per decision.
 const MAX_SENTENCES: usize = 6;

@@ -309,8 +309,8 @@ fn ring_metrics(ring: &MembershipView) -> (MetricFamily, MetricFamily) {
             ("address", &*address.ip().to_string()),
             ("node_id", &ring.status.me.to_string()),
             ("number", &number.to_string()),
-            // Corosync's ring id changes with every election, which would create a new series each
-            // time.
+            // Use the cluster name. A Corosync-style ring id would change with every election, and
+            // create a new series each time.
             ("ring_id", &ring.status.name),
         ];
         rings.add(&labels, f64::from(u8::from(is_healthy)));

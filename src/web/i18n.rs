@@ -209,7 +209,8 @@ macro_rules! texts {
         match $by { $($form => format!($text)),+ }
     };
     (@plain $text:literal) => { format!($text) };
-    // Values bound by a pattern would not be escaped, so only plain paths are allowed here.
+    // Values bound by a pattern would not be escaped, so only patterns without bindings (plain
+    // paths) are allowed here.
     (@markup $names:tt { $by:ident: $($form:path => $text:literal),+ $(,)? }) => {
         match $by { $($form => $crate::i18n::texts!(@put $names $text)),+ }
     };

@@ -21,8 +21,8 @@ use systole_admin::ops::membership::MembershipView;
 
 /// Scrapes within this time share one response, so ten scrapers cost as much as one.
 const SCRAPE_CACHE_MS: u64 = 1_000;
-/// Maximum age of CIB-derived metrics. Time alone changes few of them: a rule takes effect, or a
-/// failure expires.
+/// Maximum age of CIB-derived metrics. A few of them change without a CIB change, when a time-based
+/// rule takes effect or a failure expires.
 const CIB_METRICS_TTL_MS: u64 = 30_000;
 /// If processing queued changes one by one would take longer than this, only the last is processed.
 const MAX_BACKLOG_MS: u64 = 2_000;
@@ -333,8 +333,8 @@ impl Metrics {
     }
 }
 
-/// Returns whether this node serves cluster-wide metrics. Without a leader every node does, so that
-/// they do not disappear without quorum.
+/// Returns whether this node serves cluster-wide metrics. If there is no leader, every node serves
+/// them, so that they do not disappear when quorum is lost.
 fn serves_cluster_metrics(exporters: ClusterMetricsExporters, status: &ClusterStatus) -> bool {
     exporters == ClusterMetricsExporters::All
         || status.leader.is_none_or(|leader| leader == status.me)

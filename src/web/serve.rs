@@ -174,14 +174,14 @@ async fn serve_metrics(
     ([(header::CONTENT_TYPE, format.content_type())], text).into_response()
 }
 
-/// Authorizes a remote client with a token. It need not be in the allowlist, but must be allowed to
-/// read the whole CIB, since the metrics reveal that much.
+/// Authorizes a remote client by its token. The client need not be in the allowlist, but must be
+/// allowed to read the whole CIB, since the metrics are derived from all of it.
 async fn authorize_token(
     shared: &WebServerState,
     request: WebRequest,
 ) -> Result<MetricsSettings, (StatusCode, String)> {
     let snapshot = shared.metrics.lock().await.snapshot().await;
-    // Without a daemon, the metrics reveal only that it is down.
+    // If the daemon is down, skip the permission check: the metrics then reveal only that fact.
     if let Ok(snapshot) = snapshot {
         let authorized = tokio::task::spawn_blocking(move || {
             request.authenticate_full_reader(&snapshot).map(|_| ())

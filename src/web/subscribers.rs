@@ -63,7 +63,7 @@ impl SubscriberHub {
     }
 
     fn lock_feed(&self) -> std::sync::MutexGuard<'_, ChangeFeed> {
-        // A panic cannot leave a partial change behind.
+        // Ignore lock poisoning: a panic cannot leave a partial change behind.
         self.feed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

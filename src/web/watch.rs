@@ -15,8 +15,8 @@ use systole_admin::analysis::forecast::worst_cases;
 
 /// Delay before reconnecting to the daemon.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// Maximum time between passes when the CIB does not change, since a rate-limited forecast may be
-/// due.
+/// Maximum time between passes while the CIB does not change. Passes are still needed then, because
+/// a forecast that the rate limit postponed may have become due.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after each pass, as a multiple of its duration, so that a large, busy cluster does not
 /// saturate a processor.

@@ -32,7 +32,8 @@ pub fn service_states(
     for top in facts.top.iter().copied() {
         let it = &facts.rscs[top];
         let parts = match &it.kind {
-            // All components of a bundle depend on its containers.
+            // A bundle's state is that of its containers, since all its other components depend on
+            // them.
             ResourceKind::Bundle(bundle) => {
                 bundle.replicas.iter().map(|one| one.container).collect()
             }

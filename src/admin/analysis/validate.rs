@@ -348,7 +348,7 @@ fn check_references(
     };
     let resources = configuration.child("resources");
     let remotes = remote_node_names(resources);
-    // A configuration in a file has no node status yet.
+    // Skip this check if the status section is empty, as in a configuration file.
     let members = root
         .child("status")
         .filter(|it| it.children().next().is_some());

@@ -15,7 +15,7 @@ use crate::{
 
 /// Keywords that start a section of a resource definition.
 const SECTION_KEYWORDS: [&str; 4] = ["params", "meta", "op", "utilization"];
-/// Help texts for `PARTS`.
+/// Help texts for `SECTION_KEYWORDS`.
 const SECTION_HELP: [&str; 4] = [
     "parameters passed to the agent",
     "how the cluster manages the resource",
@@ -75,7 +75,7 @@ fn configured_names(configuration: Option<&Element>, sections: &[&str]) -> Vec<S
     found
 }
 
-/// Returns the candidates for the argument of `command` that follows `given`.
+/// Returns the candidates for the next argument of `command`, after the arguments in `given`.
 pub fn arguments(names: &Names, command: &str, given: &[&str], prefix: &str) -> Vec<Candidate> {
     candidates_at(command, given, prefix).unwrap_or_else(|| bare(&names.all))
 }

@@ -8,7 +8,8 @@ use crate::{
 
 use super::{Candidate, Names, arguments, matching, names_in};
 
-/// The statements and their descriptions. A test of the CLI compares them with its help.
+/// The statement keywords and their descriptions. A test in the CLI checks that they match the crm
+/// shell's help texts.
 const STATEMENTS: [(&str, &str); 21] = [
     ("primitive", "Add a resource"),
     ("rsc_template", "Add a template for primitives"),

@@ -81,9 +81,8 @@ fn remove(parent: &mut Element, should_remove: &dyn Fn(&Element) -> bool) {
     }
 }
 
-/// Replaces the agent state in an earlier configuration with the live one, except for the keys in
-/// `except`. Fence handler constraints of resources that exist only in the earlier configuration
-/// are kept.
+/// Replaces the agent state in `earlier` with that of `live`, except for the keys in `except`.
+/// Keeps the fence handler constraints of resources that exist only in `earlier`.
 pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<String>) {
     remove(earlier, &|it| {
         let is_current = it.get("rsc").is_none_or(|rsc| has_resource(live, rsc));

@@ -26,7 +26,7 @@ pub struct AttributeLocation {
     node: Option<(String, String)>,
     set: AttributeSetKind,
     set_name: Option<String>,
-    /// Whether the node is a remote one that has no entry yet.
+    /// Whether the node is a remote node that has no `node` element yet.
     new_remote: bool,
 }
 

@@ -17,7 +17,8 @@ pub fn send_attribute_request(
 }
 
 /// Sets or deletes a transient attribute on a running cluster. Returns false if there is no running
-/// cluster or only the CIB's ACLs could allow the change; the caller then edits the CIB.
+/// cluster, or if the user lacks the privileges to use the attribute manager. The caller then edits
+/// the CIB directly, which the CIB's ACLs may still allow.
 pub fn set(
     access: &mut dyn Access,
     node: &str,

@@ -92,7 +92,8 @@ pub fn find_conflicts(
             }
         }
         RequestedAttribute::Node(node) => {
-            // Resources running on other nodes are unmanaged for unrelated reasons.
+            // Ignore resources that run only on other nodes: their attributes are unrelated to this
+            // node's maintenance.
             let facts = facts_of(&Cib::new(root.clone()));
             collect_all_conflicts(root, &mut found);
             found.retain(|conflict| {
@@ -127,7 +128,7 @@ fn describe_blockers(cib: &Cib, requested: RequestedAttribute<'_>) -> Vec<String
     };
     let root = cib.root();
     let mut found = find_conflicts(root, requested);
-    // Only a permissive change can be blocked.
+    // Other attributes can block only a change that lets the resource run or be managed.
     let is_permissive = match name {
         "target-role" => Role::parse(value) != Some(Role::Stopped),
         _ => allows_management(name, value),

@@ -148,8 +148,8 @@ fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
     all.find(|rsc| facts.rscs[*rsc].xml_id == id)
 }
 
-/// Whether the operation history records an instance under this name. Old histories include the
-/// instance number, in which case the name matches the first instance.
+/// Whether the operation history records this clone instance as `id`, without an instance number.
+/// Old histories include the number; `id` then matches only the first instance.
 fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut entries = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     entries.all(|entry| entry.recorded.id() == id)

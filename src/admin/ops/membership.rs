@@ -58,8 +58,8 @@ impl MembershipView {
         links.find(|link| link.node == member.id && link.remote == *address)
     }
 
-    /// Whether a member is reachable on link `number`. If it has no such address, its other links
-    /// decide.
+    /// Whether a member is reachable on link `number`. A member without an address for that link
+    /// counts as reachable if it is in this node's partition.
     pub fn is_linked(&self, member: &Member, number: usize) -> bool {
         let link = self.link(member, number);
         link.map_or(self.is_in_partition(member), |link| {

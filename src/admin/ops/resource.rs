@@ -106,8 +106,8 @@ pub(crate) fn is_more_restrictive(name: &str, own: &str, requested: &str) -> boo
     }
 }
 
-/// Whether a member's own value is more permissive, so that the group as a whole would not follow
-/// the request.
+/// Whether a member's own value is more permissive than the value requested for its group, so that
+/// the request would not take effect for that member.
 fn is_more_permissive(name: &str, own: &str, requested: &str) -> bool {
     match name {
         "target-role" | "is-managed" | "maintenance" => is_more_restrictive(name, requested, own),

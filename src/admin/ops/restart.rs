@@ -226,7 +226,8 @@ fn wait_until(
     }
 }
 
-/// Number of consecutive idle polls before giving up; the DC may not have seen the write yet.
+/// Number of consecutive polls that must find the cluster idle before the wait fails. One is not
+/// enough, because the DC may not have seen the write yet.
 const MAX_IDLE_POLLS: u32 = 10;
 
 fn is_in_progress(facts: &Facts, id: &str) -> bool {

@@ -99,7 +99,8 @@ pub fn create_empty(name: &str, schema: Option<&str>, force: bool) -> Result<Str
 pub fn commit(access: &mut dyn Access, name: &str, all: bool) -> Result<(), Failure> {
     let mut root = read(OsStr::new(name))?.into_root();
     let now = active_cib(access)?.into_root();
-    // A section carries no schema version, so upgrade an older copy first.
+    // The configuration section alone carries no schema version, so upgrade a shadow CIB with an
+    // older schema before committing it.
     if !all && upgrade::schema_of(&root) != upgrade::schema_of(&now) {
         root = upgrade::latest(&root).map_err(|violation| {
             Failure::new(

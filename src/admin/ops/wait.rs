@@ -77,7 +77,7 @@ pub fn until_idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> 
 /// Fails if actions repeat without effect. An unchanged transition is retried with a backoff of up
 /// to 15 minutes, which is too long to wait for.
 fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
-    // A user who may not request the reports keeps waiting.
+    // If the node reports are unavailable, e.g. to an unauthorized user, keep waiting.
     let Ok(nodes) = cluster::fetch_node_reports(access, HealthReportRequest::default()) else {
         return Ok(());
     };

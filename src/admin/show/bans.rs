@@ -70,7 +70,7 @@ fn bans(
     options: &DisplayOptions,
 ) -> Vec<(Location, NodeIdx, Score)> {
     let mut found = constraints::read(facts, cib).locations;
-    // A rule is listed under its own id.
+    // A ban that comes from a rule is listed under the rule's id.
     for location in &mut found {
         if let Cause::Location {
             rule: Some(rule), ..

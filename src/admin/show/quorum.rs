@@ -95,7 +95,8 @@ pub fn members(membership: &MembershipView, style: &MemberListStyle) -> String {
         MemberSortKey::Id => reachable.sort_by_key(|member| member.id),
     }
     let mut text = String::from("Membership information\n----------------------\n");
-    // Scripts read the fourth column. There is never a quorum device vote.
+    // Scripts read the name from the fourth column, so keep the `Qdevice` column. It always shows
+    // `NR` (not registered), since no quorum device ever votes.
     let (head, device) = match style.parsable {
         true => ("    Nodeid      Votes    Qdevice Name", "         NR"),
         false => ("    Nodeid      Votes Name", ""),

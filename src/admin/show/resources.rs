@@ -58,7 +58,7 @@ fn is_shown(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> bool {
     if !any_active && !options.inactive {
         return false;
     }
-    // In brief mode, primitives are counted separately for each node.
+    // Brief mode counts primitives on all nodes, so the node filter does not apply to them.
     let counted = options.brief && matches!(facts.rscs[rsc].kind, ResourceKind::Primitive);
     counted || !options.runs_only_on_hidden_nodes(facts, rsc)
 }
@@ -88,7 +88,7 @@ pub(super) fn primitive_entry(
         .or_else(|| it.pending.as_ref().map(|pending| pending.node))
         .or_else(|| lock_node(facts, rsc));
     let mut line = primitive_line(facts, rsc, it.printable_id().as_str(), node, options);
-    // For clones, the status is shown on separate lines.
+    // For a clone, the virtual server or VRRP status is shown on separate lines instead.
     let is_uncloned = facts.rscs[facts.top_of(rsc)].clone_facts().is_none();
     if let Some(node) = node.filter(|_| options.states && is_uncloned)
         && let Some(state) = virtual_server::state_on(facts, rsc, node)

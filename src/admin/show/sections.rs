@@ -162,8 +162,8 @@ fn failed_line(facts: &Facts, failed: &FailedOp, options: &DisplayOptions) -> St
         }
         return line;
     }
-    // The operation key gives the action and instance, even if the resource has since changed its
-    // kind.
+    // Take the action and the instance from the operation key, which stays correct even if the
+    // resource's kind (e.g. primitive or clone) has changed since the failure.
     let (rsc, task) = failed.key.parse::<OpKey>().map_or_else(
         |_| {
             (

@@ -107,7 +107,7 @@ fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<Socket
     let service = config::read(text("address"), text("config")).ok();
     let configured = service.iter().flat_map(|service| &service.servers);
     let mut servers: Vec<SocketAddr> = configured.map(|real| real.address).collect();
-    // A rule may give some nodes different parameters.
+    // Add the servers that nodes report: a rule may give some nodes a different server list.
     let reported = all.iter().flat_map(|(_, status)| &status.servers);
     servers.extend(reported.map(|server| server.at));
     servers.sort();

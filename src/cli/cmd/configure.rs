@@ -339,7 +339,7 @@ fn match_selector(
     };
     let found = if let Some(kind) = word.strip_prefix("type:") {
         let tag = tag_of(kind);
-        // No objects of a type is a valid result, not an error.
+        // It is not an error if no object has this type.
         return Ok(names_where(&|section, element| {
             element.is(tag) || section == ObjectSection::Property && kind == "property"
         }));

@@ -51,7 +51,8 @@ pub(crate) fn confirm(
     shell.pass(AdminRequest::Confirm { node })
 }
 
-/// Whether a member may be removed now. Removing a lost member releases its resources for recovery.
+/// Whether a member may be removed now. Removing a lost member allows its resources to be recovered
+/// elsewhere.
 pub(crate) fn may_remove(
     shell: &mut Shell,
     node: &str,

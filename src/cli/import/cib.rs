@@ -85,8 +85,8 @@ fn wrap_fragment(root: Element, file: &str) -> Result<Element, BlockSyntaxError>
     Ok(cib.with_child(Element::new("configuration").with_child(section)))
 }
 
-/// Normalizes CIBs found in practice: shells save them without a status section, and pacemaker-1.1
-/// was the development name of 1.2.
+/// Fixes quirks of real-world CIBs: cluster shells save them without a status section, and some use
+/// the schema `pacemaker-1.1`, the development name of 1.2.
 fn normalize_cib(mut cib: Element) -> Element {
     if cib.get("validate-with") == Some("pacemaker-1.1") {
         cib.set("validate-with", "pacemaker-1.2");

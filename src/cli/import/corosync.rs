@@ -152,7 +152,7 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
 
 struct Node {
     at: SourceLocation,
-    /// `None` if no file names the node; its host name is then used.
+    /// `None` if none of the imported files gives the node's name; its host name is then used.
     name: Option<String>,
     addresses: Vec<String>,
 }

@@ -158,7 +158,7 @@ impl ImportBuilder {
         found.map(|(_, name)| name.as_str())
     }
 
-    /// Adds the step that creates a node.
+    /// Adds the manual step (`init` or `join`) that sets up a node.
     pub(super) fn add_node_step(&mut self, name: &str, step: &str) {
         self.nodes_with_steps.insert(name.to_owned());
         self.add_step(step);

@@ -133,7 +133,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 
 fn parse_wait(word: &str) -> Result<AckMode, Failure> {
     match word {
-        // `no` also waits for the local node, to learn whether the change was accepted.
+        // Even `--wait=no` waits for the local node, to learn whether it accepted the change.
         "no" | "local" => Ok(AckMode::Local),
         "cluster" => Ok(AckMode::Cluster),
         other => Err(Failure::usage(format!("invalid --wait value {other:?}"))
@@ -243,7 +243,8 @@ fn read_stdin_pairs() -> Result<Vec<(String, Option<String>)>, Failure> {
     Ok(lines.map(pair).collect())
 }
 
-/// Returns the explicitly named node. Agents on remote nodes name their node.
+/// Returns the node given on the command line, if any. Agents on remote nodes pass their own node's
+/// name.
 fn node_name(options: &AttrdArgs) -> Option<String> {
     let node = options.node.clone();
     node.filter(|n| !matches!(n.as_str(), "" | "auto" | "localhost"))

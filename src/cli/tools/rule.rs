@@ -138,7 +138,7 @@ fn evaluate_rule(
     let by_spec = date
         .get("operation")
         .is_some_and(|operation| operation.eq_ignore_ascii_case("date_spec"));
-    // A daily or yearly recurrence never expires, so the result would keep changing.
+    // Without `years`, a `date_spec` recurs forever, so the result would keep changing.
     if by_spec
         && !date
             .child("date_spec")

@@ -101,8 +101,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "reset" => {
             let what =
                 "The reset command overwrites the shadow copy with the active configuration.";
-            // Pacemaker 3.0 requires --force for a reset. Clients of 2.1 omit it when they reset
-            // the active shadow CIB, or an existing one while none is active.
+            // Pacemaker 3.0 requires --force for a reset. Clients written for Pacemaker 2.1 omit it
+            // when they reset the active shadow CIB, or an existing one while none is active.
             let none_active = access::active_shadow().is_none();
             let exists = access::shadow_file(OsStr::new(&name)).exists();
             let force_implied = is_active_shadow(&name) && !api_version::expects_current_tools()

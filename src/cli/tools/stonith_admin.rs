@@ -389,7 +389,7 @@ fn print_count(tool: &mut Tool, noun: &str, number: usize) -> Result<(), Failure
     tool.line(&format!("{number} {noun}{s} found"))
 }
 
-/// `-r`, `-d`: adds or removes topology levels outside the configuration.
+/// `-r`, `-d`: adds or removes fencing topology levels at run time, without changing the CIB.
 fn change_topology_level(
     tool: &mut Tool,
     options: StonithAdminArgs,

@@ -38,7 +38,7 @@ impl ComparisonCase<'_> {
             .map(|one| (one, (one.affected)(&self)))
             .filter(|(_, tops)| !tops.is_empty())
             .collect();
-        // Prefer explanations that do not need tie-breaking differences.
+        // First try to explain the differences without attributing any to tie-breaking.
         for ties in [false, true] {
             let single = applicable
                 .iter()

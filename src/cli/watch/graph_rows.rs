@@ -7,8 +7,8 @@ use crate::xml::Element;
 
 /// Removes the rows and inputs that only one version has and that nothing else depends on:
 ///
-/// - a member's stop before the start of the preceding member, and edges within ordered clones
-///   (rules/actions §9.2 rule 7, §20);
+/// - the edge from a group member's stop to the start of the preceding member, and edges within
+///   ordered clones (rules/actions §9.2 rule 7, §20);
 /// - the start of a group or clone that nothing waits for because none of its members starts, and
 ///   its notification (rules/actions §9.3, §9.7, §16.1);
 /// - edges between the instances of two clones with a Serialize ordering, which already wait for
@@ -17,8 +17,9 @@ use crate::xml::Element;
 ///   (our own rule, rules/actions §17.2);
 /// - 2.1's dependency on clearing a lost node's failures, which is never scheduled (our own rule,
 ///   rules/actions §17.2);
-/// - the cancellation of a member's monitor that its stop ends anyway: if a tentative assignment
-///   gives it no node, its actions are left unchanged (rules/placement §13.4 step 4d, §11.4).
+/// - the monitor cancellation for a member of a cloned group that is being stopped anyway: if a
+///   tentative assignment gives the member no node, its actions are left unchanged
+///   (rules/placement §13.4 step 4d, §11.4).
 pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
     let rows = runnable_rows(rows);
     let mut next_member: BTreeMap<&str, &str> = BTreeMap::new();

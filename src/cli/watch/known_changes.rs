@@ -90,8 +90,9 @@ pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
     },
 ];
 
-/// Returns the resources in colocations that are negative, share a resource with another one, or
-/// involve anything but two top-level primitives. All other colocations must give the same result.
+/// Returns the resources in colocations that are negative, share a resource with another
+/// colocation, or involve anything but two top-level primitives. For all other colocations, both
+/// Pacemaker versions must give the same result.
 fn complex_colocations(case: &ComparisonCase<'_>) -> TopLevelIds {
     let simple = |id: &str| {
         let rsc = case.facts.rsc_by_id(id).map(|rsc| &case.facts.rscs[rsc]);
@@ -209,8 +210,8 @@ fn with_expiring_failures(case: &ComparisonCase<'_>) -> TopLevelIds {
         .collect()
 }
 
-/// Returns the clones of which Pacemaker moves an instance and Systole does not. If no instance can
-/// run, the only sign of a move is that a different instance probes the node.
+/// Returns the clones in which Pacemaker moves an instance but Systole does not. If no instance can
+/// run, the only sign of a move is that the node is probed for a different instance.
 fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
     let clones: TopLevelIds = case
         .clones()
@@ -282,8 +283,8 @@ fn multi_instance_per_node_clones(case: &ComparisonCase<'_>) -> TopLevelIds {
         .collect()
 }
 
-/// Returns the resources whose failure attributes differ between two sets of one node; 2.1 uses the
-/// first set.
+/// Returns the resources whose failure attributes differ between two attribute sets of one node;
+/// Pacemaker 2.1 uses the first set.
 fn conflicting_fail_counts(case: &ComparisonCase<'_>) -> TopLevelIds {
     let failures = |name: &str| {
         let kinds = ["fail-count-", "last-failure-"];

@@ -116,7 +116,7 @@ fn merge_parameters(element: &Element, sets: &SetEvaluator, env: &mut Vec<(Strin
     }
 }
 
-/// Returns the receivers enabled at time `at`.
+/// Returns the receivers (one per alert and recipient) that are enabled at time `at`.
 pub fn receivers(cib: &Cib, at: &Moment) -> Vec<AlertRecipient> {
     let Some(alerts) = cib.section("alerts") else {
         return Vec::new();

@@ -1,5 +1,5 @@
-//! Alert dispatch state machine. Each receiver gets one event at a time, in order; receivers do not
-//! block each other.
+//! Alert dispatch state machine. Each receiver (a recipient of one alert) gets one event at a time,
+//! in order; receivers do not block each other.
 
 use std::collections::{BTreeMap, VecDeque};
 

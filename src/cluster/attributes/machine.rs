@@ -9,8 +9,8 @@
 //!
 //! After a partition, each node resends its own values and those of remote nodes. A node's report
 //! about itself is therefore never stale, and no peer can resurrect the values of a node that has
-//! left. The writer reconciles its state with the CIB, which handles a new writer, a lost write and
-//! an external change in the same way.
+//! left. The writer reconciles the CIB with its in-memory values, so a change of writer, a lost
+//! write and an external CIB change are all handled in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,8 +44,8 @@ pub(super) struct Attribute {
     pub(super) due: Option<Mono>,
 }
 
-/// Attribute name and node of a value. Without a node, refers only to the attribute's
-/// `AttributeSettings`.
+/// Identifies a value by attribute name and node. A key without a node refers only to the
+/// attribute's `AttributeSettings`.
 pub(super) type Key = (String, Option<NodeName>);
 
 /// Updates not yet sent to a peer.
@@ -83,7 +83,8 @@ pub struct AttributeManager {
     clock: u64,
     pub(super) attributes: BTreeMap<String, Attribute>,
     members: BTreeMap<NodeId, NodeName>,
-    /// Members without a status entry. They may become the writer, so they receive all updates.
+    /// Witnesses, which have no entry in the status section. One may become the writer, so they
+    /// receive all updates.
     witnesses: BTreeSet<NodeId>,
     online: BTreeSet<NodeId>,
     /// Incarnation last reported by each peer.
@@ -134,8 +135,8 @@ impl AttributeManager {
         }
     }
 
-    /// Adds an attribute to set once this node has joined. The status section must not mention the
-    /// node earlier.
+    /// Adds an attribute to set once this node has joined. Setting it earlier would add the node to
+    /// the status section prematurely.
     #[must_use]
     pub fn announcing(mut self, name: &str, value: &str) -> Self {
         self.initial_attributes
@@ -233,8 +234,8 @@ impl AttributeManager {
         }
     }
 
-    /// Restores this node's values after a reload. Their settings get no timestamp, so the
-    /// dampening known to peers wins.
+    /// Restores this node's values after a daemon reload. The attributes' settings are restored
+    /// without a timestamp, so the dampening delay known to peers takes precedence.
     fn restore(&mut self, now: CurrentTime, cib: &Cib) {
         let mut before = CibAttributeCache::default();
         before.refresh(cib);
@@ -664,7 +665,7 @@ impl AttributeManager {
         {
             self.drop_values(&name);
         }
-        // A peer not yet seen as online gets the values as soon as it is.
+        // If the peer is not yet known to be online, the values are sent once it is.
         if message.want && self.online.contains(&from) {
             let keys = self.own_keys();
             self.outboxes.entry(from).or_default().keys.extend(keys);

@@ -20,7 +20,8 @@ pub enum AttributeSelector {
 /// When an update is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum AckMode {
-    /// Once it is in the CIB, or immediately if no prompt write is expected.
+    /// Once it is in the CIB, or immediately if it will not be written soon (e.g. because the
+    /// attribute is private or dampened).
     #[default]
     Written,
     /// Once this node has applied it.
@@ -40,7 +41,7 @@ pub enum Request {
         node: Option<NodeName>,
         /// New value or increment; `None` deletes the value.
         value: Option<String>,
-        /// Dampening delay. Applies to a new attribute, or with `both`.
+        /// Dampening delay. Applies to a new attribute, and to an existing one if `both` is set.
         dampening_ms: Option<u64>,
         /// Also change the dampening of an existing attribute.
         both: bool,
@@ -176,8 +177,8 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB changed.
     Cib(Cib),
-    /// The CIB from before a daemon reload. A leader of an older release drops this node's values,
-    /// so they are set again from it.
+    /// The CIB as it was before a daemon reload. A leader that runs an older release drops this
+    /// node's values, so they are restored from this copy.
     Restore(crate::cib::Cib),
     /// The cluster membership changed.
     Members {

@@ -60,7 +60,7 @@ impl CibAttributeCache {
             .map(|(host, _)| host)
     }
 
-    /// Records a committed write ahead of the CIB update that contains it.
+    /// Records a committed write in the cache, before the CIB update that contains it arrives.
     fn record_write(&mut self, name: &str, host: &NodeName, value: Option<&String>) {
         let node = self.nodes.entry(host.clone()).or_default();
         match value {
@@ -120,9 +120,10 @@ const WRITE_TIMEOUT_MS: u64 = 120_000;
 const RETRY_DELAY_MS: u64 = 2_000;
 
 impl AttributeManager {
-    /// Returns the commands that set or delete a value. Several names can map to one XML id, so a
-    /// pair keeps the id it has, and a new pair takes the first free one. If concurrent writes
-    /// choose the same id, the overwritten value differs from the CIB and is written again.
+    /// Returns the commands that set or delete a value. Several attribute names can map to the same
+    /// XML id, so an existing nvpair keeps its id, and a new one gets a numeric suffix if its id is
+    /// taken. If concurrent writes choose the same id, the overwritten value no longer matches the
+    /// CIB and is written again.
     pub(super) fn set_commands(
         &self,
         identity: &NodeIdentity,
@@ -165,7 +166,8 @@ impl AttributeManager {
         let state = identity
             .element()
             .with_child(owner.with_child(set.with_child(pair)));
-        // A writer of an older release ignores numbered ids and can leave two pairs with one name.
+        // A writer that runs an older release ignores ids with a numeric suffix and can leave two
+        // nvpairs with the same name.
         let duplicates = (own_ids.len() > 1).then(delete);
         let modify = Command::modify("status", state).or_create();
         duplicates.into_iter().chain([modify]).collect()

@@ -4,7 +4,8 @@
 /// What happens once the current transition has no actions in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completion {
-    /// Go idle.
+    /// Go idle, unless the transition executed a real action; in that case, rerun the policy engine
+    /// to confirm the result.
     Done,
     /// Go idle without rerunning the policy engine.
     Stop,

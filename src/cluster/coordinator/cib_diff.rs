@@ -99,8 +99,9 @@ fn compare_transient(
     if same {
         return;
     }
-    // A node writes its feature set right after joining. That would abort the transition triggered
-    // by the join, and it has no effect unless a rule refers to it.
+    // A node writes its feature set attribute right after joining, which would abort the transition
+    // triggered by the join. The attribute has no effect unless a rule refers to it, so ignore it
+    // otherwise.
     let uses_feature_set = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
     if !configuration.is_some_and(|c| c.descendants().any(uses_feature_set)) {
         (old, new) = (
@@ -238,9 +239,9 @@ pub(super) fn resources_of(state: &Element) -> Option<&Element> {
     state.child("lrm")?.child("lrm_resources")
 }
 
-/// Lookup in the children of the older element. A change mostly preserves their order, so each
-/// search starts after the previous match. One new result among a thousand resources then costs a
-/// thousand steps, not a million.
+/// Finds elements among the children of an element in the old CIB. Changes mostly preserve the
+/// order of children, so each search starts after the previous match. Finding one new result among
+/// a thousand resources then takes a thousand steps, not a million.
 struct OldChildren<'a> {
     children: Vec<&'a Element>,
     found: Vec<bool>,
@@ -261,7 +262,7 @@ impl<'a> OldChildren<'a> {
         }
     }
 
-    /// Returns the older version of an element.
+    /// Returns the child in the old CIB that corresponds to `newer`.
     fn find(&mut self, newer: &Element) -> Option<&'a Element> {
         let id = newer.id();
         let is_match = |e: &Element| e.ptr_eq(newer) || e.id() == id;
@@ -273,7 +274,7 @@ impl<'a> OldChildren<'a> {
         Some(self.children[at])
     }
 
-    /// Returns the children that have no newer version.
+    /// Returns the children that are absent from the new CIB.
     fn removed(&self) -> impl Iterator<Item = &'a Element> {
         let all = self.children.iter().zip(&self.found);
         all.filter(|(_, found)| !**found).map(|(e, _)| *e)

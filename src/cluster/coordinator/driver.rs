@@ -30,7 +30,7 @@ pub struct Handle {
 #[derive(Default)]
 struct Progress {
     steps: AtomicU64,
-    /// The request that the policy engine is working on; 0 if none.
+    /// The number of the plan that the policy engine is computing; 0 if none.
     planning: AtomicU64,
 }
 
@@ -119,7 +119,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
 }
 
 /// Starts a dedicated thread for the policy engine, because tokio's blocking pool may be stuck on a
-/// hung disk. The queue holds at most one request per change of authority.
+/// hung disk. The queue holds at most one request per change of `CommandAuthority`.
 fn start_planner(
     planner: Planner,
     events: mpsc::UnboundedSender<Event>,
@@ -151,7 +151,7 @@ fn start_planner(
         }
     });
     if let Err(e) = spawned {
-        // The first plan request then terminates the coordinator, and with it the daemon.
+        // Without the thread, the first plan request terminates the coordinator and the daemon.
         tracing::error!(error = %e, "failed to start the policy engine thread: {e}");
     }
     plans

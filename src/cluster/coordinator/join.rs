@@ -13,8 +13,8 @@
 //! ```
 //!
 //! A node's lease-expiry policy is the one it reported when the lease was granted, not the one in
-//! the current CIB, because a frozen node does not read the CIB. It is stored in the `node_state`
-//! for the next leader.
+//! the current CIB, because a frozen node does not read the CIB. The reported policy is stored in
+//! the `node_state` for the next leader.
 
 use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
@@ -50,7 +50,8 @@ pub(super) enum LossProof {
     Nothing,
 }
 
-/// The proof and the fencing delegate recorded when a node's own watchdog reset it.
+/// The value recorded as both proof of loss and fencing delegate when a node was reset by its own
+/// watchdog.
 pub(super) const WATCHDOG_DELEGATE: &str = "watchdog";
 
 /// The fencing delegate recorded when an operator confirmed the loss.
@@ -285,8 +286,9 @@ pub(super) fn never_started_command(id: NodeId, name: &NodeName) -> Command {
     Command::modify("status", state).or_create()
 }
 
-/// Returns the write that makes a member visible to the policy engine, or `None` if `<nodes>`
-/// already does. Conflicts with the elements of other nodes are left to the operator.
+/// Returns the write that adds or corrects a member's `node` element so that the policy engine sees
+/// the member, or `None` if the element is already correct. Conflicts with the elements of other
+/// nodes are left to the operator.
 pub(super) fn node_entry_command(
     nodes: Option<&Element>,
     id: NodeId,
@@ -364,9 +366,10 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
         .collect()
 }
 
-/// Like [`fenced_commands`], for a remote node. It has no membership to end, but the policy engine
-/// checks the `node_fenced` attribute. Writes still pending on its connection host predate the
-/// fencing and must not be applied after it. // rules/input §18.1; ARCHITECTURE.md, promise 4
+/// Like [`fenced_commands`], for a remote node. A remote node is not a cluster member, so the
+/// policy engine checks its `node_fenced` attribute instead. Writes still pending on the node that
+/// hosts its connection predate the fencing and must not be applied afterwards.
+/// // rules/input §18.1; ARCHITECTURE.md, promise 4
 pub(super) fn remote_fenced_commands(name: &NodeName, delegate: &str, now_s: i64) -> Vec<Command> {
     let state = remote_down_state(name)
         .with("node_fenced", now_s.to_string())

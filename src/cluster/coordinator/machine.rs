@@ -87,7 +87,7 @@ pub struct CoordinatorMachine {
     transition_delay_until: Option<Mono>,
     /// Failed fencing attempts per node since the last success. // rules/cluster §12.1
     fencing_failures: BTreeMap<NodeName, u32>,
-    /// Pending operations that another coordinator ordered, as (node, resource).
+    /// Pending operations that another coordinator requested, as (node, resource).
     foreign: BTreeSet<(String, String)>,
     /// This coordinator's commands, by node and resource, that were abandoned when the node became
     /// unresponsive.
@@ -96,9 +96,11 @@ pub struct CoordinatorMachine {
     checks_ownership: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
-    /// Owners, by node and resource, that were probed again because they blocked an action.
+    /// Ownership entries, as (node, resource), whose resource was probed again because the entry
+    /// blocked an action.
     probed_again: BTreeSet<(String, String)>,
-    /// IP address resources that were released from suspected nodes, as (node, resource).
+    /// IP address resources whose ownership was released while their node was only suspected, not
+    /// yet lost, as (node, resource).
     evicted: BTreeSet<(NodeId, String)>,
     /// How each node's incarnation began.
     startups: BTreeMap<NodeId, Startup>,
@@ -162,7 +164,7 @@ enum WritePurpose {
 }
 
 impl CoordinatorMachine {
-    /// Creates a coordinator without authority.
+    /// Creates an idle coordinator, with no authority to issue commands.
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
@@ -307,7 +309,7 @@ impl CoordinatorMachine {
         if authority == self.authority {
             return;
         }
-        // Nothing carries over from the previous authority: the new one starts from the CIB alone.
+        // No state carries over when the command authority changes: start from the CIB alone.
         self.authority = authority;
         self.authority_changes += 1;
         self.uuid = uuid_of(self.settings.seed, self.authority_changes);
@@ -320,8 +322,8 @@ impl CoordinatorMachine {
         self.repeats.reset();
         self.abandoned.clear();
         self.scan_foreign_operations();
-        // The failure detector reports all peers again under the new authority. A lease that
-        // expired long ago proves nothing about the current one.
+        // The failure detector reports all peers again after the authority changes. That a node's
+        // lease expired long ago proves nothing about its current lease.
         self.peers.clear();
         self.incarnations.clear();
         self.fenced_incarnations.clear();
@@ -514,7 +516,8 @@ impl CoordinatorMachine {
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
         let limits = ConcurrencyLimits {
-            // Stop budgets assume that independent resources stop in parallel.
+            // Without quorum, exempt stops from the limits: stop budgets (the time allowed after
+            // lease expiry) assume that independent resources stop in parallel.
             exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
             batch: usize::try_from(t.execution.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {
@@ -647,7 +650,7 @@ impl CoordinatorMachine {
     }
 }
 
-/// Returns a UUID that is unique to this coordinator and this period of authority.
+/// Returns a UUID that is unique to this coordinator and changes with its `CommandAuthority`.
 fn uuid_of(seed: u128, authority_changes: u32) -> String {
     let bits = (seed & !0xffff_ffff) | u128::from(authority_changes);
     uuid::Builder::from_random_bytes(bits.to_be_bytes())

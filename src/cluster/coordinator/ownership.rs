@@ -143,8 +143,8 @@ impl<'a> OwnershipEntry<'a> {
         self.commitment().is_none() && self.is_pending()
     }
 
-    /// Whether the node is a migration target that is reset on lease expiry, because its guard then
-    /// stops sending watchdog keepalives.
+    /// Whether the node is a migration target that is reset on lease expiry, because its guard
+    /// process then stops sending watchdog keepalives.
     pub fn resets_on_loss(self) -> bool {
         self.is_incoming() && self.attribute("reset-for") == self.attribute("pending")
     }
@@ -254,9 +254,10 @@ pub(super) fn release_all(node_id: &str) -> Command {
     Command::new(Op::DeleteAll, Target::XPath(xpath), None)
 }
 
-/// Returns the ownership releases that a watchdog makes safe: the node has either fulfilled its
-/// commitments or been reset. Resources that keep running on lease expiry are not released, because
-/// they do not stop the node from sending watchdog keepalives.
+/// Returns the writes that mark a lost node's lease-expiry commitments as fulfilled. Its watchdog
+/// makes this safe: the node has either fulfilled them or been reset. Resources that keep running
+/// on lease expiry are not released, because they do not stop the node from sending watchdog
+/// keepalives.
 pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &OwnershipEntry<'_>| {
         let on_loss = owner.commitment().map(|it| it.on_loss);

@@ -17,7 +17,8 @@ use crate::xml::Element;
 pub(super) fn possibly_active_remote(cib: &Cib, action: &Action) -> Option<NodeName> {
     let (rsc, node) = (action.rsc.as_ref()?, action.node.as_ref()?);
     let starts = matches!(action.task, Task::Resource(Verb::Start | Verb::Promote));
-    // A clone may run on several nodes, and its history does not identify the instance on each.
+    // A clone may run on several nodes, and the history does not show which instance runs on which
+    // node.
     if !starts || action.meta("clone").is_some() {
         return None;
     }
@@ -50,7 +51,7 @@ pub(crate) fn remote_node_names(cib: &Cib) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether the latest result, or an operation pending since, leaves the resource active.
+/// Whether the resource may be active, judging by its latest result and any pending operation.
 /// // rules/cluster §13.6
 fn is_active(entries: &[Entry]) -> bool {
     let activates = |entry: &Entry| {

@@ -169,8 +169,8 @@ pub enum NodeLevelAction {
     Shutdown,
     /// Delete a resource's history.
     Forget(String),
-    /// Report the outcome of an operation that is recorded as pending. Its coordinator may be gone,
-    /// and the command may be lost.
+    /// Report the outcome of an operation that is recorded as pending. The coordinator that ordered
+    /// it may be gone, and the command may never have arrived.
     Account(OpKey),
 }
 
@@ -186,7 +186,7 @@ pub enum Effect {
         /// Number that the transition will have.
         transition: i64,
     },
-    /// Acknowledges an authority event. Later effects were decided under that authority, earlier
+    /// Acknowledges an `Event::Authority`. Later effects were decided under that authority, earlier
     /// ones were not.
     Heard,
     /// Later commands to this node target this incarnation, or none if the node is down. Earlier
@@ -196,7 +196,7 @@ pub enum Effect {
     Order(NodeId, Arc<ActionCommand>),
     /// Send a node a request that is not a resource action.
     Tell(NodeId, TransitionKey, NodeLevelAction),
-    /// Send such a request to a remote node through its connection host.
+    /// Like `Tell`, but for a remote node, through the member that hosts its connection.
     Through(NodeId, NodeName, TransitionKey, NodeLevelAction),
     /// Fence a node, or unfence it if the action is `on`.
     Fence {

@@ -151,7 +151,7 @@ impl GraphExecution {
             .map(|candidate| &self.graph.synapses[candidate.synapse].action)
     }
 
-    /// Whether a probe of any instance of this resource is in flight or ready. It may find a
+    /// Whether a probe of any instance of this resource is in flight or ready. The probe may find a
     /// promoted instance left over from before a daemon restart. The graph orders a probe only
     /// before the start of the same instance.
     fn has_pending_probe(&self, action: &Action) -> bool {

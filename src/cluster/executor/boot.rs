@@ -10,9 +10,9 @@ use std::path::Path;
 /// The kernel generates a new id at each boot.
 const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Empties the directories if the machine has rebooted since the last call, whose boot id is stored
-/// in `boot_id_file`. Without that file the directories are kept, because running resources may
-/// need their contents.
+/// Empties the directories if the machine has rebooted since the last call. `boot_id_file` stores
+/// the boot id seen by that call. Without that file the directories are kept, because running
+/// resources may need their contents.
 pub(super) fn clear_after_reboot(dirs: &[&Path], boot_id_file: &Path) -> io::Result<()> {
     clear_if_boot_id_differs(dirs, boot_id_file, fs::read_to_string(BOOT_ID_PATH)?.trim())
 }

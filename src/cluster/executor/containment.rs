@@ -148,8 +148,8 @@ impl ProcessTable {
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
             outsiders.extend(self.process(pid).filter(|it| match owner {
                 Some(CgroupOwnerState::Starting) => false,
-                // A child with its parent's name is a worker of that running service. Any other
-                // child may be our service, run by a supervisor.
+                // A process with the same name as its parent is a worker of the running resource.
+                // Any other may be the service being started, run by a supervisor.
                 Some(CgroupOwnerState::Running) => {
                     self.process(it.parent).is_none_or(|p| p.name != it.name)
                 }
@@ -177,8 +177,8 @@ pub(super) fn is_populated(cgroup: &Path) -> bool {
     events.is_ok_and(|text| text.lines().any(|line| line == "populated 1"))
 }
 
-/// Records whether the start that filled this cgroup left no process outside it. If that fails,
-/// the next daemon finds no record and treats the resource as not contained.
+/// Records whether the resource's start left all its processes inside this cgroup. If the write
+/// fails, the next daemon finds no record and treats the resource as not contained.
 pub(super) fn set_verified(cgroup: &Path, is_verified: bool) {
     let _ = match is_verified {
         true => rustix::fs::setxattr(cgroup, VERIFIED_XATTR, b"1", XattrFlags::empty()),

@@ -45,7 +45,8 @@ pub struct Config {
     pub run_dir: PathBuf,
     /// The highest call id of this node in the CIB.
     pub last_call: i64,
-    /// The guard that stops this node's resources if the daemon cannot, if there is one.
+    /// Notifies the guard process, if any, which stops this node's resources when the daemon
+    /// cannot.
     pub guard: Option<GuardNotifier>,
     /// Hook that prepares this node for a resource.
     pub ready: Option<PreStartHook>,
@@ -61,9 +62,9 @@ impl std::fmt::Debug for PreStartHook {
     }
 }
 
-/// Callback that tells the guard that a resource may be running and how to stop it, or (with
-/// `None`) that it is stopped. Returns true once delivered. It is retried until then, and the
-/// resource is not started before.
+/// Callback that tells the guard process that a resource may be running and how to stop it, or
+/// (with `None`) that it is stopped. Returns true once delivered. The call is retried, and the
+/// resource is not started, until it returns true.
 #[derive(Clone)]
 pub struct GuardNotifier(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
 
@@ -204,7 +205,7 @@ pub fn start_with_agent_registry(
     let (status_sender, status) = watch::channel(ExecutorStatus::default());
     let agent_env = Arc::new(config.place.clone());
     create_directories(&config);
-    // An older release registers agents in the data directory.
+    // Also check `run_dir/agents`, where older releases register their running agents.
     let killed = process::kill_leftovers(&config.run_dir.join("agents"))
         + process::kill_leftovers(&registry_dir);
     let (local, steps) = (
@@ -275,8 +276,8 @@ fn create_directories(config: &Config) {
         }
     }
     let mut state = vec![&*agents];
-    // Any other location is under /run, which is emptied at boot and may be shared with other
-    // programs.
+    // Clear `rsctmp` only if it is inside `run_dir`. Otherwise it is under /run, which is emptied
+    // at boot and may be shared with other programs.
     if config.place.rsctmp.starts_with(&config.run_dir) {
         state.push(&config.place.rsctmp);
     }

@@ -32,7 +32,7 @@ pub(super) struct CachedResourceHistory {
     /// The last probe that unexpectedly found the resource running. An earlier daemon may have
     /// started it.
     found_by_probe: Option<Execution>,
-    /// Recurring operations since then, newest first.
+    /// Results of recurring operations since the last state-changing operation, newest first.
     recurring: Vec<Execution>,
     /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
     /// reload or monitor that found the resource running.

@@ -34,7 +34,8 @@ struct State {
     start_ends: BTreeMap<String, Ticks>,
     processes: ProcessTable,
     has_changed: bool,
-    /// Addresses under the short lease, and the file in which the guard publishes its expiry time.
+    /// IP addresses held under the short lease, and the file in which the guard process publishes
+    /// that lease's expiry time.
     short_leases: Option<(BTreeSet<RscId>, PathBuf)>,
 }
 

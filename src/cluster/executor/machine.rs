@@ -70,7 +70,8 @@ pub struct Machine {
     /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
     /// until acknowledged.
     accepted_keys: VecDeque<TransitionKey>,
-    /// Lease expiry, after which no resource may be started; `None` if only this node decides.
+    /// Expiry of the run lease, after which no resource may be started; `None` if no lease applies,
+    /// as when this node acts without quorum.
     lease: Option<Mono>,
     /// Whether this node acts without quorum. Its commands are then its own, and the terms of other
     /// nodes are ignored.
@@ -254,8 +255,8 @@ impl Machine {
         }
     }
 
-    /// Reports the outcome of an operation. Nothing is reported while it is in progress. A command
-    /// that never arrived is ignored if it arrives later.
+    /// Reports the outcome of an operation. Nothing is reported while it is in progress. If its
+    /// command has not arrived, it is reported as not executed, and is ignored if it arrives later.
     fn report_operation_outcome(
         &mut self,
         op: OpKey,
@@ -271,8 +272,8 @@ impl Machine {
         if in_progress {
             return;
         }
-        // A failure was already reported and would be counted twice. An operation that has since
-        // become pending uses the same CIB id, and its newer entry must not be overwritten.
+        // Do not resend a failure, which would be counted twice. Do not resend a result if a newer
+        // operation is pending: it uses the same CIB id, and its entry must not be overwritten.
         let replaced = |result: &Execution| {
             let newer = |rsc: &Resource| rsc.has_pending_after(result.call_id);
             result.op.interval_ms == 0 && resource.is_some_and(newer)
@@ -345,7 +346,8 @@ impl Machine {
     }
 
     /// Handles a stop's pending entry being committed or lost. Commands planned without knowledge
-    /// of the stop are rejected only now, because an earlier replan would have had the same result.
+    /// of the stop are rejected only now, because replanning any sooner would have produced the
+    /// same commands.
     fn on_pending_stop_settled(&mut self, call: i64, effects: &mut Vec<Effect>) {
         if self.unrecorded_stops.remove(&call).is_none() || !self.unrecorded_stops.is_empty() {
             return;
@@ -476,8 +478,8 @@ impl Machine {
                 effects.push(Effect::Kill(running.run));
             }
             effects.push(Effect::KillGroup(id.clone()));
-            // An address has no process, and a unit's processes belong to systemd, so they are
-            // stopped by name. The result of this run is not awaited.
+            // An IP address has no process, and a unit's processes belong to systemd, so both need
+            // an explicit stop action. The result of this run is not awaited.
             if let Some(call) = rsc.history.emergency_stop() {
                 effects.push(Effect::Run(RunId(self.next_run), call));
                 self.next_run += 1;
@@ -669,8 +671,8 @@ impl Machine {
                 return;
             }
             changed_s = recurring.changed_s;
-            // This result also answers a command that was merged during the run, although the run
-            // used the old parameters.
+            // If a duplicate command was merged during the run, report the result under its key,
+            // although the run used the old parameters.
             reported.0.key = recurring.command.key.clone();
             reported.1 = recurring.call_id;
         }

@@ -27,8 +27,8 @@ pub enum Command {
         /// The requesting action.
         key: TransitionKey,
     },
-    /// Report the outcome of an operation that the CIB records as pending here. If it is not
-    /// pending, the CIB is corrected.
+    /// Report the outcome of an operation that the CIB records as pending here. If the executor is
+    /// not in fact working on it, the CIB is corrected.
     Account {
         /// The coordinator's term.
         term: Term,
@@ -233,7 +233,7 @@ pub enum Event {
     /// The stop deadline of a node without quorum has passed: kill all resource processes and drop
     /// recurring operations.
     KillAll,
-    /// Stop these addresses without a coordinator's command and report the result, because their
+    /// Stop these IP addresses without a coordinator's command and report the result, because their
     /// short lease has expired.
     StopNow(Vec<RscId>),
     /// The lease has expired: kill running operations that activate these resources. The ids have
@@ -268,8 +268,9 @@ pub enum Effect {
     Refused(OpKey, CommandRejection),
     /// Kill all processes that a resource's agents left behind.
     KillGroup(RscId),
-    /// A resource may be running from now on, and this invocation stops it. The guard must be told
-    /// before the next run of the same step starts, because the daemon may die during that run.
+    /// A resource may be running from now on, and this invocation stops it. The guard process must
+    /// be told before the agent run that follows this effect starts, because the daemon may die
+    /// during that run.
     MayRun(Invocation),
     /// A resource is known to be stopped on this node.
     Gone(RscId),
@@ -507,7 +508,8 @@ pub enum CommandRejection {
     /// The node is leaving the cluster.
     #[error("this node is leaving the cluster and rejects new starts")]
     Leaving,
-    /// A queried operation is unknown to the node, or its failure was already reported.
+    /// The operation in a `Command::Account` is unknown to this node, or its failure was already
+    /// reported.
     #[error("the action is not pending on this node and will not be executed")]
     Unknown,
     /// The pending entry could not be written.

@@ -77,7 +77,7 @@ impl PeerSelector<'_> {
         let is_usable = |c: &&Capability| {
             device.is_none_or(|device| c.device == *device)
                 && !self.failed.contains(&(peer.clone(), c.device.clone()))
-                // Actions of this kind run only on the target itself.
+                // If the device marks `on` as `on_target`, only the target itself may run it.
                 && (self.action != Action::On || !c.on_target || peer == self.target)
                 && (self.action != Action::On || c.supports_on)
         };

@@ -224,7 +224,7 @@ impl FencerDriver {
         }
         if changed {
             let history = self.machine.history();
-            // A withdrawn operation leaves the history without being counted.
+            // A withdrawn operation disappears from the history and is not counted in the metrics.
             self.began
                 .retain(|op, _| history.iter().any(|it| it.op == *op));
             let in_progress = history.iter().filter(|it| it.completed_ms.is_none());

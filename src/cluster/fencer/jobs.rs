@@ -39,7 +39,7 @@ const MAX_CANCELLATIONS: usize = 64;
 /// The local fence devices and their jobs.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    /// The fencer incarnation in which device capabilities are offered.
+    /// The current fencer incarnation, which is sent with each response to a device query.
     pub(super) incarnation: FencerIncarnation,
     /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
     /// slot.
@@ -446,8 +446,8 @@ impl Jobs {
                 Err(Failure::Failed(reason.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
-            // The device responds and reports its outlet as off. Its monitor must not fail for
-            // that, because a node is down and the device is needed to fence it.
+            // The device responds and reports its outlet as off. That must not fail its monitor:
+            // the device is needed to fence the node that is down.
             (JobKind::Call { .. }, Ok(EXIT_POWERED_OFF)) => Ok(0),
             (_, Ok(code)) => Err(Failure::Failed(format_failure_reason(job, code, output))),
             (_, Err(Failure::TimedOut(_))) if seeded(Bug::FenceTimeoutIsSuccess) => Ok(0),
@@ -468,7 +468,8 @@ impl Jobs {
                 .backoff
                 .map_or(RETRY_BACKOFF_MS.0, |(_, ms)| ms * 2)
                 .min(RETRY_BACKOFF_MS.1);
-            // A short timeout must leave time for the attempt itself.
+            // Cap the backoff at a quarter of the remaining time, so that a short timeout still
+            // leaves time for the retry.
             let longest_ms = (job.timeout_ms - used) / 4;
             job.backoff = Some((now.mono.plus(backoff_ms.min(longest_ms)), backoff_ms));
             job.attempts_left -= 1;
@@ -837,8 +838,8 @@ impl Job {
 }
 
 impl OpenQuery {
-    /// Whether a partial response may be sent. An empty one would wrongly say that no device can
-    /// fence the node, and unfencing needs the complete list.
+    /// Whether a partial response may be sent. An empty response would wrongly say that no device
+    /// can fence the node, and unfencing needs the complete list.
     fn allows_partial_response(&self) -> bool {
         !self.capable.is_empty() && self.query.action != Action::On
     }

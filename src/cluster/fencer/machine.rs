@@ -368,8 +368,8 @@ impl Machine {
                 if self.reject_if_stale_term(&from, query.ask, query.term, out) {
                     return;
                 }
-                // The target is queried only for its incarnation, and no device lookup may delay
-                // that.
+                // If this node is the target, the requester needs only its fencer incarnation, so
+                // respond at once, without a device lookup.
                 if query.target == self.me && query.action.kills() {
                     let response = FencerResponse::Capable(self.jobs.incarnation, Vec::new());
                     return out.send(&from, Message::Answer(query.ask, response));
@@ -451,8 +451,8 @@ impl Machine {
         if self.is_own(&record) || !self.history.store(record.clone()) || record.is_withdrawn() {
             return;
         }
-        // An operator may have confirmed the fencing on another node. A confirmation of an earlier
-        // loss does not apply to this one.
+        // An operator may have confirmed the fencing on another node. A confirmation made before an
+        // operation began refers to an earlier loss and does not count.
         let is_manual_confirmation =
             record.delegate.as_deref() == Some(A_HUMAN) && record.state == State::Done;
         for op in self

@@ -30,7 +30,8 @@ pub const WATCHDOG_AGENT: &str = "fence_watchdog";
 const MARGIN_PERCENT: u64 = 120;
 
 /// Unfencing immediately follows the configuration change that adds a device, which peers may not
-/// have applied yet. They are queried again this many times, at this interval, before it fails.
+/// have applied yet. Peers are queried again this many times, at this interval, before the
+/// unfencing fails.
 const MAX_REQUERIES: u32 = 8;
 const REQUERY_INTERVAL_MS: u64 = 250;
 
@@ -116,7 +117,8 @@ impl Operation {
         out: &mut StepOutput,
     ) -> Self {
         let mut unanswered = BTreeMap::new();
-        // A dead node does not respond, so the target is queried only if it may take part.
+        // A dead node does not respond, so the target is queried only if it may fence or unfence
+        // itself.
         let queries_target = request.allow_self || request.action == Action::On;
         let may_self_fence = watchdog_ms > 0 && request.action.kills();
         let mut target_query_id = None;
@@ -233,7 +235,8 @@ impl Operation {
         });
     }
 
-    /// Merges an identical request. It needs a result, so an earlier withdrawal no longer applies.
+    /// Merges an identical request. The new requester needs a result, so an earlier withdrawal no
+    /// longer applies.
     pub(super) fn merge_request(&mut self, request: Request) {
         self.withdrawn = false;
         self.waiters.push(request);
@@ -247,8 +250,8 @@ impl Operation {
         let Some(current) = &self.current else {
             return self.fail(Failure::withdrawn());
         };
-        // Only the node that has the job knows whether its agent is running. Its response ends the
-        // step.
+        // Only the peer that was asked to run the device knows whether the agent has started, so
+        // the step ends when that peer responds.
         let notice = OperationUpdate {
             record: self.record(now),
             cancel: Some(current.request_id),
@@ -283,9 +286,9 @@ impl Operation {
         }
     }
 
-    /// Queries the target again for its fencer incarnation, without which it rejects the self-fence
-    /// command. A target that has responded and no longer renews its lease is not queried: it may
-    /// have been reset already.
+    /// Queries the target again for its fencer incarnation, which the self-fence command must carry
+    /// to be accepted. A target that has responded and no longer renews its lease is not queried:
+    /// it may have been reset already.
     fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         let is_unanswered =
@@ -384,7 +387,7 @@ impl Operation {
     fn try_begin(&mut self, now: Now) {
         let complete = self.unanswered.is_empty();
         if self.request.action == Action::On {
-            // All devices that unfence the node take part, so all must be known.
+            // Unfencing runs every device that unfences the node, so wait for all peers to respond.
             if complete && !self.can_unfence() && self.requeries_left > 0 {
                 self.requeries_left -= 1;
                 self.requery_at = Some(now.mono.plus(REQUERY_INTERVAL_MS));
@@ -645,7 +648,7 @@ impl Operation {
         if self.withdrawn {
             return self.fail(Failure::withdrawn());
         }
-        // A new request joined while the cancellation was in transit.
+        // A new request was merged into the operation while the cancellation was in transit.
         self.delay = self.request.delay;
         if self.levels.is_some() {
             self.steps.push_front(current.step);

@@ -137,7 +137,8 @@ impl Machine {
                 Reply::Done
             }
             FencerToolRequest::Level(mut level) => {
-                // Entries with one index form one level; repeating a command adds nothing.
+                // Entries with the same target and index form one level. Skip devices that it
+                // already has, so that repeating a command changes nothing.
                 for existing in &self.manual_levels {
                     if existing.target == level.target && existing.index == level.index {
                         level.devices.retain(|id| !existing.devices.contains(id));

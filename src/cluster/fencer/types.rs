@@ -83,9 +83,10 @@ impl std::fmt::Display for OpId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PeerRequestId(pub u64);
 
-/// A fencer incarnation, which scopes its device offers. A new one begins when the daemon starts
-/// and when the node loses its run lease. A request to run a device names the incarnation that
-/// offered it. Any other incarnation rejects the request, however late it arrives.
+/// A fencer incarnation. The devices that a fencer offers in response to a query are valid only
+/// within one incarnation. A new one begins when the daemon starts and when the node loses its run
+/// lease. A request to run a device names the incarnation that offered it. Any other incarnation
+/// rejects the request, however late it arrives.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencerIncarnation(pub u64);
 
@@ -169,7 +170,7 @@ pub enum FencerResponse {
 pub struct Capability {
     /// The device.
     pub device: RscId,
-    /// Whether the device has worked on that node since it was registered.
+    /// Whether the device has worked on that peer since it was registered.
     pub verified: bool,
     /// Timeout per action, including retries (`pcmk_*_timeout`).
     pub timeout_ms: BTreeMap<Action, u64>,
@@ -515,8 +516,8 @@ pub enum Event {
         levels: Vec<Level>,
         /// Permanent node attributes, for levels that select by attribute.
         node_attributes: BTreeMap<NodeName, BTreeMap<String, String>>,
-        /// For each node with a watchdog, the milliseconds after it becomes unresponsive by which
-        /// it has been reset.
+        /// For each node with a watchdog, the maximum time from becoming unresponsive to being
+        /// reset, in milliseconds.
         watchdogs: BTreeMap<NodeName, u64>,
         /// Each node's incarnation, and the shared disks on which that incarnation watches its SBD
         /// slot.
@@ -526,7 +527,8 @@ pub enum Event {
     Peers(BTreeSet<NodeName>),
     /// A newer term was seen.
     TermSeen(Term),
-    /// This node lost its run lease, so its device offers are void.
+    /// This node lost its run lease, so its earlier responses to device queries are no longer
+    /// valid.
     LeaseLost,
     /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`].
     /// May be sent at any rate: the fencer starts at most one query per second and node.

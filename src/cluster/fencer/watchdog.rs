@@ -1,7 +1,7 @@
 //! The timers of watchdog fencing. // rules/cluster §16.9
 //!
-//! A node feeds its watchdog while its run lease is renewed, so the wait proves a reset only if no
-//! renewal happened during all of it.
+//! A node feeds its watchdog while its run lease is renewed, so waiting proves a reset only if the
+//! lease was not renewed at any time during the wait.
 
 use crate::clock::Mono;
 

@@ -19,7 +19,8 @@ pub(crate) struct AuthorityInputs {
     pub(crate) incarnation: Option<u64>,
     /// The Raft leadership.
     pub(crate) leadership: Leadership,
-    /// The newest term led by this node in which all older entries are known to be applied locally.
+    /// The newest term in which this node, as leader, is known to have applied all entries of
+    /// earlier terms.
     pub(crate) caught_up: Option<Term>,
     /// How long a daemon that has never held a lease waits before it considers itself partitioned.
     pub(crate) first_lease_timeout_ms: u64,
@@ -38,7 +39,8 @@ impl AuthorityInputs {
         let term = self.leadership.term;
         let is_isolated = match self.held {
             Some(held) => !held,
-            // Resources left running by an earlier daemon are no longer covered by any lease.
+            // This daemon has never held a lease. After the timeout, no lease covers the resources
+            // that an earlier daemon left running.
             None => now.since(self.started) >= self.first_lease_timeout_ms,
         };
         if is_isolated && self.undecided && !self.leaving_without_cluster {

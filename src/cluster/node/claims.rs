@@ -26,8 +26,8 @@ impl OwnershipClaims<'_> {
             Report::Result(execution) => {
                 self.command_for_result(execution, "").into_iter().collect()
             }
-            // These results are being reported again and may predate a pending start, whose entry
-            // they must not change.
+            // These results are being reported again and may predate a pending start, whose
+            // ownership entry they must not change.
             Report::Known(all) => {
                 let is_settled = |it: &&Execution| {
                     !self
@@ -38,8 +38,8 @@ impl OwnershipClaims<'_> {
                 all.filter_map(|it| self.command_for_result(it, "[@pending='']"))
                     .collect()
             }
-            // Release the claim only if this incarnation made it. An earlier one may have been
-            // killed in the middle of this start, leaving the resource active.
+            // Release the claim only if this incarnation made it. An earlier incarnation may have
+            // been killed in the middle of this start, leaving the resource active.
             Report::Withdrawn { op, key } if op.task == Verb::Start => {
                 let same = |incarnation: u64| {
                     let key = literal(&key.to_string());
@@ -60,7 +60,8 @@ impl OwnershipClaims<'_> {
         let owner = match execution.op.task {
             Verb::Start | Verb::MigrateFrom => self.claim(rsc),
             Verb::Promote => self.claim(rsc).with("role", ownership::PROMOTED),
-            // The resource may arrive on the target without its executor knowing.
+            // Claim the resource for the migration target: it may arrive there without the target's
+            // executor knowing.
             Verb::MigrateTo => {
                 let (_, target) = execution.migrate.as_ref()?;
                 let states = NodeState::all(self.cib);
@@ -113,7 +114,7 @@ impl OwnershipClaims<'_> {
     }
 
     /// Builds a claim. An existing expiry commitment is kept: the node changes it in a separate
-    /// write, after its guard has received the new one.
+    /// write, after its guard process has received the new commitment.
     fn claim(&self, rsc: &RscId) -> Element {
         let id = self.identity.id.as_str();
         let is_guest = self.identity.remote
@@ -135,8 +136,8 @@ impl OwnershipClaims<'_> {
     }
 }
 
-/// Returns the migration targets with a watchdog for which a write claims ownership, as (node id,
-/// resource).
+/// Returns the ownership claims that a write makes for migration targets that have a watchdog, as
+/// (node id, resource).
 #[doc(hidden)]
 pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {
     if let Op::CommitTransaction(parts) = &write.op {

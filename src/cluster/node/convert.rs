@@ -36,7 +36,8 @@ pub(crate) fn keeps_running_without_lease(cib: &Cib, may_keep: bool) -> bool {
     may_keep && devices::runs_without_quorum(cib)
 }
 
-/// Returns this node's lease-expiry policy for the leader. The guard must be told first.
+/// Returns this node's lease-expiry policy for the leader. The guard process must receive the
+/// policy before the leader does.
 pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> LeaseExpiryPolicy {
     LeaseExpiryPolicy {
         lets_go: !devices::runs_without_quorum(cib),
@@ -58,8 +59,8 @@ pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
     })
 }
 
-/// Returns the overlay for a node without quorum. Its resources keep running only if the leader
-/// expects that.
+/// Returns the overlay: the local CIB of a node without quorum. The node's resources keep running
+/// only if the leader expects them to (`may_keep`).
 pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
     let overlay = coordinator::alone(cib, me);
     if devices::runs_without_quorum(cib) && !may_keep {

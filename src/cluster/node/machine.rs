@@ -48,8 +48,8 @@ pub struct Machine {
     uses_overlay: bool,
     /// The log index up to which `cib` includes replicated changes.
     index: u64,
-    /// Number of authority changes that the coordinator has not acknowledged. Its commands are
-    /// discarded until this is 0.
+    /// Number of authority changes that the coordinator has not acknowledged. The coordinator's
+    /// commands are discarded until this is 0.
     unacknowledged_authorities: u32,
     /// The voter sets last sent to the lease module.
     voters: Vec<BTreeSet<NodeId>>,
@@ -76,7 +76,7 @@ pub struct Machine {
     watchdog_ms: u64,
     /// The shared disks on which the guard watches its SBD slot.
     disks: Disks,
-    /// None below cluster level 3.
+    /// State for safe takeover; `None` below cluster level 3 (ownership tracking).
     takeover: Option<TakeoverState>,
     fencing: FencingContext,
     local: LocalResources,
@@ -185,8 +185,8 @@ impl Machine {
                 if now.index >= self.index {
                     self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
-                // A result may have been written and overwritten, so an action could wait for it
-                // forever.
+                // The missed changes may include a result that has since been overwritten. Tell the
+                // coordinator, or it could wait for that result forever.
                 if !self.uses_overlay {
                     effects.push(Effect::Coordinator(coordinator::Event::Missed));
                 }
@@ -457,8 +457,8 @@ impl Machine {
         }
     }
 
-    /// Stops the local resources for a shutdown without the cluster. An existing overlay is changed
-    /// too, since it might let them keep running.
+    /// Stops the local resources for a shutdown without the cluster. If the overlay is already in
+    /// use, it is updated too, since it might let the resources keep running.
     fn shut_down_without_cluster(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.authority_inputs.leaving_without_cluster = true;
         // If the cluster becomes reachable again, it must not start anything here.

@@ -116,7 +116,8 @@ impl ReportBatch {
     }
 }
 
-/// The number of times the node had lost quorum when a report was made, and its incarnation then.
+/// Identifies when a report was made: the node's number of quorum losses so far, and its
+/// incarnation at that time.
 pub type ReportIncarnation = (u64, Option<u64>);
 
 /// Queue of unwritten reports from one incarnation. Reports of an earlier incarnation are
@@ -126,7 +127,7 @@ pub struct ReportQueue {
     identity: NodeIdentity,
     incarnation: ReportIncarnation,
     reports: VecDeque<Report>,
-    /// The node's current stop rules; none below cluster level 3.
+    /// The node's current stop rules; `None` below cluster level 3 (ownership tracking).
     pub rules: Option<Arc<StopRules>>,
 }
 
@@ -182,7 +183,8 @@ impl ReportQueue {
     }
 }
 
-/// Whether a report would hide a result of one of these resources if they were written together.
+/// Whether adding this report to a batch could overwrite a result in it. `with_results` lists the
+/// resources that have a result in the batch.
 fn would_hide_result(report: &Report, with_results: &BTreeSet<crate::terms::RscId>) -> bool {
     match report {
         Report::Pending(e) | Report::Result(e) => with_results.contains(&e.op.rsc),

@@ -27,8 +27,8 @@ pub struct StopStep {
     pub demote_ms: u64,
     /// Timeout of its stop operation.
     pub stop_ms: u64,
-    /// Whether the resource is migrating to this node. It may arrive after any stop, so only a
-    /// watchdog reset is certain to end it.
+    /// Whether the resource is migrating to this node. The migration may complete after a stop has
+    /// run, so only a watchdog reset is certain to stop the resource.
     #[serde(default)]
     pub is_incoming: bool,
     /// Whether the step was derived from a CIB that may lag behind the ownership record. It must
@@ -62,9 +62,9 @@ pub(super) struct StopPlanner {
     /// Commitments that were proposed to Raft and may already be in the log, by resource.
     unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
     is_writing: bool,
-    /// Whether the local CIB shows this daemon's join, and so everything that earlier daemons
-    /// recorded. After a restart the log is applied only up to the commit index that had reached
-    /// the disk.
+    /// Whether the local CIB includes this daemon's join, and therefore everything that earlier
+    /// daemons recorded. After a restart the log is applied only up to the commit index that had
+    /// reached the disk.
     pub(super) has_caught_up: bool,
 }
 

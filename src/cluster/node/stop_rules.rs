@@ -50,8 +50,8 @@ pub type LocalResources = BTreeMap<RscId, bool>;
 /// The inputs to a node's stop rules other than the configuration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct NodeProtection {
-    /// Whether a fence device proves the node's loss. Recovery then waits for no stop budget, so
-    /// nothing is killed early.
+    /// Whether a fence device can prove the node's loss. Recovery then does not wait for stop
+    /// budgets, so nothing is killed early.
     pub(crate) has_device: bool,
     /// Length of the short lease, where it is in use.
     pub(crate) short_lease_ms: Option<u64>,
@@ -135,7 +135,7 @@ impl StopRules {
     }
 
     /// Returns the commitment for a resource that is about to start. It is not yet known to be
-    /// contained, and nothing that depends on it runs yet.
+    /// contained, and none of its dependents are running yet.
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
         Some(self.commitment(rule, rule.own_budget_ms(false), 1))

@@ -1,6 +1,6 @@
 //! Two-node mode without a witness. Raft requests fencing of the peer and the fencer performs it.
-//! Local resources keep running until that is decided, and the coordinator is then told how the
-//! loss was proven.
+//! Local resources keep running until the fencing result is known, and the coordinator is then told
+//! how the loss was proven.
 
 use crate::cib::Cib;
 use crate::coordinator;
@@ -97,8 +97,8 @@ pub fn raft_fencing_result(
 }
 
 /// Whether a node keeps its resources running without a lease: while it is unknown which of the two
-/// nodes is down, and as the only voter. The peer takes over nothing before it has fenced this
-/// node.
+/// nodes is down, and while it is the only voter. The peer does not take over any resource until it
+/// has fenced this node.
 pub(crate) fn keeps_resources_running(phase: Phase) -> bool {
     matches!(
         phase,

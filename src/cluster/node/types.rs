@@ -49,7 +49,7 @@ pub struct Now {
     pub presence: presence::LeaseSnapshot,
     /// The phase in two-node mode; `None` in other clusters.
     pub two_node: Option<TwoNodePhase>,
-    /// Two-node mode: the peer loss after which this node continued alone.
+    /// Two-node mode: the peer loss that made this node the sole voter.
     pub lost_peer: Option<PeerLoss>,
 }
 
@@ -197,8 +197,8 @@ pub enum Effect {
     WriteAttributes(attributes::WriteId, Command),
     /// Write these reports through Raft for this incarnation, retrying until they are committed.
     Record(Option<u64>, Vec<executor::Report>),
-    /// This node has lost quorum: drop the reports waiting for Raft, and leave its remote nodes to
-    /// other members.
+    /// This node has lost quorum: drop the reports waiting for Raft, and let other members take
+    /// over its remote node connections.
     Abandon,
     /// Wait until all entries from before this term are applied locally. The result returns as
     /// [`Event::CaughtUp`].

@@ -251,8 +251,8 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a heartbeat, if there is a session. Renewal requests of cluster level 1 go over TCP
-    /// only.
+    /// Sends a heartbeat, if there is a session. Renewal requests to the leader (cluster level 1)
+    /// go over TCP only.
     pub(super) fn send(&self, request: &LeaseRequest) {
         if let (Some(connected), LeaseRequest::Heartbeat(_)) = (&*self.0.borrow(), request)
             && let Some(datagram) = connected.cipher.borrow_mut().seal(request)

@@ -79,7 +79,7 @@ pub struct Handle {
     on_renewal: Arc<OnceLock<RenewalCallback>>,
 }
 
-/// Called on the presence thread with each snapshot that extends the lease. It must not block.
+/// Called on the lease thread with each snapshot that extends the lease. It must not block.
 type RenewalCallback = Box<dyn Fn(&LeaseSnapshot) + Send + Sync>;
 
 impl Handle {
@@ -94,8 +94,8 @@ impl Handle {
         *self.addresses.lock().expect("no panic while held") = addresses;
     }
 
-    /// Registers a callback for each renewal. It runs on the presence thread, however busy the rest
-    /// of the daemon is.
+    /// Registers a callback for each renewal. It runs on the lease thread, however busy the rest of
+    /// the daemon is.
     #[doc(hidden)]
     pub fn on_renewal(&self, call: impl Fn(&LeaseSnapshot) + Send + Sync + 'static) {
         let _ = self.on_renewal.set(Box::new(call));

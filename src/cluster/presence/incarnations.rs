@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 /// all.
 const MAX_FORMER_INCARNATIONS: usize = 16;
 
-/// Range of incarnations attributed to one process, which picks its first at random and increments
-/// it from there.
+/// Incarnation numbers less than this far apart are assumed to come from the same process. A
+/// process picks its first number at random and then increments it.
 const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 
 /// The incarnations seen of a node, and the latest sequence number.
@@ -30,7 +30,7 @@ impl SeenIncarnations {
         let older = seq <= self.seq;
         if incarnation != self.newest {
             // A new incarnation uses higher sequence numbers unless its machine rebooted, which
-            // takes longer than that timeout.
+            // takes longer than the suspicion timeout.
             if self.former.contains(&incarnation) || (older && recent && self.newest != 0) {
                 return false;
             }

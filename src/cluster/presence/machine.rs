@@ -13,9 +13,9 @@
 //! ```
 //!
 //! A new leader is elected by a majority that shares a voter with the old leader's majority. That
-//! voter sent its last echo before it voted, because it raises its term first and renews no older
-//! term. So once a new leader has waited `lease_ms` from its election, every older lease has
-//! expired.
+//! voter sent its last echo before it voted, because it raises its term first and then sends no
+//! renewal requests in older terms. So once a new leader has waited `lease_ms` from its election,
+//! every older lease has expired.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -56,7 +56,7 @@ pub struct Machine {
     /// Send time of the newest heartbeat that a majority answered with a promise.
     renewed_at: Mono,
     held: bool,
-    /// When this incarnation first requested a lease, if it has never held one.
+    /// When this incarnation first requested a lease, if it has not obtained one yet.
     unleased_since: Option<Mono>,
     /// Set when this incarnation is declared dead. Until this time the node accepts no lease, so
     /// that it can stop its resources.
@@ -110,7 +110,8 @@ struct LeaderLeaseState {
 #[derive(Debug)]
 struct Peer {
     state: Option<PeerState>,
-    /// The newest incarnation seen while the peer was receiving our responses, if any.
+    /// The peer's newest incarnation, if any. Updated only while the peer is known to receive our
+    /// responses.
     incarnation: Option<u64>,
     /// Send time of the newest response known to have arrived; initially the start of the term.
     last_delivered: Mono,
@@ -550,8 +551,9 @@ impl Machine {
         else {
             return;
         };
-        // Grants also arrive over every path, possibly late. A duplicate is measured from the
-        // request and so has the same expiry, but it is not a sign of life.
+        // Grants also arrive over every path, possibly late. A duplicate gives the same expiry,
+        // since the lease counts from when the request was sent, but it does not show that the
+        // leader is still alive.
         if self.echo.is_some_and(|newest| grant.grant <= newest) {
             self.extend_lease(sent_at, &grant);
             return;
@@ -582,13 +584,13 @@ impl Machine {
         }
     }
 
-    /// Whether this node may keep its resources running without a lease, if its policy says so.
-    /// That requires that the leader knew this policy when it granted the lease, and cannot have
-    /// received a promise to stop since.
+    /// Whether this node may keep its resources running without a lease, if its policy says so. The
+    /// leader must have known this policy when it granted the lease, and no later heartbeat may
+    /// have promised to stop the resources.
     fn may_run_without_lease(&self) -> bool {
         if self.leader == Some(self.me) && !self.uses_quorum_leases {
-            // A leader uses its own current policy. Its successor waits for its lease to expire and
-            // then uses the CIB.
+            // A leader uses its own current policy. The next leader waits for this node's lease to
+            // expire and then reads the policy from the CIB.
             return self
                 .expiry_policy
                 .is_none_or(|expiry_policy| !expiry_policy.lets_go);
@@ -647,11 +649,11 @@ impl Machine {
         }
     }
 
-    /// Ends an incarnation that has not obtained its first lease in time. A leader that saw it and
-    /// then heard nothing for long enough considers it lost, while its commands may still be in
-    /// transit. A delayed command must not reach the same incarnation after it has obtained a
-    /// lease. No leader declares a loss sooner than this timeout after the last heartbeat it
-    /// received.
+    /// Ends an incarnation that has not obtained its first lease in time. A leader that saw the
+    /// incarnation and then heard nothing for long enough considers it lost, while commands sent to
+    /// it may still be in transit. The incarnation must not obtain a lease later and then execute
+    /// such a delayed command. No leader declares a loss sooner than this timeout after the last
+    /// heartbeat it received.
     fn expire_unleased_incarnation(&mut self, now: Mono) {
         let timeout_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= timeout_ms;

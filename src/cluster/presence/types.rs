@@ -119,8 +119,8 @@ pub struct VoterResponse {
     pub number: u64,
     /// The newest term that the voter has seen.
     pub term: Term,
-    /// For this long after the heartbeat, the voter supports no takeover from this incarnation. 0
-    /// means no promise.
+    /// For this long after the heartbeat, the voter will not support a takeover of this
+    /// incarnation's resources. 0 means no promise.
     pub promise_ms: u64,
     /// Whether this incarnation is proven dead and must stop all its resources.
     pub is_over: bool,
@@ -132,7 +132,7 @@ pub struct VoterResponse {
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
-/// A voter's commitment to promise a node nothing for a while.
+/// A voter's commitment not to renew a node's lease for a limited time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseRefusal {
     /// The refused node.
@@ -196,8 +196,8 @@ pub enum Event {
         grant: LeaderGrant,
     },
     /// A peer's kernel closed a connection: its daemon exited, but its machine is up. Its guard
-    /// stops its resources when the lease expires, unless a new daemon is running by then. If
-    /// another connection is still alive, this only extends the suspicion timeout until the next
+    /// process stops its resources when the lease expires, unless a new daemon is running by then.
+    /// If another connection is still alive, this only extends the suspicion timeout until the next
     /// heartbeat.
     HungUp(NodeId),
     /// After a closed connection, the peer's kernel no longer responds to TCP probes: the machine
@@ -297,7 +297,7 @@ pub struct LeaseSnapshot {
     pub left_ms: u64,
     /// Number of renewals at which less than a third of the lease was left.
     pub near_misses: u64,
-    /// Longest pause of the presence thread, in milliseconds.
+    /// Longest pause of the lease thread, in milliseconds.
     pub longest_pause_ms: u64,
     /// On the leader: each peer, its state, and the time since its last heartbeat.
     pub peers: Vec<(NodeId, PeerState, u64)>,
@@ -310,7 +310,7 @@ pub struct LeaseSnapshot {
     /// On the leader: how the incarnations of all nodes began, this one included.
     #[serde(default)]
     pub startups: Vec<(NodeId, Startup)>,
-    /// On the leader: nodes that a majority refuses.
+    /// On the leader: nodes whose leases a majority refuses to renew.
     #[serde(default)]
     pub lapses: Vec<LeaseLapseProof>,
     /// Nodes that this voter has seen before and now suspects.

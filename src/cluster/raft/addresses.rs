@@ -26,7 +26,7 @@ pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
         if address.ip().is_unspecified() || address.ip().is_multicast() || broadcast {
             return Err(format!("{address} is not the address of one machine"));
         }
-        // Leases use the next port.
+        // Lease traffic uses this port + 1, which must be valid too.
         if address.port() == 0 || address.port() == u16::MAX {
             return Err(format!("{address}: use a port from 1 to {}", u16::MAX - 1));
         }

@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 use super::handle::{Inner, Raft};
 use super::types::Error;
 
-/// A snapshot is taken once the entries after the last one exceed this size. The same amount is
-/// kept from before it, for followers that lag.
+/// A snapshot is taken once the entries after the last one exceed this size. The same amount of log
+/// from before the snapshot is kept for lagging followers.
 const COMPACTION_THRESHOLD_BYTES: usize = 4 << 20;
 /// How long to wait for a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);

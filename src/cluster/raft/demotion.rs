@@ -1,9 +1,9 @@
 //! Voting by a node whose demotion is in its log but may not be committed.
 //!
 //! If the leader fails at that point, the other voters may still be in the joint configuration and
-//! need this node's vote. Raft would deny it, since this node's log is longer, and expects this
-//! node to campaign instead. openraft does not let a non-voter campaign, so nobody would be
-//! elected.
+//! need this node's vote. Standard Raft would deny that vote, since this node's log is longer, and
+//! expect this node to campaign instead. openraft does not let a non-voter campaign, so nobody
+//! would be elected.
 //!
 //! The node therefore votes for any candidate that has the joint entry. This is safe: that entry
 //! was committed before the final one was appended, and from the joint entry on, every commit and
@@ -23,7 +23,8 @@ impl Inner {
         if voters.any(|id| id == me) {
             return candidate;
         }
-        // Read first: if the log grows meanwhile, the candidate loses the comparison.
+        // Read the last log id first: if the log grows meanwhile, the candidate's log counts as
+        // shorter and the vote is denied.
         let own = self.log.last();
         let core = self.core();
         let joint = core.with_raft_state(move |state| {

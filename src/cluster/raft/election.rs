@@ -12,7 +12,8 @@ use super::types::Timing;
 
 /// Number of elections before backoff starts: enough for a failed leader and its successor.
 const ELECTIONS_BEFORE_BACKOFF: u64 = 3;
-/// Number of lease periods without an election after which the count drops by one: 30 seconds.
+/// The count of recent elections drops by one after this many leader lease periods (30 seconds)
+/// without an election.
 const BACKOFF_DECAY_PERIODS: u64 = 100;
 
 /// The node's Raft state, as input to the election timers.

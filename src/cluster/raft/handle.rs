@@ -46,7 +46,8 @@ const MAX_BATCH_BYTES: usize = 8 << 20;
 const LEADER_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lowest assumed network throughput; extends the timeout for large writes.
 const MIN_BYTES_PER_MS: u64 = 1000;
-/// How long a leader suspends heartbeats during a leadership transfer if no node takes over.
+/// During a leadership transfer, the leader resumes heartbeats after this time if no node has taken
+/// over.
 pub(super) const TRANSFER_TIMEOUT_MS: u64 = 3000;
 /// Timeout for sending and installing a snapshot.
 const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;

@@ -10,7 +10,8 @@ use super::changed_objects::AffectedObject;
 
 /// Maximum number of changes in the history.
 const MAX_HISTORY_ENTRIES: usize = 500;
-/// Limits on the latest entries that also keep the full configuration (for `rollback`).
+/// The latest entries also keep the full configuration (for `rollback`), up to this count and total
+/// size.
 const MAX_FULL_CONFIG_ENTRIES: usize = 50;
 const MAX_FULL_CONFIG_BYTES: usize = 4 << 20;
 /// Maximum size of one patch, and of all patches together. The oldest patches are dropped first.

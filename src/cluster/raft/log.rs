@@ -51,9 +51,9 @@ struct Shared {
     cached_bytes: usize,
     /// The size of each entry in the log, cached or not.
     sizes: BTreeMap<u64, usize>,
-    /// Index of the latest membership entry, and whether each of its majorities needs a node other
-    /// than the leader. `None` if unknown: the leader then waits for its own disk before it
-    /// replicates, which is slower but safe.
+    /// Index of the latest membership entry, and whether every quorum of that membership includes a
+    /// node other than the leader. `None` if unknown: the leader then waits for its own disk before
+    /// it replicates, which is slower but safe.
     latest_membership: Option<(u64, bool)>,
 }
 
@@ -134,9 +134,9 @@ impl Log {
         Ok(())
     }
 
-    /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof.
-    /// openraft must be stopped. Existing entries are kept, since they include everything
-    /// acknowledged. Used only in two-node mode.
+    /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof
+    /// that the peer is down. openraft must be stopped. Existing entries are kept, since they
+    /// include every acknowledged write. Used only in two-node mode.
     pub(crate) async fn force_sole_voter(
         &self,
         membership: openraft::Membership<NodeId, openraft::EmptyNode>,

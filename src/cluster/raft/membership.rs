@@ -55,8 +55,8 @@ pub(crate) fn next_step(
         .filter(|id| votes(id) && (current.contains(id) || is_caught_up(**id)))
         .copied()
         .collect();
-    // This applies during and after a joint configuration too: a node can be elected during its own
-    // demotion.
+    // A leader that is losing its vote hands over first. This applies during and after a joint
+    // configuration too: a node can be elected during its own demotion.
     if !wanted.contains(&me) && !wanted.is_disjoint(&current) {
         return Some(MembershipStep::HandOver);
     }

@@ -33,7 +33,7 @@ use crate::terms::NodeId;
 /// Backoff before retrying an unreachable node.
 const UNREACHABLE_BACKOFF_MS: u64 = 100;
 
-/// Size from which a message keeps being sent after openraft's timeout of one lease period.
+/// A message of at least this size stays in flight beyond openraft's timeout of one lease period.
 /// Otherwise it would never get through, and would block all later entries.
 const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 
@@ -430,7 +430,8 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                         .await;
                 }
                 Ok(match response {
-                    // The request has grown since the message in flight was sent.
+                    // openraft has added entries to the request since the large message was sent,
+                    // so acknowledge only the entries that were sent.
                     AppendEntriesResponse::Success if last != wanted => {
                         AppendEntriesResponse::PartialSuccess(last)
                     }

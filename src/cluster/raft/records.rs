@@ -25,9 +25,10 @@ const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// Name of an empty record in every upgraded store. The first release reports an unreadable record
-/// by name and advises deleting the data, so this name carries the correct advice into its error
-/// message. That release reads records in name order, and this name sorts first.
+/// Name of an empty record in every upgraded store. The first release cannot read such a store: its
+/// error message quotes the name of the unreadable record and advises deleting the data. This name
+/// puts the correct advice into that message. That release reads records in name order, and this
+/// name sorts first.
 const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
 /// Size of redb's page cache. `log.rs` caches recent log entries separately.

@@ -301,8 +301,8 @@ fn resolve_unconfirmed(
     }
     let mut last = (Outcome::Done(None), None);
     for command in trial.rollback_commands(&state.cib) {
-        // Skip ACLs: the author was allowed to make this change, and the user who rolls it back
-        // need not be.
+        // Skip ACLs: the author had permission to make this change, and the user who rolls it back
+        // does not need that permission.
         let without_user = Origin {
             user: String::new(),
             ..origin.clone()

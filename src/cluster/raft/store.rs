@@ -317,8 +317,8 @@ impl Store {
         }
     }
 
-    /// Reports that the snapshot for which the log was purged was rejected, which fails the writes
-    /// that follow it.
+    /// Reports that a snapshot was rejected after openraft purged the log for it. The writes that
+    /// wait for that snapshot then fail.
     pub(crate) fn reject_snapshot(&self, why: &str) {
         let mut snapshot_rejection = self
             .inner

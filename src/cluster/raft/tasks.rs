@@ -235,8 +235,8 @@ impl Inner {
     }
 
     /// Publishes leadership to the rest of the daemon. This node counts as leader only once a
-    /// majority has accepted an entry of its term and still responds: all earlier committed entries
-    /// are then applied locally.
+    /// majority has accepted an entry of its term, and only while a majority responds: all earlier
+    /// committed entries are then applied locally.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
         let is_overdue = self.is_leader_overdue(&metrics);
@@ -423,7 +423,8 @@ impl Inner {
         }
     }
 
-    /// Returns the best voter to hand over to: one that responds, keeps its vote and is up to date.
+    /// Returns the best voter to hand over to: one that responds, is not being demoted or removed,
+    /// and is up to date.
     fn successor(&self, metrics: &Metrics) -> Option<NodeId> {
         let replication = metrics.replication.as_ref()?;
         let voters = metrics.membership_config.membership().get_joint_config();

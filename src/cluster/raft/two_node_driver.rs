@@ -43,7 +43,8 @@ pub enum TwoNodeRequest {
     },
 }
 
-/// A loss of the peer, since this daemon started, after which this node continued alone.
+/// A loss of the peer that made this node the sole voter. Covers only losses since this daemon
+/// started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerLoss {
     /// Sequence number of the loss.
@@ -72,7 +73,7 @@ pub(super) struct TwoNode {
 struct TwoNodeState {
     machine: Machine,
     peer: Option<NodeId>,
-    /// The peer and mode that have been persisted, and so are known after a crash.
+    /// The peer's id and whether two-node mode is on, as last persisted. Both survive a crash.
     persisted: (Option<NodeId>, bool),
     /// This node's voting status according to the log, whether or not two-node mode is on.
     voting_status: (VotingStatus, LogPosition),
@@ -242,7 +243,8 @@ impl Raft {
         let _ = two_node.step(&mut protocol, Event::Fenced { number, result });
     }
 
-    /// Handles an operator's confirmation that the peer is off and did not continue alone.
+    /// Handles an operator's confirmation that the peer is off and has not run as the sole voter
+    /// since the last contact.
     ///
     /// # Errors
     /// Why the confirmation does not apply, and what to do instead.
@@ -346,7 +348,8 @@ impl Inner {
         configured.max(self.min_peer_timeout_ms())
     }
 
-    /// Returns the shortest unresponsive period that Raft's own timers cannot explain.
+    /// Returns the minimum peer timeout: a leader lease plus an election timeout. Raft's own timers
+    /// can cause a shorter silence.
     fn min_peer_timeout_ms(&self) -> u64 {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }

@@ -54,8 +54,8 @@ pub(crate) fn term_of(id: &LogId) -> u64 {
     id.leader_id.term
 }
 
-/// For a membership entry, returns its index and whether each of its majorities needs a node other
-/// than the leader.
+/// For a membership entry, returns its index and whether every quorum of that membership includes a
+/// node other than the leader.
 pub(crate) fn membership_needs_peers(entry: &Entry) -> Option<(u64, bool)> {
     let openraft::EntryPayload::Membership(membership) = &entry.payload else {
         return None;

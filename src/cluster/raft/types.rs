@@ -100,8 +100,8 @@ pub enum ClusterChange {
         addresses: Vec<SocketAddr>,
         /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
-        /// The highest level that the node supports. Written, and enforced, only if all members
-        /// know this field.
+        /// The highest level that the node supports. Written, and enforced, only if all members run
+        /// a release that supports this field.
         #[serde(default, skip_serializing_if = "Level::is_first")]
         speaks: Level,
     },
@@ -162,8 +162,8 @@ pub enum ClusterChange {
         /// Unix time on the requesting node, in seconds.
         now_s: i64,
     },
-    /// Raises the cluster level from this entry on. Never written while any member does not know
-    /// this variant.
+    /// Raises the cluster level from this entry on. Written only once every member's release
+    /// supports this variant.
     Raise {
         /// The new level.
         level: Level,
@@ -355,7 +355,8 @@ pub enum KeyChange {
 pub struct Level(pub u32);
 
 impl Level {
-    /// The level of releases that predate levels, and of clusters that included one.
+    /// The level of releases that predate levels, and of clusters that included a node of such a
+    /// release.
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
     pub const NUMBERED: Self = Self(2);

@@ -48,7 +48,8 @@ impl WriteSequencer {
     ) {
         match &write {
             Write::Snapshot(meta, _) => {
-                // A snapshot that was being built must not replace a newer one received meanwhile.
+                // A locally built snapshot must not replace a newer one that arrived while it was
+                // being built.
                 if meta.last_log_id < self.snapshot {
                     ready.push((Write::Committed, done));
                     return;

@@ -47,7 +47,8 @@ impl Caller {
     /// Sets the user and groups in a command's origin. The user comes from the peer credentials;
     /// the tool's own claims are overwritten.
     pub fn sign(&self, origin: &mut Origin, cib: &Cib) {
-        // With ACLs on, the user of a non-root daemon acts as `hacluster`, which is exempt.
+        // With ACLs on, the non-root user that runs the daemon acts as `hacluster`, which is
+        // exempt.
         let uses_own_name = self.uid == 0 || !self.own || !is_acl_enabled(cib);
         let name = if uses_own_name {
             self.user.as_str()

@@ -117,8 +117,8 @@ impl ClusterCa {
                 all.push(Self::from_pem(&text)?);
                 continue;
             }
-            // Legacy format of `init` and `join`: the certificate is among the trusted ones in
-            // `ca.pem`.
+            // Legacy format written by `init` and `join`: the file holds only the key, and the
+            // certificate is one of the trusted CAs in `ca.pem`.
             for ca in tls::parse_pem_certificates(&node::read_text_file(&dir.join("ca.pem"))?)? {
                 let key = KeyPair::from_pem(&text).map_err(crypto_error)?;
                 all.extend(Self::from_parts(ca, key).ok());
@@ -143,8 +143,8 @@ impl ClusterCa {
         node::write_private_file(&dir.join(CA_KEY_FILE), &self.to_pem())
     }
 
-    /// Replaces the previous CA's key with the next one, once only the latter is trusted. Writes
-    /// before deleting, so that a crash leaves at least one copy.
+    /// Replaces the old CA's key with the new CA's key once the new CA is the only trusted one.
+    /// Writes before deleting, so that a crash leaves at least one copy.
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.

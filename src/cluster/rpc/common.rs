@@ -137,7 +137,7 @@ impl CommonAdminHandler {
     }
 
     /// Formats a token in long form, or as a short token with the address of this node or of
-    /// another that can resolve it.
+    /// another member that can resolve the short code.
     fn format_token(&self, token: &JoinToken, code: Option<ShortCode>) -> String {
         let own = self.config.addresses.first();
         let own = own.filter(|own| token.addresses.contains(own));

@@ -19,9 +19,9 @@
 //!   file lists no CA. Anyone who has read it and reaches a container before the cluster does can
 //!   then command the container.)
 //! - Impersonating a *container* to a member requires having read the file and being reachable
-//!   where the cluster expects that container. Root on a host can, as can root in another container
-//!   of the cluster that can take over an address. The certificate is valid only for that name.
-//!   Root in a container can change the CIB through its own connection anyway.
+//!   where the cluster expects that container. Root on a host can do this, and so can root in
+//!   another of the cluster's containers if it can take over the address. The certificate is valid
+//!   only for that name. Root in a container can change the CIB through its own connection anyway.
 //! - Enrolling as *another remote node* or as a member is impossible. A member enrolls only what
 //!   the cluster itself starts: bundle containers and guest nodes. A standalone machine must
 //!   present a token that an operator created for it.
@@ -225,8 +225,8 @@ pub async fn await_name(
         };
         let (mut stream, grant) = match outcome {
             Ok((_, Ok(Ok(outcome)))) => outcome,
-            // The member first connects as to an enrolled remote node. The ALPN failure tells it to
-            // enroll this one.
+            // The member first connects as if this container were already enrolled. The ALPN
+            // failure tells the member to enroll it.
             Ok((_, Ok(Err(e)))) if is_alpn_mismatch(&e) => continue,
             Ok((from, Ok(Err(e)))) => {
                 let error = tls::explain_handshake_error(&e);
@@ -329,7 +329,7 @@ impl EnrollingContainer {
                 .and_then(|it| tls::certificate_node_id(it))
                 .is_none()
         {
-            // Remote nodes have certificates from the same CA.
+            // A valid certificate is not enough: remote nodes have certificates from the same CA.
             return Err(std::io::Error::other(
                 "the peer's certificate is not a member certificate",
             ));

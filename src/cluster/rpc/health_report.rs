@@ -68,6 +68,7 @@ pub struct NodeHealthReport {
     /// Why the node is not watching its slot on the configured SBD disks; `None` if it is, or has
     /// none.
     pub disks_unread: Option<String>,
-    /// Suggested setting if Debian's `sbd` has disks configured but the node does not.
+    /// Suggested `node.toml` settings, if Debian's `sbd` configuration lists disks but this node's
+    /// settings do not.
     pub sbd_defaults: Option<String>,
 }

@@ -29,7 +29,8 @@ pub struct BootstrapParams {
     pub name: NodeName,
     /// Addresses on which this node listens for peers, and which it advertises to them.
     pub addresses: Vec<SocketAddr>,
-    /// Listen addresses for lease traffic. If empty, the next port is used.
+    /// Listen addresses for lease traffic. If empty, the peer addresses are used with their
+    /// port + 1.
     pub lease_addresses: Vec<SocketAddr>,
 }
 
@@ -42,7 +43,8 @@ pub struct JoinParams {
     pub name: NodeName,
     /// Addresses on which this node listens for peers, and which it advertises to them.
     pub addresses: Vec<SocketAddr>,
-    /// Listen addresses for lease traffic. If empty, the next port is used.
+    /// Listen addresses for lease traffic. If empty, the peer addresses are used with their
+    /// port + 1.
     pub lease_addresses: Vec<SocketAddr>,
 }
 

@@ -14,7 +14,7 @@ use crate::process::nss;
 use crate::raft::{Identity, MemberRole, Timing};
 use crate::terms::{CrmExit, NodeId, NodeName};
 
-/// The default peer port. Leases use the next port.
+/// The default peer port. Lease traffic uses this port + 1.
 pub const PORT: u16 = 5405;
 /// The default admin group.
 pub const ADMIN_GROUP: &str = "haclient";
@@ -61,9 +61,9 @@ impl Paths {
     }
 
     /// Returns the agents' state directory (`HA_RSCTMP`). With the default locations this is
-    /// Pacemaker's, so that after a switch between the two, agents find the resources that are
-    /// already running. The node's own directory is still used if an earlier release left state
-    /// there.
+    /// Pacemaker's directory, so that after a switch between Pacemaker and Systole, agents find the
+    /// resources that are already running. The node's own directory is still used if an earlier
+    /// release left state there.
     pub fn agent_state(&self) -> PathBuf {
         let own = self.data.join("run/rsctmp");
         let in_use = std::fs::read_dir(&own).is_ok_and(|mut files| files.next().is_some());
@@ -79,8 +79,8 @@ impl Paths {
         self.is_default().then(|| SETTINGS_FILE.into())
     }
 
-    /// Whether the default locations are used, even if named explicitly, as the daemon does for its
-    /// guard.
+    /// Whether the default locations are used, even if they were passed explicitly, as when the
+    /// daemon starts its guard process.
     fn is_default(&self) -> bool {
         self.data == Self::new(None).data
     }
@@ -123,8 +123,8 @@ impl Settings {
     }
 }
 
-/// A node's configuration, written by `init` and `join`. The settings from `profile` on may be
-/// edited.
+/// A node's configuration, written by `init` and `join`. The administrator may edit `profile` and
+/// the fields after it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeConfig {
     /// Name of the cluster.
@@ -146,7 +146,7 @@ pub struct NodeConfig {
     pub role: MemberRole,
     /// Listen addresses for peers.
     pub addresses: Vec<SocketAddr>,
-    /// Listen addresses for leases. Defaults to the peer addresses with the next port.
+    /// Listen addresses for leases. Defaults to the peer addresses with their port + 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lease_addresses: Vec<SocketAddr>,
     /// `fast`, `normal` or `wan`.

@@ -79,7 +79,7 @@ pub(super) struct Path {
     monitor: Arc<PathMonitor>,
 }
 
-/// State observed by the connector and by calls.
+/// A path's health and local address, updated by connection attempts and by requests.
 struct PathMonitor {
     node: NodeId,
     address: SocketAddr,

@@ -35,9 +35,9 @@ pub const REMOTE_PORT: u16 = 3121;
 const MESSAGE_QUEUE_CAPACITY: usize = 256;
 /// The keepalive interval of an idle connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1500);
-/// Time after which an unresponsive connection counts as lost. That gets the remote node fenced, so
-/// the timeout must outlast an interruption of 4 s, which TCP's retransmission backoff stretches to
-/// about 6.5 s.
+/// Time after which an unresponsive connection counts as lost. Losing the connection causes the
+/// remote node to be fenced, so the timeout must outlast an interruption of 4 s, which TCP's
+/// retransmission backoff stretches to about 6.5 s.
 const CONNECTION_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the

@@ -55,8 +55,8 @@ pub(super) fn generation_name(cluster: Uuid, generation: u64) -> String {
 }
 
 /// The name in a remote node's certificate. The node name is hashed because it may not be a valid
-/// host name. The certificate omits the cluster name, so that a remote node cannot pass as a
-/// member.
+/// host name. The certificate omits the name that all member certificates share (`cluster_name`),
+/// so that a remote node cannot pass as a member.
 pub(super) fn remote_name(cluster: Uuid, name: &NodeName) -> String {
     let digest = fingerprint(name.as_str().as_bytes());
     format!("remote-{}.{cluster}.systole", &digest[..40])

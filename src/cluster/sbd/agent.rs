@@ -112,8 +112,8 @@ pub(super) fn run(args: &[String]) -> u8 {
         AgentParams::parse_arguments(args)
     };
     let (status, out) = match params.disks.len() {
-        // Only with three disks can a majority succeed while one hangs, so only then is a worker
-        // process needed (`worker.rs`).
+        // A worker process (`worker.rs`) is needed only with three disks, where a majority can
+        // succeed while one disk hangs.
         ..3 => run_captured(&params),
         _ => worker::call(&params).unwrap_or_else(|e| {
             let _ = writeln!(

@@ -119,7 +119,7 @@ impl Disk {
         const PAUSE: Duration = Duration::from_millis(20);
         let file = open_direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
         for _ in 0..=limit.as_millis() / PAUSE.as_millis() {
-            // A file system without locks is read unlocked.
+            // If the file system does not support locks, read without one.
             if flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(Errno::WOULDBLOCK) {
                 return Self::from_file(path, file).map(Some);
             }

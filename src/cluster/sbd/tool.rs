@@ -1,6 +1,6 @@
-//! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. It serves
-//! hosts without that program, and Debian's `fence_sbd`, which calls it. It does not watch slots;
-//! the guard does.
+//! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. This tool
+//! stands in for `sbd` on hosts that lack it, including when Debian's `fence_sbd` calls `sbd`. It
+//! does not watch slots; the guard process does.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -204,7 +204,7 @@ pub(super) fn send_message(devices: &[PathBuf], node: &str, message: Message) ->
         let failed = written.into_iter().find_map(Result::err);
         return Err(failed.unwrap_or(Error::Silent));
     }
-    // A slow disk can still take the message during this wait.
+    // A slow disk may still complete the write during this wait.
     let msgwait_s = written.into_iter().flatten().max().unwrap_or(0);
     thread::sleep(Duration::from_secs(msgwait_s.into()));
     Ok(())

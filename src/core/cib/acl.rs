@@ -72,7 +72,8 @@ impl Acl {
             .ok_or_else(|| self.denied_error("read anything".into()))
     }
 
-    /// Whether the user may read everything, including past and future content.
+    /// Whether the user may read any CIB in full, including earlier and later versions: the root is
+    /// readable and there is no deny rule.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
         let root_marks = marked.get::<[usize]>(&[]);

@@ -2,9 +2,9 @@
 //! The check runs before a change is appended to the log, and for dry runs. Applying a log entry is
 //! unaffected and is the same on every node.
 //!
-//! The difference between a rejection and a no-op could confirm a guess: "set the password to X"
-//! changes nothing if it is already X. Rejected and no-op writes are therefore answered from the
-//! user's redacted view.
+//! A user could confirm a guessed value by telling a rejection from a no-op: "set the password to
+//! X" changes nothing if it is already X. The response to a rejected or no-op write is therefore
+//! computed from the user's redacted view.
 
 use super::{Cib, Command, Error, acl::Acl, apply, ops, patch, query};
 use crate::xml::Element;

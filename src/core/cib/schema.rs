@@ -140,11 +140,11 @@ struct Checker<'a> {
     strictness: SchemaStrictness,
     /// Whether messages include line numbers.
     with_lines: bool,
-    /// Elements by id. Never iterated, so the output does not depend on its order. Any user with
-    /// write access chooses ids, so the hasher is randomized.
+    /// Elements by id. Never iterated, so the output does not depend on its order. The hasher is
+    /// randomized against hash flooding, because any user with write access can choose ids.
     ids: IndexMap<&'a str, &'a Element, RandomState>,
-    /// Ids that the schema treats as plain text, such as node numbers. A tag may reference them
-    /// too.
+    /// Ids that the schema treats as plain text, such as node numbers. A `<tag>` element may also
+    /// reference these.
     plain_ids: IndexSet<&'a str, RandomState>,
     /// References to check: element, attribute and the expected kind of target.
     references: Vec<(&'a Element, &'static str, ReferenceTarget)>,

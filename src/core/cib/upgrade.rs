@@ -42,8 +42,8 @@ pub fn latest(root: &Element) -> Result<Element, Violation> {
     Ok(new)
 }
 
-/// Returns the schema that a document declares. Generators from 2011 to 2015 write the unreleased
-/// `pacemaker-1.1`, which is treated as its successor.
+/// Returns the schema that a document declares. Configuration generators from 2011 to 2015 write
+/// the unreleased `pacemaker-1.1`, which is treated as `pacemaker-1.2`.
 pub fn schema_of(root: &Element) -> Option<&str> {
     match root.get("validate-with") {
         Some("pacemaker-1.1") => Some("pacemaker-1.2"),

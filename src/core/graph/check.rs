@@ -2,8 +2,8 @@
 //! engine.
 //!
 //! Most rules have the form "A precedes B". They are collected first and checked together: actions
-//! are sorted topologically, and each pass in that order computes reachability from 64 of the
-//! preceding actions at once, with one bit for each.
+//! are sorted topologically, and each pass over the sorted list computes reachability from up to 64
+//! "A" actions at once, using one bit of a word for each.
 
 mod active;
 mod promoted;
@@ -508,8 +508,8 @@ fn require_group_order(
     members: &OrderedGroup<'_>,
     required: &mut Vec<RequiredOrdering>,
 ) {
-    // A removed (orphaned) clone instance belongs to no instance of the group, so there is no group
-    // stop to order it.
+    // A removed (orphaned) clone instance belongs to no instance of the group, so no group stop
+    // action exists that would order its stop.
     let belongs = |number: &str| {
         number.is_empty()
             || !index

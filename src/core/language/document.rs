@@ -57,8 +57,9 @@ struct BatchContext {
     members: BTreeMap<String, Vec<String>>,
     /// Constraints that the input defines. These are never redirected to a new group or clone.
     constraints: BTreeSet<String>,
-    /// Resources referenced by constraints that the input does not define. Precomputed, because
-    /// scanning the constraints for each group of a large input would take minutes.
+    /// Resources referenced by existing constraints, excluding those that the input redefines.
+    /// Precomputed, because scanning the constraints for each group of a large input would take
+    /// minutes.
     constrained: BTreeSet<String>,
 }
 
@@ -309,7 +310,8 @@ impl Document {
         for section in self.configuration.children_mut() {
             section.clear();
         }
-        // Reuse ids from the previous versions. Members come from the new objects only.
+        // Reuse the ids of each object's old definition. Group and clone members are taken only
+        // from the new definitions.
         let with_inherited_ids = objects.into_iter().map(|mut object| {
             if let Some((section_kind, former)) = old.find(object.id())
                 && section_kind == object.place
@@ -317,13 +319,13 @@ impl Document {
             {
                 ids::inherit_ids(&mut object.element, former);
                 // A node keeps the id assigned by this cluster, even if the input comes from
-                // another.
+                // another cluster.
                 if section_kind == ObjectSection::Node {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             } else if object.place == ObjectSection::Node {
-                // The node that has this id may remain in the configuration although the input
-                // omits it, so choose an id that is unused in the old document.
+                // The new node's id may belong to an existing node, which may stay configured even
+                // if the input omits it. Choose an id that is unused in the old document.
                 old.assign_node_id(&mut object.element, None);
             }
             object
@@ -512,7 +514,7 @@ impl Document {
     }
 
     /// Gives a node an id that no other node has. Ids in the input may come from another cluster,
-    /// and the scheduler would take the node for the member with that id.
+    /// and the scheduler would mistake the node for this cluster's member with the same id.
     fn assign_node_id(&self, node: &mut Element, former: Option<&Element>) {
         let name = node.get("uname").unwrap_or_default().to_owned();
         let is_free = |id: &&str| {

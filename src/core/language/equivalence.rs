@@ -85,7 +85,7 @@ fn canonical_form(element: &Element, referenced: &BTreeSet<String>, top: bool) -
         .filter(|(name, value)| match *name {
             "id" => top || is_id_significant(tag) || referenced.contains(*value),
             "boolean-op" => *value != "and",
-            // String comparison is the default, except for ordering comparisons.
+            // `type="string"` is the default for `eq` and `ne`, so it is ignored there.
             "type" if tag == "expression" => {
                 *value != "string" || !matches!(element.get("operation"), Some("eq" | "ne"))
             }

@@ -55,9 +55,9 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
     usable.map(|rsc| build_device(&facts, rsc, node)).collect()
 }
 
-/// Returns the CIB without other resources and without operation history, or `None` if there is no
-/// fence device. Every node runs this after each configuration change, so it must stay cheap with
-/// many resources.
+/// Returns the CIB without operation history and without resources that cannot be fence devices, or
+/// `None` if there is no fence device. Every node runs this after each configuration change, so it
+/// must stay cheap with many resources.
 fn reduce_to_devices(cib: &Element) -> Option<Element> {
     let is_device =
         |e: &Element| e.is("primitive") && (e.get("class") == Some("stonith") || e.has("template"));

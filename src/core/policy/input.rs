@@ -5,7 +5,7 @@
 pub struct Input {
     /// The effective time in seconds since the epoch, used by every rule, expiry and deadline.
     pub now_s: i64,
-    /// The local offset from UTC for date texts which give a time without one (rules/input §6.1).
+    /// The local UTC offset, used for dates that specify a time but no offset (rules/input §6.1).
     pub utc_offset_s: i32,
     /// Overrides `have-quorum` of the CIB.
     pub quorum: Option<bool>,

@@ -7,8 +7,8 @@
 use super::index::{Idx, NodeIdx};
 use crate::terms::Score;
 
-/// Where a resource may be probed (rules/placement §2.1). Of two modes for the same node, the later
-/// variant wins.
+/// Where a resource may be probed (rules/placement §2.1). If two modes apply to the same node, the
+/// variant declared later wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Discovery {
     /// Probed everywhere.

@@ -1,8 +1,9 @@
 //! Simulated execution of a graph on a copy of the CIB. Every action succeeds unless a failure was
 //! requested for it. (rules/simulation §9.2, §10)
 //!
-//! Synapses are scanned in passes, in graph order. One whose inputs are all confirmed fires
-//! immediately, so a later dependent can fire in the same pass and an earlier one in the next.
+//! Synapses are scanned in passes, in graph order. A synapse fires as soon as all its inputs are
+//! confirmed. Dependents later in the graph can thus fire in the same pass, and those earlier in
+//! the graph in the next pass.
 
 use std::collections::BTreeSet;
 

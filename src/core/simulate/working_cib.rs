@@ -21,7 +21,7 @@ pub struct WorkingCib {
     pub forgets: bool,
     now_s: i64,
     /// History indexes, keyed by the position of the `node_state`. Dropped and rebuilt whenever
-    /// that state is handed out for modification.
+    /// that `node_state` is borrowed mutably.
     entries: BTreeMap<usize, HistoryIndex>,
 }
 

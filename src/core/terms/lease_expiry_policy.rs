@@ -14,8 +14,8 @@ pub struct LeaseExpiryPolicy {
     /// Additional milliseconds until the watchdog resets a node that has not stopped its resources;
     /// 0 if it has no watchdog.
     pub watchdog_ms: u64,
-    /// The disks on which the node's guard watches its slot, so that a poison pill fences it. The
-    /// encoding used by older releases omits this field, which means no disks.
+    /// The disks on which the node's guard process watches its SBD slot, so that a poison pill
+    /// fences the node. The encoding used by older releases omits this field, which means no disks.
     #[serde(skip)]
     pub disks: Disks,
 }

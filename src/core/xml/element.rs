@@ -421,8 +421,8 @@ impl Element {
         }
     }
 
-    /// Reuses another element's shape if it is equal, so that entries added one by one share it
-    /// too.
+    /// Reuses another element's shape (tag and attribute names) if the two are equal, so that
+    /// elements added one by one also share a single allocation.
     fn share_shape(&mut self, with: Option<&Element>) {
         let Some(with) = with else { return };
         let other = &with.0.shape;

@@ -20,7 +20,7 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Sends state updates to the guard. A newly connected guard first receives the full state.
 #[derive(Debug)]
 pub struct GuardClient {
-    /// The process that the guard kills when it misses its deadline.
+    /// The PID of the daemon, which the guard kills if the daemon misses a deadline.
     pid: i32,
     socket: PathBuf,
     stream: Option<UnixStream>,
@@ -145,7 +145,7 @@ impl GuardClient {
         let _ = messages.try_for_each(|message| self.send_message(&message));
     }
 
-    /// Whether the guard runs another binary than this daemon, as it does after an upgrade.
+    /// Whether the guard runs a different binary from this daemon, as it does after an upgrade.
     pub(crate) fn is_outdated(&self) -> bool {
         let binary = |pid: &str| {
             let file = std::fs::metadata(format!("/proc/{pid}/exe")).ok()?;

@@ -127,8 +127,8 @@ pub(super) fn serve(
                     });
                     continue;
                 }
-                // A new daemon must wait for the next guard. Unlinking the socket could block on a
-                // frozen file system.
+                // Close the listener, so that a new daemon has to wait for the next guard. Do not
+                // unlink the socket, which could block on a frozen file system.
                 drop((listener, daemons));
                 kill_daemon(state.pid);
                 break stop(GuardJob {
@@ -161,7 +161,8 @@ pub(super) fn serve(
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
                 _ => break true,
             }
-            // The next daemon reuses this guard.
+            // A `nowayout` watchdog still needs keepalives, so keep running; the next daemon reuses
+            // this guard.
             state = GuardState::new(Mono::now());
             journal.iter_mut().for_each(Journal::remove);
         }

@@ -2,9 +2,9 @@
 //! deadlines.
 //!
 //! `journal` holds the boot ID, then the daemon's messages as JSON lines; it is compacted when it
-//! has grown. `lease` holds one line, overwritten in place: the time at which addresses under the
-//! short lease expire (0 if there are none), then the lease. The native address agent also reads
-//! that time.
+//! grows too long. `lease` holds one line, overwritten in place: the expiry time of the short
+//! lease, which covers independent IP addresses (0 if there are none), then the run lease. The
+//! native address agent also reads the short lease's expiry time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -16,8 +16,8 @@ use super::{GuardMessage, Lease};
 use crate::clock::Mono;
 use crate::runtime;
 
-/// The journal is compacted once it is twice as long as after the last compaction, plus this many
-/// lines.
+/// The journal is compacted when its line count reaches twice the count after the last compaction
+/// plus this slack.
 const REWRITE_SLACK_LINES: usize = 256;
 /// Length of the line in `lease`.
 const LEASE_BYTES: usize = 160;

@@ -63,7 +63,7 @@ pub enum GuardMessage {
     /// The current lease; sent several times per lease period.
     Lease(Lease),
     /// This resource may now be running. The start waits for the one-byte acknowledgement, because
-    /// a message left in the socket of a guard that has just exited was never processed.
+    /// a guard that has just exited would never process a message left in its socket.
     MayRun(StopCall),
     /// This resource is definitely not running here.
     Gone(RscId),

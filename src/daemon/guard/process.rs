@@ -1,7 +1,8 @@
 //! The guard's process, and how a daemon starts one.
 //!
-//! A real-time thread watches the lease and kills cgroups at their deadlines. The main thread runs
-//! the agents, which would otherwise inherit that priority, and does all the logging meanwhile.
+//! A real-time thread watches the lease and kills cgroups at their deadlines. The main thread does
+//! all the logging meanwhile, and runs the agents so that they do not inherit the real-time
+//! priority.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -17,8 +18,8 @@ use crate::rpc::{NodeConfig, Paths};
 use crate::terms::CrmExit;
 use crate::{agent_env, log, runtime};
 
-/// How long a daemon waits for a guard to appear, and how often it logs while it waits for a busy
-/// one.
+/// How long a daemon waits for a guard to appear, and how often it logs while it waits for a guard
+/// that is stopping resources.
 const STARTUP_TIMEOUT_MS: u32 = 30_000;
 /// Interval between checks that the awaited guard is still alive.
 const RESPAWN_CHECK_INTERVAL_MS: u64 = 500;

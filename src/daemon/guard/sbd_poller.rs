@@ -87,7 +87,8 @@ pub(super) fn were_read_since_boot(slots: &SbdSlots) -> bool {
     !slots.devices.is_empty() && markers.any(|marker| is_from_current_boot(&marker.path()))
 }
 
-/// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if none is read.
+/// The watchdog timeout in the disks' headers, capped at half their `msgwait`; 0 if no header can
+/// be read.
 pub(super) fn watchdog_timeout_ms(slots: &SbdSlots) -> u64 {
     // The read timeout is short, because the watchdog of a previous guard may still be counting
     // down.

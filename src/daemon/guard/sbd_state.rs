@@ -153,8 +153,8 @@ pub(super) struct SbdState {
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
     /// The watchdog timeout, in milliseconds.
     timeout_ms: u64,
-    /// Set once peers may rely on this node honouring poison pills. As far as an earlier guard
-    /// knew, none was sent before this time.
+    /// Set once peers may rely on this node honouring poison pills. Holds the time up to which, as
+    /// far as an earlier guard process knew, no pill had been sent.
     relied_on: Option<Mono>,
     action: Option<SelfFenceAction>,
 }
@@ -200,7 +200,8 @@ impl SbdState {
         self.action
     }
 
-    /// Returns the current disk status. Once the disks have been usable, peers may rely on them.
+    /// Returns the current disk status. Once the disks have been reported as usable for fencing,
+    /// peers may rely on this node honouring poison pills.
     pub(super) fn disks(&mut self, now: Mono) -> Vec<SharedDisk> {
         let is_read = |at: Option<Mono>, stale_ms| at.is_some_and(|at| now.since(at) <= stale_ms);
         let disks = self.disks.iter().map(|(disk, at, stale_ms)| SharedDisk {

@@ -19,7 +19,7 @@ use crate::terms::{OcfExit, RscId, Verb};
 /// Timeout for removing an address. The watchdog gets no keepalives meanwhile.
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
 
-/// These agents still run notify scripts after their stop.
+/// Agents whose notify scripts may still be running after the stop action has returned.
 const LINGERING_AGENTS: [&str; 2] = ["vrrp", "VirtualServer"];
 
 /// A report from the agent thread to the real-time thread.
@@ -82,7 +82,8 @@ pub(super) fn run_job(
         progress,
     };
     let stopped = if job.replaces_daemon {
-        // A start that keeps running unobserved could finish after its stop.
+        // Kill leftover agents: a start that kept running unsupervised could finish after the
+        // resource's stop.
         let killed = process::kill_leftovers(registry);
         tracing::error!(
             "the daemon did not stop {} resources in time: killed it and {killed} of its agents; \
@@ -129,8 +130,8 @@ impl ResourceStopper<'_> {
         self.run_agent(task, Verb::Stop, ADDRESS_TIMEOUT_MS).await
     }
 
-    /// Stops a resource after its predecessors, by force at its deadline. Returns true if it has
-    /// certainly been stopped, or demoted if that is all it needs.
+    /// Stops a resource once its predecessors have stopped, or by force when its deadline arrives.
+    /// Returns true if it has certainly been stopped, or demoted if that is all it needs.
     async fn stop_in_order(&self, task: &StopTask) -> bool {
         let mut ended = self.ended.subscribe();
         let deadline = || async {

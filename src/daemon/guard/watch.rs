@@ -32,10 +32,10 @@ pub(crate) struct GuardState {
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
     plan: StopPlan,
-    /// The daemon has held no lease yet, so it does not know when its predecessor's ends.
+    /// The daemon has held no lease yet, so it does not know when the previous daemon's lease ends.
     is_daemon_new: bool,
-    /// The value of `heard` when the addresses under the short lease were last removed. They are
-    /// removed at most once per renewal.
+    /// The value of `heard` when the independent IP addresses (which the short lease covers) were
+    /// last removed. They are removed at most once per renewal.
     removed_after: Mono,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct StopTask {
     pub(crate) stops: bool,
     /// Tasks that must finish before this one begins.
     pub(crate) after: BTreeSet<RscId>,
-    /// When its processes are killed; `None` below cluster level 3.
+    /// When its processes are killed; `None` below cluster level 3 (ownership tracking).
     pub(crate) kill_at: Option<Mono>,
 }
 
@@ -60,8 +60,8 @@ pub(crate) enum GuardDecision {
     Wait(Mono),
     /// The daemon is not stopping the resources in time: stop them all.
     Act,
-    /// The short lease has lapsed and the daemon has not removed its addresses: remove them, and
-    /// carry on.
+    /// The short lease has expired and the daemon has not removed the independent IP addresses that
+    /// it covers: remove them and keep running.
     RemoveAddresses,
     /// Nothing is left to guard.
     Leave,
@@ -148,7 +148,7 @@ impl GuardState {
             return GuardDecision::Wait(now.plus(1_000));
         }
         let mut until = self.last_message_at.plus(DAEMON_TIMEOUT_MS);
-        // Without any lease so far there is no deadline.
+        // There is no deadline until a first lease has been received.
         if self.lease_until != Mono(0) && !seeded(Bug::DeadlineIgnored) {
             let deadline = |(_, step): (_, Option<&StopStep>)| match step {
                 Some(_) if self.is_daemon_new => self.lease_until,
@@ -199,7 +199,7 @@ impl GuardState {
             .plus(step.undertaking.budget_ms.saturating_sub(KILL_RESERVE_MS))
     }
 
-    /// When an address under the short lease is removed by force.
+    /// Returns when to forcibly remove an independent IP address, which the short lease covers.
     fn removal_deadline(&self, step: &StopStep) -> Option<Mono> {
         let commitment = step.undertaking;
         let after_ms =
@@ -218,8 +218,8 @@ impl GuardState {
             .min()
     }
 
-    /// The tasks for [`GuardDecision::RemoveAddresses`]. The addresses stay guarded: a start may be
-    /// in progress.
+    /// The tasks for [`GuardDecision::RemoveAddresses`]. The guard keeps tracking these addresses,
+    /// because a start may be in progress.
     pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
         self.removed_after = self.heard;
         let short = self

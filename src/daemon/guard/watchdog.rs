@@ -251,7 +251,7 @@ impl Watchdog {
                     );
                 }
             }
-            // A dump takes longer than the watchdog would wait.
+            // Disarm the watchdog: writing a crash dump takes longer than its timeout.
             Some(Device::Kernel(device))
                 if how == SelfFenceAction::Crashdump
                     && self.sysrq.is_some()
@@ -400,7 +400,8 @@ fn open_device(
             Ok(Device::Kernel(device))
         }
         other => {
-            // Opening the device armed it, and it would get no keepalives.
+            // Disarm the watchdog: opening the device armed it, and nothing would send it
+            // keepalives.
             let _ = device.magic_close();
             Err(format!("failed to read its timeout: {other:?}"))
         }

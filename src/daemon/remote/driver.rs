@@ -69,8 +69,8 @@ enum Input {
 }
 
 impl RemoteConnections {
-    /// Starts the loop. Its queue is limited in practice by what the connections and state machines
-    /// have in flight.
+    /// Starts the loop. Its channel is unbounded, but in practice holds no more than the messages
+    /// that the connections and state machines have in flight.
     pub(crate) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
         let driver = Driver {
@@ -524,7 +524,7 @@ impl Driver {
             if let (Err(_), Some(containers)) = (&channel, containers) {
                 match containers.enroll(&name, server).await {
                     Ok(true) => {
-                        // Give it time to start listening with its new identity.
+                        // Give the container time to start listening with its new identity.
                         tokio::time::sleep(ENROLLMENT_DELAY).await;
                         channel = call().await;
                     }

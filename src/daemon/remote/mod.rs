@@ -12,8 +12,10 @@
 //!         CIB ◄──results────────┘      └──results, client requests
 //! ```
 //!
-//! The remote node accepts commands only from the connection with the highest stamp (`session.rs`).
-//! A host's writes on its behalf apply only while the CIB records that host's stamp (`write.rs`).
+//! The remote node accepts commands only from the connection with the highest stamp: the term,
+//! transition and action number of the command that opened the connection (`session.rs`). A host's
+//! writes on the remote node's behalf apply only while the CIB records that host's stamp
+//! (`write.rs`).
 
 mod driver;
 mod machine;

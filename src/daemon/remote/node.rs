@@ -244,7 +244,7 @@ async fn wait_for_shutdown(shutdown_handle: ShutdownHandle, events: mpsc::Unboun
     });
 }
 
-/// The file that stores the highest accepted stamp.
+/// The file that stores the highest connection stamp (`CommandStamp`) that this node has accepted.
 struct StampFile(PathBuf);
 
 impl StampFile {
@@ -377,7 +377,8 @@ impl Driver {
             Effect::Close(connection) => drop(self.connections.remove(&connection)),
             Effect::Executor(event) => self.executor.send(event).await,
             Effect::Authkey(text) => {
-                // Without the file the start fails with an error that names it.
+                // Only log the error: without the file, the container's start fails with an error
+                // that names the file.
                 if let Err(e) = rpc::keep_authkey(Path::new(AUTHKEY), &text) {
                     tracing::error!(
                         error = %e,
@@ -506,8 +507,8 @@ impl Proxy {
     }
 
     /// Whether the caller is an administrator. With ACLs, group membership is not enough, and only
-    /// the cluster knows whether they are enabled. This sends an unknown call: administrators get
-    /// an unknown-call error, others a permission error.
+    /// the cluster knows whether ACLs are enabled. To find out, this sends a nonexistent call:
+    /// administrators get an unknown-call error, others a permission error.
     async fn is_administrator(&self, caller: &Caller) -> bool {
         if !caller.admin || caller.is_trusted() {
             return caller.admin;

@@ -102,7 +102,8 @@ fn is_members_only(request: &AdminRequest) -> bool {
     }
 }
 
-/// Rewrites a request so that the local node means the remote node, not the member that serves it.
+/// Rewrites a request so that references to the local node mean the remote node, not the member
+/// that serves the request.
 fn rewrite_local_node(node: &NodeName, request: &mut AdminRequest) {
     match request {
         AdminRequest::Write { command, .. } | AdminRequest::Try { command, .. } => {
@@ -148,8 +149,8 @@ fn set_origin_node(node: &NodeName, command: &mut Command) {
 }
 
 impl Router {
-    /// Processes a remote node's reports and has the connection that delivered them write them to
-    /// the CIB.
+    /// Processes a remote node's reports, then passes them back to their connection, which writes
+    /// them to the CIB.
     pub(crate) fn on_remote(&mut self, batch: super::RemoteReports) {
         if self.node.is_alone() {
             // The connection is being closed. The reports are resent on the next one.

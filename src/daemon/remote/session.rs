@@ -1,9 +1,10 @@
 //! A remote node's state machine: which connection it accepts commands from, and which reports are
 //! unacknowledged. Pure.
 //!
-//! Only the connection with the highest stamp is accepted. A deposed member may still hold an older
-//! connection, or open one late; it is sent the newer stamp and disconnected. The stamp is
-//! persisted before it takes effect, so a restart never readmits a rejected member.
+//! Only the connection with the highest stamp (the term, transition and action number of the
+//! command that opened it) is accepted. A deposed member may still hold an older connection, or
+//! open one late; it is sent the newer stamp and disconnected. The stamp is persisted before it
+//! takes effect, so a restart never readmits a rejected member.
 //!
 //! Executor reports are resent until they are known to be written. An operation does not start if
 //! its pending entry can no longer be confirmed: the connection that requested it is gone, and the

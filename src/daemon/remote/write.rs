@@ -1,8 +1,9 @@
 //! Writes a remote node's state to the CIB: which member holds its connection, its incarnation, and
 //! its operation history. The member that holds the connection makes these writes.
 //!
-//! Each write is conditional on the connection's stamp in the node state. Once another member has
-//! written its own stamp, writes still in flight have no effect. // ARCHITECTURE.md, promise 4
+//! Each write is conditional on the connection's stamp (`CommandStamp`) in the node state. Once
+//! another member has written its own stamp, writes still in flight have no effect. //
+//! ARCHITECTURE.md, promise 4
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -64,7 +65,8 @@ impl ConnectionWriter {
             let query = executor::Command::Account { term, op, key };
             self.send_message(ToRemote::Execute(Box::new(query))).await;
         }
-        // The previous host may have stopped a resource without being able to record it.
+        // Request the full resource state: the previous host may have stopped a resource without
+        // being able to record that.
         self.send_message(ToRemote::Tell).await;
         Ok(())
     }
@@ -191,8 +193,8 @@ pub(crate) fn remote_node_hosts(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> 
         .collect()
 }
 
-/// Returns the writes that make a connection the current one. After a restart of the remote daemon
-/// its resource state is unknown, so it is probed again, as on members.
+/// Returns the writes that make a connection the current one. After the remote daemon restarts, the
+/// state of its resources is unknown, so they are probed again, as on members.
 fn connect_commands(
     cib: &Cib,
     node: &NodeName,

@@ -76,7 +76,8 @@ fn check_dependency_chains(
     let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
         return Ok(());
     };
-    // A configuration that an older release accepted can still be edited.
+    // Allow the write if the longest chain was already too long and does not grow, so that a
+    // configuration that an older release accepted can still be edited.
     match chains::check(cib.root()) {
         Err(before) if chain.length <= before.length => Ok(()),
         _ => Err((CrmExit::CONFIG, format!("nothing was changed: {chain}"))),
@@ -84,7 +85,8 @@ fn check_dependency_chains(
 }
 
 /// Upgrades a CIB with an older schema before it enters the log, since the policy engine does not
-/// understand obsolete syntax. This also applies if only one section of it is used.
+/// understand obsolete syntax. The upgrade also happens if the command uses only one section of
+/// that CIB.
 fn upgrade_schema(command: &mut Command) {
     if let Op::CommitTransaction(parts) = &mut command.op {
         parts.iter_mut().for_each(upgrade_schema);
@@ -112,11 +114,11 @@ fn upgrade_schema(command: &mut Command) {
     }
 }
 
-/// Validates a whole CIB before it enters the log; it is self-contained. Partial changes are
-/// validated when they are applied, because this node's CIB may be stale.
+/// Validates a whole CIB before it enters the log, which is possible because it is self-contained.
+/// Partial changes are validated when they are applied, because this node's CIB may be stale.
 fn validate_whole_cib(command: &Command, strictness: SchemaStrictness) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
-        // Check only the last part: it may fix an earlier one.
+        // Check only the transaction's last command, since it may fix an earlier one.
         let last = parts.last();
         return last.map_or(Ok(()), |part| validate_whole_cib(part, strictness));
     }
@@ -205,8 +207,8 @@ fn dry_run_cib(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Op
     applied.preview.map(|preview| preview.cib)
 }
 
-/// Returns the first member that the change would exclude. A member that has shut down may lose its
-/// entry; it gets a new one when it rejoins.
+/// Returns the first member that the change would exclude from scheduling. The `<node>` entry of a
+/// member that has shut down may be removed; the member gets a new one when it rejoins.
 fn newly_excluded_member(
     before: &Cib,
     after: &Cib,

@@ -76,7 +76,7 @@ fn to_configuration_only(cib: &Cib, command: &Command) -> Option<Vec<Command>> {
     }
 }
 
-/// Rejects a command that writes what only the nodes or the coordinator can know.
+/// Rejects a command that writes status which only the nodes or the coordinator may record.
 fn reject_status_write(command: &Command) -> Result<(), Failure> {
     let Some(input) = effective_input(command) else {
         return Ok(());
@@ -150,7 +150,7 @@ fn modify_root(attributes: Element) -> Command {
 }
 
 fn replace_configuration(from: &Cib) -> Command {
-    // An empty element fails validation, as a document without a configuration does.
+    // If the document has no configuration, use an empty element, which also fails validation.
     let configuration = from.configuration().cloned();
     let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
     let target = Target::Section("configuration".into());

@@ -26,7 +26,7 @@ impl Service {
         }
     }
 
-    /// Returns the cluster level, and why it is below the level that this node supports.
+    /// Returns the cluster level and, if it is below the level that this node supports, the reason.
     fn level_status(&self) -> serde_json::Value {
         let current = self.raft.level();
         let behind = current.behind.iter().map(|(id, level)| {

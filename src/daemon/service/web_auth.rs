@@ -347,8 +347,8 @@ impl Service {
         }
     }
 
-    /// Returns the caller with only the groups that matter to the cluster. In large organisations
-    /// users belong to hundreds.
+    /// Returns the caller with only the admin group and the groups that the ACLs mention. In large
+    /// organisations, users belong to hundreds of groups.
     fn with_relevant_groups(&self, caller: &Caller) -> Caller {
         let mut filtered = caller.clone();
         let cib = self.raft.local().cib.clone();

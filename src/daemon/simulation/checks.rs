@@ -55,7 +55,7 @@ pub(super) struct Checks {
     /// Whether any agent failed, and whether any was slow.
     agents_failed: bool,
     agents_slow: bool,
-    /// When a node was permanently lost, and which of its resources have not been recovered yet.
+    /// The time of a node's permanent loss, and those of its resources that are not yet recovered.
     recovering: (u64, BTreeSet<String>),
     /// When each resource was last started on a node.
     started: BTreeMap<(usize, String), u64>,
@@ -137,8 +137,8 @@ impl World {
         outcome
     }
 
-    /// S9: a group member starts only after its predecessors. After an agent failure, a predecessor
-    /// may have died without its monitor noticing yet.
+    /// S9: a group member starts only after its predecessors. Not checked after an agent failure,
+    /// because a predecessor may have died without its monitor noticing yet.
     fn check_group_order(&mut self, n: usize, rsc: &str) {
         let alone = rsc == "vip" && !self.checks.active.contains_key(&("web".to_owned(), n));
         if alone && !self.checks.agents_failed {
@@ -187,7 +187,8 @@ impl World {
     }
 
     /// Checks a start or promotion as it begins. S3: the loss of the previous owner is proven. S7:
-    /// the node's term is not outdated. S8: the node has had a majority within its lease.
+    /// the node's term is not outdated. S8: the node has reached a majority of voters within the
+    /// last lease period.
     fn check_may_begin(&mut self, n: usize, rsc: &str, task: &str) {
         let now = self.now;
         if let Some((of, until)) = self.checks.unproven_losses.get(rsc).copied()
@@ -215,8 +216,8 @@ impl World {
             ));
         }
         self.checks.terms.newest_start = self.checks.terms.newest_start.max(term);
-        // A sole voter always has quorum, even after a pause: a node that replaces it has fenced it
-        // first.
+        // A sole voter always has quorum, even after a pause, because another node would have to
+        // fence it before taking over.
         let alone = self.nodes[n].raft.voters() == [NodeId(n as u32 + 1)];
         let majority_at = if alone {
             now
@@ -318,8 +319,8 @@ impl World {
         }
     }
 
-    /// A restarted daemon is probed again, so the resources that its node ran before are known to
-    /// be lost.
+    /// A node is probed again after its daemon restarts, so the loss of the resources that it ran
+    /// before no longer needs proof.
     pub(super) fn record_daemon_start(&mut self, n: usize) {
         self.checks.unproven_losses.retain(|_, (of, _)| *of != n);
     }
@@ -351,8 +352,8 @@ impl World {
     pub(super) fn check_stop_deadlines(&mut self) {
         for n in 0..self.nodes.len() {
             self.update_majority_contact(n);
-            // The limits cover the sequential stops of the group's two members. With a fence
-            // device, each may use its whole stop timeout before it is killed.
+            // The limits, in milliseconds, cover the sequential stops of the group's two members.
+            // With a fence device, each member may use its whole stop timeout before it is killed.
             let stop_ms = match (self.has_takeover(), self.scenario.fencing) {
                 (false, _) => LEASE_TIMING.stop_deadline_ms,
                 (true, false) => 4_200,
@@ -380,8 +381,8 @@ impl World {
         }
     }
 
-    /// Updates when a node last had a majority. The voters need not be reachable simultaneously: a
-    /// lease is as old as the oldest grant that it needs.
+    /// Updates the time at which a node last reached a majority of voters. They need not be
+    /// reachable simultaneously: a lease counts from the oldest grant in the majority.
     fn update_majority_contact(&mut self, n: usize) {
         let node = &self.nodes[n];
         if !node.up || !node.powered || node.paused_until > self.now {
@@ -522,10 +523,10 @@ impl World {
         }
     }
 
-    /// S12: a healthy daemon stops its resources itself. The guard may act only for an unhealthy
-    /// daemon, or for a resource started just as the node was isolated, which may be missing from
-    /// its local CIB. In two-node mode a node keeps running until it knows which one is dead, and
-    /// may learn too late that it has to stop.
+    /// S12: a healthy daemon stops its resources itself. The guard process may stop a resource only
+    /// if the daemon is unhealthy, or if the resource started just as the node was isolated and may
+    /// therefore be missing from the local CIB. In two-node mode, a node keeps its resources
+    /// running until it knows which node is dead, and may learn too late that it must stop them.
     pub(super) fn check_guard_action(&mut self, n: usize, stops: &[String]) {
         let node = &self.nodes[n];
         let long = |since: u64| self.now >= since + HEALTHY_AFTER_MS;
@@ -562,10 +563,10 @@ impl Checks {
 const LARGE_RECOVERY_LIMIT_MS: u64 = 2_000;
 /// Number of log entries after which old records are discarded.
 const PRUNE_EVERY: usize = 512;
-/// Every this many scheduler runs, one is repeated without the cache.
+/// Interval, in scheduler runs, at which a run is repeated without the cache.
 const UNCACHED_RUN_EVERY: u64 = 32;
-/// A daemon counts as healthy this long after a pause or start. By then it has its first lease or
-/// has timed out, and the previous daemon's lease has expired.
+/// Time after a pause or start until a daemon counts as healthy. By then it has obtained its first
+/// lease or timed out waiting for it, and the previous daemon's lease has expired.
 const HEALTHY_AFTER_MS: u64 = 2_000;
 /// Allowance for latency, clock drift, the guard's silence timeout and the duration of its stops.
 const SLACK_MS: u64 = 1_000;

@@ -82,8 +82,8 @@ impl World {
                 self.schedule_daemon_event(n, 0, DaemonEvent::Exit(DaemonExit::Clean))
             }
             // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
-            // alerts or tools. A leader that cannot hand over fences itself; two-node mode keeps
-            // its own timeout here.
+            // alerts or tools. It also ignores leadership transfer (the leader then fences itself)
+            // and `LossTimeout` (simulated two-node mode has its own timeout).
             Effect::Dismiss(..)
             | Effect::HandOver
             | Effect::LossTimeout(_)
@@ -179,8 +179,8 @@ impl World {
                 self.schedule_daemon_event(n, after, DaemonEvent::Coordinator(planned));
                 continue;
             }
-            // Record the decision now, with the current knowledge. Events that arrive before it is
-            // executed count as later.
+            // Record the fencing decision now, against what the coordinator knows at this point.
+            // Events that arrive before the effect is performed count as after the decision.
             if let coordinator::Effect::Fence { target, action, .. } = &effect
                 && action.kills()
             {

@@ -241,7 +241,7 @@ impl World {
         for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
             self.inject_fault(Fault::CutSymmetric, m, duration_ms);
         }
-        // Leases must not depend on the disk.
+        // Sometimes stall the disks too, to check that leases do not depend on them.
         if self.random_below(3) == 0 {
             self.inject_fault(Fault::Storage, n, MAX_MESSAGE_DELAY_MS);
         }
@@ -307,7 +307,8 @@ impl World {
                 "node: power-off"
             }
             Fault::PowerOffMany => {
-                // A whole rack: logs that were acknowledged too early are lost together.
+                // As in a rack outage: log entries that were acknowledged before they were synced
+                // are lost on several nodes at once.
                 for n in 0..self.nodes.len() {
                     if self.random_below(3) > 0 {
                         self.power_off(n, "fault on several nodes");
@@ -327,8 +328,8 @@ impl World {
                 "network: partition"
             }
             Fault::Leave if !self.scenario.two_node => {
-                // Its graceful shutdown request gets no response; the network may be back by the
-                // time it shuts down on its own.
+                // The node is cut off, so its graceful shutdown request gets no response. The
+                // network may be back by the time it shuts down on its own.
                 self.inject_fault(Fault::CutSymmetric, n, duration_ms);
                 let at = 1_000 + self.random_below(duration_ms);
                 self.schedule_daemon_event(n, at, DaemonEvent::Node(node::Event::LeaveAlone));
@@ -438,7 +439,7 @@ impl World {
         self.faults.changed_at = self.now;
         if how == DaemonExit::Clean {
             self.trace(format_args!("{} has shut down", n + 1));
-            // Its guard exits too.
+            // The node's guard process exits too.
             let mono = self.nodes[n].local_time(self.now);
             self.nodes[n].guard = GuardState::new(mono);
         }

@@ -78,11 +78,11 @@ pub(super) struct Node {
     pub(super) guard_busy: bool,
     /// Number of boots of the machine.
     pub(super) boot: u64,
-    /// The resources that its state machine knows to be local.
+    /// The resources that the node state machine knows to be on this node.
     pub(super) local: Option<node::stop_rules::LocalResources>,
     /// When this node was last in contact with each other node.
     pub(super) last_contact: Vec<u64>,
-    /// When this node last had a majority.
+    /// When this node last reached a majority of voters.
     pub(super) majority_at: u64,
     pub(super) presence: presence::Machine,
     /// The persisted lease state.
@@ -253,15 +253,15 @@ impl World {
         let (now, first) = (self.now, self.first.clone());
         let runs_resources = self.runs_resources(n);
         let node = &mut self.nodes[n];
-        // A new daemon waits for a guard that is stopping resources; it is started when the guard
-        // finishes.
+        // A new daemon must wait while the guard process is stopping resources. The daemon is
+        // started once the guard has finished.
         if node.up || !node.powered || node.guard_busy {
             return;
         }
         let mono = node.local_time(now);
         node.up = true;
         self.faults.changed_at = now;
-        // A pause applied to the previous process only.
+        // Any pause affected only the previous process, so clear it.
         (node.paused_until, node.healthy_since) = (0, Some(now));
         node.incarnation += 1;
         node.raft.restart(now, jitter, power_lost);
@@ -542,7 +542,7 @@ impl World {
         if node.raft.leadership() != node.leadership || voter_config != node.voter_config {
             self.leadership_changed(n);
             self.nodes[n].voter_config = voter_config;
-            // Send these after the voter set.
+            // These events must follow the leadership event, which carries the voter set.
             for event in [
                 presence::Event::RollSeen(voter_config),
                 presence::Event::Roll(voter_config),

@@ -94,7 +94,7 @@ pub(super) struct Raft {
     /// that entry.
     voters: Vec<NodeId>,
     voters_at: usize,
-    /// Blocks all messages and elections while, in two-node mode, it is unknown which node is dead.
+    /// In two-node mode, blocks all messages and elections while it is unknown which node is dead.
     pub(super) is_disabled: bool,
     /// Voters and learners.
     members: Vec<NodeId>,
@@ -102,7 +102,8 @@ pub(super) struct Raft {
     pub(super) term: u64,
     voted: Option<NodeId>,
     pub(super) log: Vec<Arc<Entry>>,
-    /// Number of persisted entries, and the generation that identifies valid disk writes.
+    /// Number of persisted entries, and a generation counter: disk writes from an earlier
+    /// generation are ignored when they complete.
     synced: usize,
     pub(super) generation: u64,
     pub(super) commit: usize,
@@ -113,12 +114,13 @@ pub(super) struct Raft {
     votes: BTreeSet<NodeId>,
     next: BTreeMap<NodeId, usize>,
     matched: BTreeMap<NodeId, usize>,
-    /// The log length up to this leader's first entry of its term.
+    /// The log length up to and including the first entry of this leader's term.
     term_start: usize,
     heard_at: u64,
     elect_at: u64,
     heartbeat_at: u64,
-    /// The leader and log length to acknowledge once the log is persisted that far.
+    /// A pending acknowledgement: the leader to send it to, and the log length that must be
+    /// persisted first.
     pending_ack: Option<(NodeId, usize)>,
     /// Whether a proposal is waiting to be sent.
     flush_pending: bool,
@@ -204,8 +206,8 @@ impl Raft {
         self.reset_election_timer(now, jitter);
     }
 
-    /// Appends an entry that makes this node the sole voter, atomically with a previously unused
-    /// term.
+    /// Appends an entry that makes this node the sole voter, and moves to a previously unused term
+    /// in the same atomic step.
     pub(super) fn become_sole_voter(&mut self, now: u64, jitter: u64, peer_term: u64) {
         self.term = two_node::next_term(self.term, peer_term);
         self.voted = Some(self.me);

@@ -36,12 +36,12 @@ pub struct Scenario {
 /// How a scenario exercises the loss timeout, the ownership record and stop budgets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Takeover {
-    /// They are not in use, as during a rolling upgrade.
+    /// None of these is in use, as during a rolling upgrade.
     Off,
     /// All faults, some longer than a lease, and services that take seconds to stop.
     Faults,
-    /// The same with a service that cannot be killed, an unmanaged resource, and an operator who
-    /// writes transient attributes and deletes operation history.
+    /// Like `Faults`, plus a service that cannot be killed, an unmanaged resource, and an operator
+    /// who writes transient attributes and deletes operation history.
     Mixed,
     /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
     Interruptions,
@@ -210,13 +210,15 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     },
 ];
 
-/// An address that can move by itself, in scenarios with [`Takeover::Faults`].
+/// An independent address (an `IPaddr2` resource tied to no other kind of resource), in scenarios
+/// with [`Takeover::Faults`].
 pub(super) const INDEPENDENT_ADDRESS: &str = "address";
 
-/// The longest stop of a service: three times the default grace.
+/// The longest time that a service takes to stop: three times the default `stop-grace`.
 pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
 
-/// With [`Takeover::Mixed`]: a service of another daemon, which only its agent can stop.
+/// With [`Takeover::Mixed`]: a service that runs under another daemon, so it cannot be killed and
+/// only its resource agent can stop it.
 pub(super) const EXTERNAL_SERVICE: &str = "external";
 
 /// With [`Takeover::Mixed`]: an unmanaged resource that runs on the first node from the beginning.
@@ -245,7 +247,8 @@ impl Scenario {
         all.find(|s| s.name == name)
     }
 
-    /// Returns the scenario that a takeover bug needs. Other bugs let the seed pick one.
+    /// Returns the scenario needed to expose a seeded bug in cluster level 3 takeover. For other
+    /// bugs, returns `None`, and the seed picks the scenario.
     pub(super) fn for_bug(bug: Bug) -> Option<Self> {
         Self::named(match bug {
             Bug::SuspectIsLost => "interruptions-fencing",
@@ -295,7 +298,8 @@ impl Scenario {
                 <op id="{id}-mon" name="monitor" interval="5s" timeout="20s"/></operations></primitive>"#
             )
         };
-        // The budget of a third-party agent depends on whether its service is seen in its cgroup.
+        // A third-party agent's stop budget depends on whether its service's processes are found in
+        // the resource's cgroup.
         let third_party = |id: &str| {
             primitive(id, "Service")
                 .replace("systole", "vendor")

@@ -17,7 +17,8 @@ use crate::node::stop_rules::{LocalResources, StopRules};
 use crate::presence;
 use crate::xml::Element;
 
-/// The transient attribute that the operator sets. Its value is the boot in which it was set.
+/// The transient attribute that the operator sets. Its value is the node's boot number at the time
+/// of the write.
 const MARKER_ATTRIBUTE: &str = "marker";
 
 fn marker_value(state: &Element) -> Option<&str> {
@@ -61,7 +62,8 @@ impl World {
         self.check_stop_plan(n);
     }
 
-    /// S19: for a running resource, the guard's plan is at least as strict as the committed record.
+    /// S19: for a running resource, the guard's stop plan is at least as strict as the commitment
+    /// in the ownership record.
     fn check_stop_plan(&mut self, n: usize) {
         let newest = self.nodes.iter().max_by_key(|node| node.applied);
         let record = &newest.expect("a cluster has nodes").state;
@@ -82,7 +84,7 @@ impl World {
         }
     }
 
-    /// S20: once the cluster has settled, the CIB names the current boot of every node.
+    /// S20: once the cluster has settled, the CIB records the current boot ID of every node.
     pub(super) fn unrecorded_boot(&self) -> Option<String> {
         let mut nodes = self.surviving_nodes().filter(|_| self.has_takeover());
         let node = nodes.find(|node| {
@@ -108,7 +110,7 @@ impl World {
         }
     }
 
-    /// How long a stop or demotion takes beyond the usual.
+    /// Returns the extra time, in milliseconds, that a stop or demotion takes.
     pub(super) fn stop_delay(&mut self, n: usize, rsc: &str) -> u64 {
         self.check_unmanaged(n, rsc);
         if rsc == EXTERNAL_SERVICE {
@@ -127,8 +129,8 @@ impl World {
         }
     }
 
-    /// The guard stops each resource cleanly or kills it at its deadline. Returns when the last one
-    /// ends.
+    /// Simulates the guard process, which stops each resource cleanly or kills it at its deadline.
+    /// Returns the time at which the last stop ends.
     pub(super) fn run_guard_stops(&mut self, n: usize) -> u64 {
         let mut last = self.now;
         for task in self.nodes[n]
@@ -168,7 +170,8 @@ impl World {
         let target = self.random_below(self.nodes.len() as u64) as usize;
         let (id, boot) = (self.nodes[target].id, self.nodes[target].boot.to_string());
         if self.random_below(4) == 0 {
-            // The effect of pushing a CIB that was saved before the node ran anything.
+            // Delete the node's operation history, as pushing a CIB that was saved before the node
+            // ran anything would.
             let history = Element::new("lrm").with("id", id.to_string());
             return Some(Command::delete("status", history));
         }

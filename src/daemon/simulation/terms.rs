@@ -31,11 +31,12 @@ pub(super) struct TermHistory {
     issued: BTreeMap<String, u64>,
     /// Term and incarnation of accepted commands that have not started, by node, resource and task.
     accepted: BTreeMap<(usize, String, String), (u64, u64)>,
-    /// The newest term of a node that began a start.
+    /// The newest term in which any node began a start or promotion.
     pub(super) newest_start: u64,
     /// The newest term in which fencing of each node was requested.
     fencing: BTreeMap<usize, u64>,
-    /// The nodes whose fencing each coordinator has requested since it gained its authority.
+    /// The nodes whose fencing each coordinator has requested since its `CommandAuthority` last
+    /// changed.
     fencing_requested: BTreeSet<(usize, usize)>,
     /// The incarnation that was reported dead, by coordinator and fenced node.
     reported_dead: BTreeMap<(usize, usize), u64>,
@@ -101,7 +102,7 @@ impl World {
     /// same node, and `led_at` is when it last led.
     fn check_deposed(&mut self, (before, led_at): (usize, u64), n: usize, term: u64) {
         let now = self.now;
-        // By then a network change has had its full effect on the leader.
+        // Whether a fault or pause at `since` had its full effect before the leader last led.
         let calm = |since: u64| since + LEADER_KNOWN_WITHIN_MS < led_at;
         let all_calm = self.faults.is_network_healthy(led_at)
             && calm(self.faults.changed_at)
@@ -194,7 +195,7 @@ impl World {
             return;
         };
         let (newest, now) = (self.checks.terms.newest_start, self.now);
-        // An isolated node follows its own commands.
+        // An isolated node executes commands that it issued itself, so their term may be old.
         if term < newest && !self.nodes[n].machine.is_alone() {
             self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} on a command from term {}, after a node did so in term {newest}",
@@ -235,8 +236,8 @@ impl World {
         }
     }
 
-    /// Records that a coordinator was correctly notified of a node's death. Requests made under an
-    /// earlier authority do not count.
+    /// Records that a coordinator was correctly notified of a node's death. Fencing requests made
+    /// under an earlier `CommandAuthority` do not count.
     pub(super) fn record_death_notice(&mut self, n: usize, target: &NodeName) {
         let leads = matches!(
             self.nodes[n].machine.authority(),
@@ -256,8 +257,8 @@ impl World {
         }
     }
 
-    /// Clears a coordinator's recorded deaths and incarnations when its authority changes, since it
-    /// forgets them too.
+    /// Clears the deaths and incarnations recorded for a coordinator when its `CommandAuthority`
+    /// changes, since the coordinator forgets them too.
     pub(super) fn clear_death_notices(&mut self, n: usize) {
         self.checks.terms.reported_alive.retain(|(m, _), _| *m != n);
         self.checks.terms.reported_dead.retain(|(m, _), _| *m != n);

@@ -15,7 +15,7 @@ use crate::terms::NodeId;
 const FENCE_RETRY_MS: u64 = 5_000;
 /// A peer regains its vote only if it has responded within this time.
 const PEER_RESPONSIVE_MS: u64 = 1_000;
-/// A learner this close behind the leader's log may vote.
+/// Maximum number of log entries by which a learner may lag the leader and still regain its vote.
 const MAX_LEARNER_LAG: usize = 100;
 
 /// A node's two-node state, in addition to Raft. Other scenarios have none.
@@ -307,7 +307,7 @@ impl World {
         }
     }
 
-    /// Returns the lost peer of a node that continued alone.
+    /// In two-node mode, returns the lost peer if this node is running as the sole voter.
     pub(super) fn lost_peer(&self, n: usize) -> Option<PeerLoss> {
         let two = self.nodes[n].two_node.as_ref()?;
         let by = two.proof.as_ref()?.actor().to_owned();

@@ -220,7 +220,8 @@ impl World {
         };
         if scenario.raised {
             world.raised_at = match world.has_takeover() {
-                // After the nodes have joined and before the faults, which assume level 3.
+                // Raise the level after the nodes have joined but before the faults begin, since
+                // they assume cluster level 3.
                 true => 3_000,
                 false => 4_000 + world.random_below(40_000),
             };
@@ -339,7 +340,8 @@ impl World {
             let at = self.now + 1 + self.random_below(spread) + held_up;
             self.schedule_at(at, SimEvent::Arrives(to, id, net.clone()));
         }
-        // A late duplicate: sent on a connection that was abandoned, and again on the next one.
+        // A late duplicate, as when a message is sent on a connection that is then abandoned, and
+        // sent again on the next connection.
         if self.faults.late && self.random_below(if net.is_command() { 3 } else { 25 }) == 0 {
             let at = self.now + 200 + self.random_below(6_000);
             self.schedule_at(at, SimEvent::Arrives(to, id, net));
@@ -603,7 +605,8 @@ impl World {
         self.lost_node.is_some_and(|(lost_node, _)| lost_node == n)
     }
 
-    /// Returns the latest lease expiry of a node that last had a majority at `majority_at`.
+    /// Returns the latest possible lease expiry of a node that last reached a majority of voters at
+    /// `majority_at`.
     pub(super) fn lease_expiry(&self, majority_at: u64) -> u64 {
         // Leases may be longer if a fence device proves the node's loss.
         let is_long = self.scenario.fencing && !self.scenario.two_node;

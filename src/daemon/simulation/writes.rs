@@ -17,8 +17,8 @@ use crate::terms::{NodeId, Term, TransitionKey};
 
 /// Entries between two snapshots.
 const SNAPSHOT_INTERVAL: usize = 32;
-/// Every this many entries, each node applies the entry itself instead of reusing the cached
-/// result.
+/// Interval, in log entries, at which each node applies the entry itself instead of reusing the
+/// cached result.
 const REAPPLY_INTERVAL: usize = 16;
 
 /// Retry interval, in milliseconds.
@@ -150,7 +150,8 @@ impl World {
         }
     }
 
-    /// Handles a rejected command. The target may not have learned of its lease yet.
+    /// Handles a rejected command. It is retried up to a limit, because the target may not have
+    /// learned of its lease yet.
     pub(super) fn on_command_rejected(&mut self, n: usize, id: u64) {
         let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
             return;
@@ -284,7 +285,8 @@ impl World {
         let id = (write.client, write.seq);
         let node = &mut self.nodes[n];
         if let Some((_, error)) = node.results.get(&id).cloned() {
-            // The write is already applied here. Only an established leader responds.
+            // The write is already applied on this node. Only a leader that has committed an entry
+            // of its own term responds.
             if node.leadership.mine {
                 self.send_write_result(n, id, error);
             }

@@ -79,8 +79,9 @@ async fn connect(state_dir: &StateDir) -> Result<(UnixStream, bool), OcfError> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     let (mut next_spawn, mut backoff) = (Instant::now(), Duration::from_millis(500));
     loop {
-        // An exiting process holds the lock briefly, so a new one may exit at once. Retry with
-        // backoff: on an overloaded host, more processes would only delay the first.
+        // An exiting process holds the lock briefly, so a new one may exit at once. Respawn with
+        // backoff: on an overloaded host, extra processes would only delay the one that is already
+        // starting.
         if Instant::now() >= next_spawn {
             state_dir.start_process()?;
             next_spawn = Instant::now() + backoff;

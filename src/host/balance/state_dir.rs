@@ -75,7 +75,8 @@ impl StateDir {
     /// Starts a detached balancer process. It exits by itself if one is already running.
     pub(super) fn start_process(&self) -> Result<(), OcfError> {
         let mut command = ocf::lasting("VirtualServer", &["serve", &self.namespace]);
-        // The process belongs to no single resource and must survive when one is killed.
+        // Remove the resource's variables: the balancer process belongs to no single resource, and
+        // must survive when a resource's processes are killed.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("OCF_RESKEY_") || text.starts_with("OCF_RESOURCE_") {

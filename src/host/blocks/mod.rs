@@ -43,7 +43,7 @@ pub struct IncludedFile {
     pub file: String,
     /// File contents.
     pub text: String,
-    /// First line with invalid UTF-8, if the file was therefore read as Latin-1.
+    /// If the file is not valid UTF-8 and was read as Latin-1: the first invalid line.
     pub guessed_from_line: Option<u32>,
 }
 

@@ -144,7 +144,7 @@ pub static QUEUE_FULL: LabeledMetric<1, u64> = LabeledMetric::counters(
     ["queue"],
 );
 
-/// Unconfirmed changes by outcome.
+/// Changes with automatic rollback (`--confirm-within`), by outcome.
 pub static TRIALS: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_trials",
     "Number of unconfirmed changes resolved through this node: confirmed, rolled back manually, \

@@ -45,8 +45,8 @@ pub enum LinkError {
 /// Takes the lock that serializes address removal in this network namespace. It is held until the
 /// file is closed.
 pub fn lock() -> io::Result<File> {
-    // Lock the namespace's own file: all its processes share it, and it needs no creation or
-    // cleanup.
+    // Lock the network namespace's file in `/proc`: all processes in the namespace share it, and it
+    // needs no creation or cleanup.
     let namespace = File::open("/proc/self/ns/net")?;
     namespace.lock()?;
     Ok(namespace)

@@ -79,8 +79,8 @@ pub struct EnvMarker<'a> {
     pub each: (&'a str, Vec<&'a str>),
 }
 
-/// A condition on the environment of a process. This is a trait because released callers pass
-/// either a list of variables or an [`EnvMarker`].
+/// A condition on the environment of a process. This is a trait because the released library API
+/// accepts either a list of variables or an [`EnvMarker`].
 pub trait Marks {
     /// Whether a `/proc/PID/environ` content matches.
     fn has(&self, environ: &[u8]) -> bool;

@@ -78,7 +78,8 @@ impl Secret {
         let mut builder = std::fs::DirBuilder::new();
         builder.recursive(true).mode(0o700).create(&dir)?;
         let digest = digest::bytes(self.value.as_bytes());
-        // Until both files are written, the old digest rejects the new value.
+        // Between the two writes, readers reject the new value because it does not match the old
+        // digest.
         files::replace(&dir.join(&self.param), self.value.as_bytes())?;
         let signature = companion_path(secrets, &self.rsc, &self.param, DIGEST_EXTENSION);
         files::replace(&signature, format!("{digest}\n").as_bytes())?;

@@ -95,8 +95,8 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     if adds && param.address.ip.is_ipv6() && !param.address.nodad {
         await_dad(&netlink, param, placement).await?;
     }
-    // An earlier move may have left the address on `lo` for draining. Remove it only now that it is
-    // on its interface, so that those connections survive.
+    // An earlier move may have left the address on `lo` for draining. Remove it from `lo` only now
+    // that it is back on its interface, so that the draining connections survive.
     let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
     reclaimed
         .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
@@ -141,8 +141,8 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     loss::forget(env);
     announce::stop_announcer(env, param);
     lease::stop_holder(env, param);
-    // Lock so that an address that another agent removes concurrently is not restored here as a
-    // lost secondary.
+    // Removing a primary address re-adds the secondaries that the kernel drops with it. Take the
+    // lock so that this does not restore an address that another agent is removing.
     let lock = link::lock().map_err(|e| {
         OcfError::error(format!(
             "failed to lock /proc/self/ns/net before removing the address: {e}"
@@ -152,7 +152,7 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     // Unlock before running `nft`: lease renewals need this lock, and `nft` may run longer than a
     // lease lasts.
     drop(lock);
-    // If a keeper is draining connections (see `drain`), leave the address on `lo` for it.
+    // If a keeper process is draining connections (see `drain`), leave the address on `lo` for it.
     if drain::is_running(env, param) {
         return Ok(OcfExit::OK);
     }

@@ -28,7 +28,8 @@ use crate::net::link::RouteNetlink;
 use crate::ocf::{self, Env};
 
 /// Spawns this agent with a long-running action such as `announce`. The child gets the environment
-/// and `stdin`; for the announcer, that is a socket that is slow to close.
+/// and `stdin`. The announcer's `stdin` is the packet socket, which is slow to close, so that
+/// `start` need not close it.
 pub(super) fn spawn(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
     let mut command = ocf::lasting("IPaddr2", &[action]);
     command.env_clear().envs(env).stdin(stdin);

@@ -1,5 +1,6 @@
-//! The holder process of a leased address. The address has a short lifetime, which the holder
-//! renews only while the node's guard is alive to remove it on lease expiry (spec keepalived §9.5).
+//! The holder process of a leased address. The address has a short lifetime. The holder renews it
+//! only while the node's guard process is alive, since the guard removes the address when the
+//! node's run lease expires (spec keepalived §9.5).
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -75,8 +76,8 @@ pub(super) fn stop_holder(env: &Env, param: &VipParams) {
     }
 }
 
-/// Whether the node's guard was killed and no daemon has restarted it. A guard removes its socket
-/// on a clean exit; if there never was one, something else manages the address.
+/// Whether the node's guard process was killed and no daemon has restarted it. A guard removes its
+/// socket on a clean exit. If no guard ever ran, something else manages the address.
 fn is_guard_dead(env: &Env) -> bool {
     let node = env
         .get("SYSTOLE_DIR")

@@ -25,7 +25,8 @@ use crate::net::garp::{Mac, mac_text};
 pub struct Settings {
     /// Priority. 255 is the address owner, which starts as master.
     pub priority: u8,
-    /// VRRP version, which determines the skew time and whose interval applies.
+    /// VRRP version. It determines the skew time, and whether a backup uses its own advert interval
+    /// or the master's.
     pub version: Version,
     /// Advert interval.
     pub interval_us: u64,
@@ -50,7 +51,7 @@ pub struct Settings {
 /// State of the other local speakers in the sync group (keepalived's `vrrp_sync_group`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SyncGroupState {
-    /// There are none, or they impose no constraint.
+    /// There are no other speakers, or they impose no constraint.
     #[default]
     Free,
     /// One of them cannot be master, so this one cannot either.
@@ -451,8 +452,8 @@ impl Machine {
         self.state = State::Backup(Some(peer));
     }
 
-    /// Defers to a master that was just heard. For the sync group, it counts as present until its
-    /// next advert is overdue.
+    /// Defers to a master that was just heard. The sync group treats that master as present until
+    /// its next advert is overdue.
     fn defer_to_master(&mut self, now_us: u64, master: PeerMaster) {
         self.become_backup(now_us, Some(master), self.settings.missed);
         let intervals = u64::from(self.settings.missed.min(2));

@@ -59,7 +59,7 @@ pub(super) struct VrrpParams {
     pub(super) ttl_accepted: (u8, u8),
     pub(super) auth: Auth,
     pub(super) ah_password: Option<String>,
-    /// Checksum variant; `None` follows the peers.
+    /// Checksum variant; with `None`, the speaker uses the same variant as its peers.
     pub(super) checksum: Option<Checksum>,
     pub(super) trusts_master: bool,
     pub(super) priority: u8,
@@ -146,7 +146,7 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         } else {
             GROUP_V6.into()
         }),
-        // For IPv6 unicast, keepalived uses the kernel's default.
+        // For IPv6 unicast, keepalived uses the kernel's default hop limit, 64.
         ttl: raw.number(
             "ttl",
             if is_v4 || peers.is_empty() { 255 } else { 64 },

@@ -25,8 +25,8 @@ pub(super) struct AdvertSocket {
     link: u32,
     sender: Socket,
     receiver: AsyncFd<Socket>,
-    /// Socket for AH adverts, which use another IP protocol. Open even without a password, to
-    /// report the mismatch.
+    /// Socket for AH adverts, which use another IP protocol. It is opened even if no password is
+    /// configured, so that an authentication mismatch can be reported.
     ah_receiver: Option<AsyncFd<Socket>>,
     sequence: u32,
     buffer: Vec<u8>,
@@ -262,7 +262,8 @@ pub(super) fn source_address(
     addresses: &[crate::net::AddressInfo],
 ) -> Option<IpAddr> {
     let is_virtual = |ip: IpAddr| param.all_addresses().any(|address| address.ip == ip);
-    // Unicast peers may be off-link.
+    // For IPv6, use a link-local source address, unless the first unicast peer is not link-local
+    // and may therefore be off-link.
     let wants_local = match param.peers.first() {
         Some(IpAddr::V6(peer)) => peer.is_unicast_link_local(),
         _ => true,

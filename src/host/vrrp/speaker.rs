@@ -311,7 +311,7 @@ impl Speaker {
         }
         self.log("the VRRP speaker has stopped");
         // Dropping the receiver lets the agent's action return. During a move, network clients are
-        // waiting for the new speaker, so drop it before the notifications.
+        // waiting for the new speaker, so drop the receiver before running the notify scripts.
         let requests = Some(requests).filter(|_| !self.is_moving);
         if self.param.notify.is_configured() && notify::is_node_shutting_down(&self.env).await {
             self.notify(NotifyEvent::Stop);

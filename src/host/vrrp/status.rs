@@ -10,7 +10,7 @@ use super::machine::State;
 use super::validate::{RejectReason, RejectedAdvert};
 use crate::net::garp::mac_text;
 
-/// Time without any peer's advert after which the status reports that no peers are heard.
+/// If no peer has sent an advert for this long, the status reports that no peers are heard.
 const QUIET_US: u64 = 3_600_000_000;
 /// Minimum time before the reported rejection reason is replaced.
 const REJECTION_HOLD_US: u64 = 60_000_000;

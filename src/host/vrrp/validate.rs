@@ -26,7 +26,8 @@ pub struct ExpectedAdvert {
     pub peers: Vec<IpAddr>,
     /// Minimum and maximum TTL. Multicast adverts must come from the local network.
     pub ttl: (u8, u8),
-    /// Whether to skip the address comparison for an unchanged master.
+    /// Whether to skip comparing the advert's address list if it comes from the same master as
+    /// before.
     pub trusts_master: bool,
 }
 

@@ -22,7 +22,7 @@ const VMAC_SYSCTLS: [(&str, &str); 5] = [
     ("ipv4/conf/{}/arp_filter", "0"),
     ("ipv4/conf/{}/accept_local", "1"),
     ("ipv4/conf/{}/promote_secondaries", "1"),
-    // No IPv6 address of its own.
+    // Do not generate an IPv6 link-local address for this interface.
     ("ipv6/conf/{}/addr_gen_mode", "1"),
 ];
 
@@ -33,8 +33,8 @@ fn candidate_names(parent: u32, vrid: u8, is_v4: bool) -> [String; 2] {
     [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{parent}")]
 }
 
-/// Finds the existing interface. It is identified by its parent, so it is found again after a
-/// restart.
+/// Finds the existing virtual MAC interface. It is identified by its parent interface, so it is
+/// found again after a restart.
 pub(super) fn find(
     snapshot: &NetworkSnapshot,
     parent: u32,

@@ -197,7 +197,8 @@ impl ChaosTest<'_> {
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 let seed = self.random_below(u64::MAX);
-                // The host may be losing power, and with it its link, at this moment.
+                // This may fail because the host is losing power, and with it its link, at this
+                // moment.
                 if let Some(impairment) = impairment
                     && let Err(e) = self.lab.roughen(&host, impairment, seed)
                 {
@@ -374,8 +375,8 @@ impl ChaosTest<'_> {
         }
     }
 
-    /// Removes the filler file. A disk that was filled while its host was on is freed once the host
-    /// is on again.
+    /// Removes the filler file. If the host is powered off when its fault is healed, this is called
+    /// again after it boots.
     pub(super) fn free_disk(&self, host: &str) {
         let _ = std::fs::remove_file(self.lab.disk(host).join(FILLER_FILE));
     }
@@ -383,8 +384,8 @@ impl ChaosTest<'_> {
     fn fill_disk(&self, host: &str) -> io::Result<()> {
         let mut file = std::fs::File::create(self.lab.disk(host).join(FILLER_FILE))?;
         let block = vec![0; 64 << 10];
-        // Stop at ENOSPC, or after more data than the disk can hold, which means it was unmounted
-        // when its host lost power.
+        // Stop at ENOSPC, or after writing more data than the disk can hold. The latter means that
+        // the disk was unmounted when its host lost power.
         let mut blocks = 0..8192;
         while blocks.next().is_some() && io::Write::write_all(&mut file, &block).is_ok() {}
         Ok(())

@@ -59,7 +59,7 @@ pub(super) struct EventSubscriber {
     /// Serial number of the last feed entry that was sent. More entries with the same log index may
     /// follow.
     serial: Option<u64>,
-    /// Whether the client gave an index and wants all events since then.
+    /// Whether the client sent a log index and wants all events after it.
     resumes: bool,
     /// The last state sent to the client.
     last_state: Option<Arc<CachedStatus>>,
@@ -224,7 +224,8 @@ impl EventSubscriber {
             let last = sse_event(name, &data.into()).id(state.index.to_string());
             self.queue.push_back(last);
         } else {
-            // Forecasts and other clusters appear in the web UI but not in the status.
+            // The status is unchanged, but pages must still refresh: forecasts and other clusters
+            // appear in the web UI but not in the status.
             self.queue.push_back(sse_event("page", &json!({})));
         }
     }

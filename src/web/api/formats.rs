@@ -75,8 +75,8 @@ fn for_each_object(list: &mut Value, mut visit: impl FnMut(&mut Map<String, Valu
 /// Normalizes an enum field: `"Done"` becomes `"done"`, and `{"Alive": {"incarnation": 7}}` becomes
 /// `"alive"` with its details as sibling fields.
 fn normalize_enum_field(object: &mut Map<String, Value>, name: &str) {
-    // `crm --json` must keep the released tagged form, so it adds the lower-case name in a field
-    // `NAME_word`. The API does not need that field.
+    // `crm --json` must keep the tagged enum form of earlier releases, so it adds the lower-case
+    // name in a field `NAME_word`. The API does not need that field.
     object.remove(&format!("{name}_word"));
     let variant = match object.remove(name) {
         Some(Value::String(variant)) => variant,

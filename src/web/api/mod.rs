@@ -269,7 +269,7 @@ async fn try_handle_route(
         }
         let mut response = build_response(handler(&mut api_request)?, &view, &version);
         if route.class == RequestClass::Change {
-            // The change has made this version obsolete.
+            // The change has made the version in the ETag obsolete.
             response.headers_mut().remove(header::ETAG);
         }
         Ok(response)

@@ -64,8 +64,8 @@ impl From<StatusReport> for Status {
             votes: report.voters,
             paths: report.paths.map(convert_all),
             more: report.more.map(|mut more| {
-                // Add the RFC 3339 time fields of `crm --json`, which released API responses have
-                // too.
+                // Add the RFC 3339 time fields of `crm --json`; API responses of earlier releases
+                // include them too.
                 json_fields::beside(&mut more);
                 DaemonDetails::from(more)
             }),

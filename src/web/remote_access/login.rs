@@ -17,15 +17,15 @@ use super::parse;
 use crate::i18n::Locale;
 use crate::rpc::{BearerSecret, Scope, WebAuthRequest};
 
-/// Name of the session cookie. With this prefix, browsers send it only to the host that set it, and
-/// only over TLS.
+/// Name of the session cookie. The `__Host-` prefix makes browsers send it only to the host that
+/// set it, and only over TLS.
 pub(super) const SESSION_COOKIE: &str = "__Host-systole";
 /// Cookie lifetime: the maximum length of a session. The token inside expires sooner.
 const SESSION_COOKIE_MAX_AGE_S: u32 = 12 * 3600;
 /// Cookie lifetime for an API token, such as on a wall display. This is the maximum that browsers
 /// allow.
 const TOKEN_COOKIE_MAX_AGE_S: u32 = 400 * 86_400;
-/// Length that separates login codes (shorter) from tokens (longer).
+/// Maximum length of a login code. Longer input is treated as a token.
 const MAX_CODE_LEN: usize = 64;
 
 /// Content security policy: no external resources, no external requests and no framing.

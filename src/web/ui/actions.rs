@@ -284,8 +284,8 @@ pub(super) fn handle_request(
     let compute_plan = |context: &PageContext| -> Result<Plan, Failure> {
         let mut plan = plan(&mut *context.user_access(), &change)?;
         if let (UiActionKind::Fence, ActionTarget::Node(name)) = (action.kind, &action.target) {
-            // The user confirms by typing the node name, so omit the warning that this node is
-            // fenced.
+            // The user confirms fencing by typing the node name, so omit the redundant warning that
+            // this node will be fenced.
             let itself = format!("fences {name}:");
             plan.guard_rails
                 .retain(|rail| !rail.text.starts_with(&itself));

@@ -169,8 +169,8 @@ impl View {
         context: &mut PageContext,
         form: &FormFields,
     ) -> Result<PageResponse, Failure> {
-        // Reject a submission without permission. The UI shows no button for it, so the page was
-        // out of date or the request did not come from it.
+        // Reject a submission that the user has no permission for. The UI shows no button in that
+        // case, so the page was out of date or the request did not come from the page.
         if form.is_submission
             && let Some(permission) = self.required_permission()
             && let Err(why) = context.check_permission(permission)

@@ -216,8 +216,8 @@ pub(super) fn choose_headline(
 
 /// Renders the current problems with their next steps; empty if there are none.
 fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Markup {
-    // Without quorum, omit resource problems: resources that this node stopped for that reason
-    // recover automatically.
+    // Without quorum, omit resource problems: resources that this node stopped because it lost
+    // quorum recover automatically.
     let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
     let problems: Vec<&ClusterProblem> = problems.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {

@@ -15,7 +15,7 @@ const MAX_LINKED_NODES: usize = 4;
 /// A member of the cluster.
 struct PeerNode<'m> {
     name: &'m str,
-    /// The member's addresses; each network has the same index in every member's list.
+    /// The member's addresses, one per network, in the same network order for every member.
     addresses: Vec<IpAddr>,
 }
 

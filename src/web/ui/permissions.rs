@@ -94,7 +94,7 @@ impl PageContext {
             self.cib(),
         );
         granted.map_err(|denied| crm_message(&format!("{denied}.")))?;
-        // Any role may request a change; the ACLs decide whether it can write anything.
+        // Any role may request a change; the ACLs decide whether the user can write anything.
         let mut origin = Origin::default();
         self.caller.sign(&mut origin, self.cib());
         let root = self.cib().root();

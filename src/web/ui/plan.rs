@@ -205,7 +205,8 @@ pub(super) fn commit_change(
     let (connect, (sender, receiver)) = (context.connect.clone(), mpsc::channel());
     std::thread::spawn(move || {
         let done = commit(&mut *connect(), &change, &options);
-        // The request has timed out; the result appears on the affected object's page.
+        // If sending fails, the request has timed out; the result then appears on the affected
+        // object's page.
         if let Err(late) = sender.send(done)
             && let Err(CommitRejection::Failed(failure)) = late.0
         {

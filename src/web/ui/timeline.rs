@@ -1,5 +1,5 @@
-//! The timeline, which saves reading the logs of every node. It shows each incident with its
-//! trigger, decisions, actions and outages.
+//! The timeline, which spares operators from reading the logs of every node. It shows each incident
+//! with its trigger, decisions, actions and outages.
 
 use std::collections::BTreeSet;
 

@@ -158,8 +158,8 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports resources that cannot be killed. An isolated node kills the resources that it cannot
-/// stop in time, but these would keep running while another node recovers them.
+/// Reports resources whose processes cannot be killed. An isolated node kills any resource that it
+/// cannot stop in time, but the reported ones would keep running while another node recovers them.
 fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
     let primitives = input.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let unkillable = primitives.filter(|rsc| {
@@ -318,7 +318,7 @@ fn check_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports resources whose recorded history shows them running on only one node.
+/// Reports resources that, according to the operation history, have only ever run on one node.
 fn check_failover_history(input: &DoctorInput<'_>) -> Vec<Finding> {
     let facts = input.facts;
     let all = cluster_node_names(input);

@@ -220,7 +220,7 @@ pub(super) fn candidate_actions(
                     "clone-max" => it.max,
                     _ => it.node_max,
                 });
-                // Allow at least as many instances as are active now.
+                // Suggest a limit that is at least the number of currently active instances.
                 let mut instances = facts.rscs[*rsc].children.clone();
                 instances.retain(|it| {
                     let leaves = facts.leaves(*it);

@@ -185,7 +185,7 @@ fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx
             let score = match applies {
                 true => found.score.to_string(),
                 false if found.score > Score::ZERO => "nothing".to_owned(),
-                // The negative rule does not match this node.
+                // A rule with a negative score that does not match this node needs no mention.
                 false => continue,
             };
             let name = cause_text::name(outcome, node);

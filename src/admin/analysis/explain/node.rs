@@ -29,8 +29,8 @@ struct ResourceLine {
     is_spare: bool,
 }
 
-/// Maximum number of lines in the short form, each for resources with the same status.
-/// `MAX_IDS_PER_GROUP` limits the ids named on a line.
+/// Maximum number of lines in the short form. Resources with the same status share a line, which
+/// lists at most `MAX_IDS_PER_GROUP` ids.
 const MAX_GROUPS: usize = 12;
 const MAX_IDS_PER_GROUP: usize = 6;
 

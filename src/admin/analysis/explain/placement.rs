@@ -221,7 +221,8 @@ impl RootCauseSearch<'_> {
         Some(format!("{colocation}, which {verb} {name}{why}"))
     }
 
-    /// Explains why the partner of an interleaved instance is missing from its node.
+    /// For an instance of an interleaved clone, explains why the instance of `with` that it depends
+    /// on will not be running on the same node.
     fn why_partner_missing(
         &mut self,
         rsc: RscIdx,

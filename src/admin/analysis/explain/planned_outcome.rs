@@ -322,7 +322,8 @@ pub(super) fn describe_outcome(
     out
 }
 
-/// Names the node of a promotion, unless it is the only node already named.
+/// Returns ` on NODE` for a promotion on `to`, or an empty string if `to` is the only node in
+/// `here`, the nodes that the sentence already mentions.
 fn promotion_node_suffix(to: &str, here: &[&str]) -> String {
     match here {
         [one] if one.starts_with(to) => String::new(),
@@ -358,7 +359,7 @@ fn active_node_labels(outcome: &Outcome, members: &[RscIdx]) -> Vec<String> {
         }
     }
     let labels = found.iter().map(|(node, role)| {
-        // With several members, unmarked ones are implicitly unpromoted.
+        // With several members, show only the promoted role; the others are implicitly unpromoted.
         let show_role = *role == Role::Promoted || members.len() == 1;
         let role = if show_role {
             cause_text::role_suffix(*role)

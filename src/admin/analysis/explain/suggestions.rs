@@ -30,7 +30,7 @@ const PLACEMENT_BUDGET: usize = 300_000;
 /// Maximum number of alternative nodes to find a suggestion for.
 const MAX_ALTERNATIVE_NODES: usize = 3;
 
-/// Maximum number of further causes to look for behind the first.
+/// Maximum number of additional causes to look for that the first cause masks.
 const MAX_HIDDEN_CAUSES: usize = 3;
 
 /// A suggested change.
@@ -302,8 +302,8 @@ pub(super) fn find_fixes(
     if *goal == Goal::Unblocked {
         candidates.retain(|action| !matches!(action, SuggestedAction::Start(_)));
     }
-    // Least invasive first; among equally invasive commands, those for objects named in the cause
-    // come first.
+    // Sort the least invasive commands first. Break ties in favour of commands whose object is
+    // mentioned in the cause.
     candidates.sort_by_key(|action| (action.invasiveness(), !action.is_mentioned_in(why)));
     // Any combination of milder commands is preferred to a more invasive one.
     let mut fixes: Vec<Vec<SuggestedAction>> = Vec::new();

@@ -556,8 +556,8 @@ fn goal_for(outcome: &Outcome, rsc: RscIdx, planned: &PlannedOutcome) -> Goal {
         _ if planned.is_missing(active)
             && !(planned.blocked && planned.action == PlannedActionKind::Stop) =>
         {
-            // If other instances of the clone run, "anywhere" already holds, so require this
-            // instance's node.
+            // If other instances of the clone run, `Goal::Anywhere` is already met, so require the
+            // resource to run on this instance's node.
             let own = planned.from.or(planned.to);
             match own.filter(|_| !planned_node_names(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
@@ -660,7 +660,7 @@ fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known_cause: &str) -> Vec
         .collect();
     let mut groups: Vec<(bool, String, Vec<String>)> = Vec::new();
     for node in evaluate_nodes(outcome, rsc, None) {
-        // Why it leaves its node has already been explained.
+        // Skip the chosen nodes, and the nodes that the resource leaves for a reason already given.
         if taken.contains(&node.name.as_str())
             || (!known_cause.is_empty() && left.contains(&node.name.as_str()))
         {

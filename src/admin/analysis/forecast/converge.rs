@@ -100,8 +100,8 @@ pub fn current_placement(facts: &Facts) -> PlacementMap {
 pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
     let mut instances = all.filter(|it| it.xml_id.as_str() == rsc);
-    // Require this of every instance: in a configured clone, instances beyond `clone-max` are also
-    // marked as removed.
+    // All instances must be marked as removed: a clone that is still configured also marks its
+    // instances beyond `clone-max` that way.
     instances.all(|it| it.flags.removed)
 }
 

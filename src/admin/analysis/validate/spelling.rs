@@ -43,7 +43,8 @@ const OPERATIONS: &[&str] = &[
     "demote",
     "list",
     "meta-data",
-    // Applies to either migration step that has no operation of its own. // rules/input §16.1
+    // An operation named `migrate` is the fallback for both `migrate_to` and `migrate_from`.
+    // // rules/input §16.1
     "migrate",
     "migrate_from",
     "migrate_to",
@@ -94,7 +95,7 @@ fn collect_misspellings(
             collect_misspellings(child, changed, found);
             continue;
         }
-        // An `operations` element has no id to compare by.
+        // Always check an `operations` element: it has no id, so `changed` cannot look it up.
         let list = child.is("operations");
         if !list && !changed(child) {
             continue;

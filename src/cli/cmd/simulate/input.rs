@@ -161,8 +161,8 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
     Ok(LoadedCib {
         cib,
         notes,
-        // Other inputs may have had private parameters removed. Those saved by a coordinator are
-        // complete, so its decision can be reproduced.
+        // Inputs saved by the DC are complete, so its decision can be reproduced. Any other input
+        // may have had its private parameters removed.
         sanitized: scheduler_inputs::transition_of(bytes).is_none(),
     })
 }

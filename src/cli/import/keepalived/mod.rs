@@ -1,7 +1,7 @@
 //! Imports `keepalived.conf`, where priorities decide which host holds which addresses. The files
 //! of all hosts together form one configuration.
 //! Inputs: files, each for one node, or with `@host` lines for several.
-//! Outputs: crm shell statements in a `ImportBuilder`, and a note for every line.
+//! Outputs: crm shell statements in an `ImportBuilder`, and a note for every line.
 //! Side effects: none; pure.
 //!
 //! ```text

@@ -123,7 +123,7 @@ impl CodeScheme {
                 (name, CrmExit(code).text().to_owned())
             }
             CodeScheme::Legacy => {
-                // Failing functions return the negated code.
+                // Accept negative values too: functions that fail return the negated code.
                 let code = code.saturating_abs();
                 match LEGACY_RETURN_CODES.iter().find(|row| row.0 == code) {
                     Some((_, name, text)) => (*name, (*text).to_owned()),

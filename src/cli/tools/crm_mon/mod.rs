@@ -372,7 +372,8 @@ fn refresh_loop(tool: &mut Tool, options: &mut CrmMonArgs) -> Result<(), Failure
 /// Replaces the output file, keeping its mode. A new file gets its mode from the umask, so that a
 /// web server can read it.
 fn store_page(path: &Path, text: &str) -> Result<(), Failure> {
-    // The file usually exists; the replacement reports any other error.
+    // Create the file if it is missing. Ignore errors: usually the file already exists, and
+    // `store_atomically` reports any other problem.
     let _ = std::fs::File::create_new(path);
     access::store_atomically(path, text)
 }

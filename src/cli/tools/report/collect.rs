@@ -182,8 +182,8 @@ impl ReportBuilder<'_> {
         }
     }
 
-    /// Adds the scheduler inputs in the time range. An input with masked values is rewritten
-    /// without the marker by which the DC declares it unsanitized.
+    /// Adds the scheduler inputs in the time range. If values in an input are masked, the DC's
+    /// leading comment, which marks the input as unsanitized, is removed.
     fn add_scheduler_inputs(&mut self, data: &Path) {
         let names = match scheduler_inputs::list(data) {
             Ok(names) => names,

@@ -75,7 +75,7 @@ impl ColocationWalk<'_> {
     fn locations(&mut self, rsc: RscIdx) -> Option<PageEntry> {
         let name = self.id(rsc).to_owned();
         let mut entries = Vec::new();
-        // The last configured constraint is applied and listed first.
+        // Constraints are applied, and therefore listed, in reverse configuration order.
         for location in self.constraints.locations.iter().rev() {
             // Node health acts like a location constraint but is not a configured one.
             if location.rsc != rsc || matches!(location.cause, Cause::Health { .. }) {
@@ -194,7 +194,7 @@ fn notes(colocation: &Colocation, upward: bool) -> String {
     notes.join(", ")
 }
 
-/// Returns a resource and those that follow it through colocations, nearest first, without
+/// Returns a resource and those that depend on it through colocations, nearest first, without
 /// duplicates.
 pub(super) fn colocation_dependents(
     facts: &Facts,

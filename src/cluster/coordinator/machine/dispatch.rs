@@ -5,7 +5,7 @@ use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
-/// How long a coordinator that is to be fenced waits for another node to take over.
+/// How long a coordinator whose own node must be fenced waits for another node to take over.
 const HANDOVER_TIMEOUT_MS: u64 = 3_000;
 /// Initial and maximum backoff between attempts once `stonith-max-attempts` is exhausted. The
 /// backoff doubles each time.
@@ -23,7 +23,8 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
 pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let action_ms = match action.kind {
         ActionKind::Pseudo => 0,
-        // Fencing delays and all topology levels come on top; the fencer enforces its own timeout.
+        // Allow a 20% margin. Fencing delays and further topology levels take additional time; the
+        // fencer enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
         ActionKind::Resource => timeout_ms(action) + parse_duration_ms(action.meta("start_delay")),
@@ -52,8 +53,8 @@ fn transaction(mut commands: Vec<Command>) -> Command {
     }
 }
 
-/// Records whether a remote node is in maintenance, for the next plan to compare with.
-/// // rules/cluster §8.3
+/// Returns the command that records whether a remote node is in maintenance, so that the next
+/// policy engine run can detect a change. // rules/cluster §8.3
 fn maintenance_command(node: &crate::graph::NodeMaintenance) -> Command {
     let state = crate::xml::Element::new("node_state")
         .with("id", &node.node)
@@ -131,7 +132,8 @@ impl CoordinatorMachine {
     }
 
     /// Returns the writes that follow successful fencing of a member, besides marking it offline:
-    /// ownership releases, and the boot id that keeps a fabric-fenced node out until it reboots.
+    /// releasing its ownership entries, and recording the boot id that keeps a fabric-fenced node
+    /// out of the cluster until it reboots.
     fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
         let node_id = id.to_string();
         if delegate == join::WATCHDOG_DELEGATE {
@@ -356,9 +358,10 @@ impl CoordinatorMachine {
             return;
         }
         if let Some(id) = id.filter(|_| is_already_fenced) {
-            // The node is already recorded as fenced. That proof may have been a watchdog reset,
-            // which does not release resources that keep running on lease expiry, or fabric
-            // fencing, which locks the node out until it reboots.
+            // The node is already recorded as fenced, but writes may still be needed. The earlier
+            // fencing may have been a watchdog reset, which does not release resources that keep
+            // running on lease expiry, or fabric fencing, which locks the node out until it
+            // reboots.
             let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
                 state
                     .get(FENCED_BOOT_ID_ATTRIBUTE)
@@ -477,7 +480,8 @@ impl CoordinatorMachine {
                     .unwrap_or(10);
                 let attempts_exhausted = attempts >= limit;
                 if attempts_exhausted && matches!(failure, FencingFailureReason::Failed(_)) {
-                    // A device that is busy or unreachable may work again without any event here.
+                    // Schedule a retry: a busy or unreachable device may recover without the
+                    // coordinator receiving any event.
                     let (first, longest) = FENCING_BACKOFF_RANGE_MS;
                     let at = now.plus((first << (attempts - limit).min(8)).min(longest));
                     self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));

@@ -1,9 +1,10 @@
 //! Holds back actions that depend on an in-flight operation that the current graph does not track.
-//! Such an operation was ordered by a previous coordinator, or by this one before the node was
+//! Such an operation was requested by a previous coordinator, or by this one before the node was
 //! briefly unresponsive. The policy engine may leave a stopping resource where it is, and treats a
-//! starting resource as started. Resources ordered after it must not start concurrently (S9). They
-//! wait for the result, or for confirmation that the operation never started, which triggers a new
-//! plan. Fencing, stops and unrelated actions do not wait.
+//! starting resource as started. Resources ordered after that resource must not start while the
+//! operation runs (S9 in `docs/rules/safety.md`). They wait for the result, or for confirmation
+//! that the operation never started, which triggers a new plan. Fencing, stops and unrelated
+//! actions do not wait.
 
 use super::cib_diff::resources_of;
 use super::*;
@@ -42,7 +43,7 @@ impl CoordinatorMachine {
         false
     }
 
-    /// Whether this history contains a pending operation that another coordinator ordered.
+    /// Whether this history contains a pending operation that another coordinator requested.
     fn is_foreign(&self, history: &Element) -> bool {
         let id = history.id().unwrap_or_default();
         let pending = |op| cib_diff::read_pending(id, op);
@@ -83,9 +84,9 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Returns the resources that must not be activated now. Operations on unresponsive nodes are
-    /// not waited for. Responsive nodes have been queried about their recorded operations, and
-    /// remote nodes are queried by their connection host.
+    /// Returns the resources that must not be activated now. Only operations on responsive nodes
+    /// count, because their outcome will be reported: these nodes have been queried about their
+    /// recorded operations, and remote nodes are queried by the node that hosts their connection.
     pub(super) fn held_resources(&self) -> BTreeSet<String> {
         let none_in_flight = self.foreign.is_empty() && self.abandoned.is_empty();
         if none_in_flight || !matches!(self.authority, CommandAuthority::Leader(_)) {
@@ -114,7 +115,7 @@ impl CoordinatorMachine {
     }
 }
 
-/// Whether resources ordered after a resource must wait while this operation runs on it.
+/// Whether this operation makes the resources ordered after its resource wait until it ends.
 fn changes_state(verb: &Verb) -> bool {
     match verb {
         Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom => true,

@@ -61,9 +61,9 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Records that a node that joined under this leader has never run resources. Without a
-    /// `node_state` its resources would be unknown, so it would be fenced before any resource
-    /// starts, although its daemon may not be started until much later.
+    /// Records that a node that joined under this leader has never run resources. Its daemon may
+    /// not be started until much later. Without a `node_state`, the state of its resources would be
+    /// unknown, so the node would be fenced before any resource could start.
     pub(super) fn record_new_members(
         &mut self,
         previous_members: &BTreeMap<NodeId, NodeName>,
@@ -136,7 +136,8 @@ impl CoordinatorMachine {
                 if recorded.is_none_or(|recorded| recorded == incarnation.to_string()) {
                     self.query_pending_operations(id, effects);
                 } else {
-                    // Commands target one incarnation, so the new one does not know them.
+                    // Commands are addressed to one incarnation, so the new incarnation will not
+                    // execute those sent to the previous one.
                     self.fail_actions_on_node(id, false, effects);
                 }
             }
@@ -244,8 +245,8 @@ impl CoordinatorMachine {
     }
 
     /// Handles missed CIB changes, in which results may have been written and overwritten. Commands
-    /// sent in this term are still outstanding, so their nodes are queried for the outcome instead
-    /// of abandoning them.
+    /// sent in this term are still outstanding, so they are not abandoned: their nodes are queried
+    /// for the outcome.
     pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
         if let State::Executing(t) = &self.state {
             let commands = t
@@ -279,8 +280,8 @@ impl CoordinatorMachine {
     }
 
     /// Queries a node for the outcome of pending operations that no action is waiting for. The
-    /// coordinator that ordered them is gone or abandoned them, and the command may never have
-    /// arrived.
+    /// coordinator that requested them is gone or has abandoned them, and the command may never
+    /// have arrived.
     pub(super) fn query_pending_operations(&self, id: NodeId, effects: &mut Vec<Effect>) {
         let abandoned = self
             .abandoned
@@ -318,8 +319,9 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Queries a node about a pending operation that this coordinator did not order. The node may
-    /// not know it either: the entry may have been written by hand or restored with an old CIB.
+    /// Queries a node about a pending operation that this coordinator did not request. The node may
+    /// not know the operation either: the entry may have been written by hand or restored with an
+    /// old CIB.
     pub(super) fn query_operation_outcome(
         &self,
         node: &str,

@@ -10,7 +10,8 @@ use crate::terms::text::is_true;
 
 /// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct OwnershipCheck<'a> {
-    /// `None` if the check is disabled: below cluster level 3, and without quorum.
+    /// `None` if the check is disabled, which is the case below cluster level 3 (ownership
+    /// tracking) or without quorum.
     pub(super) cib: Option<&'a Cib>,
     pub(super) peers: &'a BTreeMap<NodeId, PeerLiveness>,
 }
@@ -56,8 +57,9 @@ impl<'a> OwnershipCheck<'a> {
 
     fn applies(&self, cib: &Cib, owner: OwnershipEntry<'_>) -> bool {
         if owner.is_on_guest() {
-            // The policy engine orders a guest's resources after its container, but it considers
-            // the containers of a lost member stopped before their stop budget has elapsed.
+            // The policy engine orders a guest node's resources after its container. However, it
+            // considers a lost member's containers stopped even before their stop budget (the time
+            // allowed for stopping after lease expiry) has elapsed.
             let on_lost_member = |it: OwnershipEntry<'_>| self.is_lost(it) && self.expires(it);
             return ownership::owners(cib).any(on_lost_member);
         }
@@ -78,7 +80,8 @@ impl<'a> OwnershipCheck<'a> {
         )
     }
 
-    /// Whether the entry expires automatically after its node's lease and its stop budget.
+    /// Whether the entry expires automatically, once its node's run lease has expired and the
+    /// resource's stop budget has elapsed.
     pub(super) fn expires(&self, owner: OwnershipEntry<'_>) -> bool {
         let is_unresponsive = self
             .peer(owner)
@@ -114,7 +117,8 @@ impl CoordinatorMachine {
     }
 
     /// Reports actions that the ownership record still blocks at the end of a transition. If the
-    /// owner is online, its history disagrees with the record, so it is probed again, once.
+    /// owning node is online, its history disagrees with the record, so the resource is probed
+    /// there once more.
     pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
         let (State::Executing(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
             return;

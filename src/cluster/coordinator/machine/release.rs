@@ -1,9 +1,10 @@
-//! Recovery without a fence device: ownership expires after a node's lease plus each resource's
-//! stop budget.
+//! Recovery without a fence device: a node's ownership of a resource expires once its run lease and
+//! then the resource's stop budget (the time allowed for stopping it) have passed.
 //!
-//! Independent addresses have a shorter lease and are released while their node is only suspected.
-//! The policy engine still sees the node as online, so their history on it is removed and they are
-//! banned from it until it responds again or is lost.
+//! Independent addresses (IP addresses that are tied to no other kind of resource) have a shorter
+//! lease and are released while their node is only suspected. The policy engine still sees the node
+//! as online, so their operation history there is removed, and they are banned from the node until
+//! it responds again or is lost.
 
 use super::*;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
@@ -13,7 +14,7 @@ use crate::coordinator::types::TimeWithoutLease;
 use crate::xml::Element;
 
 impl TimeWithoutLease {
-    /// Whether an entry's stop budget has passed since the end of the run lease.
+    /// Whether an ownership entry's stop budget has passed since the end of the run lease.
     pub(crate) fn exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
         let budget = owner.pending_commitment().map(|it| it.budget_ms);
         budget
@@ -21,7 +22,7 @@ impl TimeWithoutLease {
             .is_some_and(|(budget, expired)| expired >= budget)
     }
 
-    /// Whether an entry's stop budget has passed since the end of the short lease.
+    /// Whether an ownership entry's stop budget has passed since the end of the short lease.
     pub(crate) fn short_lease_exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
         let commitment = owner.pending_commitment();
         let due = commitment.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
@@ -113,8 +114,8 @@ impl CoordinatorMachine {
                 .any(|(node, _)| *node == id.to_string())
     }
 
-    /// Returns the policy engine's input: the CIB, with released addresses banned from their
-    /// suspected node.
+    /// Returns the policy engine's input: the CIB, with each released IP address banned from the
+    /// suspected node that held it.
     pub(super) fn planning_input(&self) -> Cib {
         let is_online = |id: NodeId| {
             join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())

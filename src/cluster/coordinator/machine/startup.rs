@@ -38,8 +38,8 @@ impl CoordinatorMachine {
         self.startups.get(&id).copied().unwrap_or_default()
     }
 
-    /// Whether a node's transient attributes carry over to its new incarnation, as they do in a
-    /// reload.
+    /// Whether a node's transient attributes carry over to its new incarnation, as they do when the
+    /// daemon is reloaded.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
             NodeState::read(state).is_active() && self.startup_of(id).has_stayed_up(state)
@@ -62,8 +62,8 @@ impl CoordinatorMachine {
         if join::state_of(&self.cib, id).is_some_and(|state| startup.has_rebooted(state)) {
             commands.push(ownership::release_all(&id.to_string()));
         }
-        // A node of an older release reports no boot id, so clear the one that a newer release
-        // reported.
+        // A node of an older release reports no boot id, so clear any boot id that was recorded
+        // while the node ran a newer release.
         let is_recorded =
             join::state_of(&self.cib, id).is_some_and(|state| state.has(BOOT_ID_ATTRIBUTE));
         if startup.boot != 0 || is_recorded {
@@ -80,8 +80,8 @@ impl CoordinatorMachine {
         commands
     }
 
-    /// Returns the write that records the boot id of a node that joined under an older cluster
-    /// level or leader.
+    /// Returns the write that records the boot id of a node that joined at a lower cluster level,
+    /// or under a leader of an older release.
     pub(super) fn missing_boot_id_command(&self, id: NodeId) -> Option<Command> {
         let is_current = !self.announced.contains(&id) && !seeded(Bug::BootUnrecorded);
         let boot = Some(self.startup_of(id).boot).filter(|boot| *boot != 0 && is_current)?;
@@ -101,9 +101,9 @@ impl CoordinatorMachine {
         self.cluster_was_down() && !self.members.keys().all(|id| self.peers.contains_key(id))
     }
 
-    /// Whether there are tickets and no member has stayed up. Another site may hold the tickets by
-    /// now, so they must be dropped. They only survived the restart because the whole status
-    /// section is persisted.
+    /// Whether the CIB has tickets and the whole cluster was down (no member stayed up). Another
+    /// site may hold the tickets by now, so they must be dropped. They survived the restart only
+    /// because the whole status section is persisted.
     fn cluster_was_down(&self) -> bool {
         let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
             let (PeerLiveness::Alive { incarnation }, Some(state)) =

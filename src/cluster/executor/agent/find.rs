@@ -62,7 +62,8 @@ pub fn find_fence(agent_env: &AgentEnvironment, agent: &str) -> Result<PathBuf, 
 }
 
 fn ocf_candidates(agent_env: &AgentEnvironment, provider: &str, kind: &str) -> Vec<PathBuf> {
-    // Laid out by `agents::install`, or a plain directory of providers.
+    // The providers are either under `ocf/`, where `agents::install` puts them, or directly in the
+    // built-in agent directory.
     let builtin = [
         agent_env.own_agents.join("ocf"),
         agent_env.own_agents.clone(),

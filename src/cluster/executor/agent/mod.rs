@@ -56,8 +56,9 @@ impl AgentEnvironment {
         format!("{tools}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     }
 
-    /// Returns a copy with a different node name, for the emergency stop of an address. Leftover
-    /// processes are being killed by node name at the same time, and the stop must survive that.
+    /// Returns a copy with a different node name, for the emergency stop of an IP address. Leftover
+    /// processes are being killed by node name at the same time, and the stop's own process must
+    /// not be killed with them.
     pub fn spared(&self) -> Self {
         Self {
             node: NodeName::from(format!("{} lets go", self.node)),

@@ -141,8 +141,8 @@ async fn run_action(
             Ok(outcome)
         }
         Verb::Stop => {
-            // The drop-in orders the unit's stop after the cluster's. If the cluster is stopping
-            // too, they would deadlock.
+            // The drop-in orders the unit's stop after that of the cluster service. If the cluster
+            // service is stopping too, the two stops would deadlock, so remove the drop-in first.
             remove_drop_in(agent_env, &manager, unit).await?;
             // A unit stays active when its file is broken or removed, and can still be stopped.
             let proxy = self::unit_proxy(&bus, &manager, unit).await?;

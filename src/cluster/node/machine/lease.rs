@@ -40,9 +40,9 @@ impl Machine {
             }
             presence::Effect::LeaseLost(at) => {
                 self.authority_inputs.held = Some(false);
-                // The guard enforces stop budgets, but counts them from the lease's scheduled
-                // expiry. If the lease ended early, or there are no budgets, `tick` enforces the
-                // stop deadline.
+                // The guard process enforces stop budgets, but counts them from the lease's
+                // scheduled expiry. If the lease ended early, or there are no budgets, `tick`
+                // enforces the stop deadline.
                 let is_cut_short = at < self.lease_until;
                 self.lost_at = Some(at).filter(|_| self.takeover.is_none() || is_cut_short);
                 effects.push(Effect::TakeOrders(false));
@@ -222,8 +222,8 @@ impl Machine {
         effects.extend(peers.map(|it| Effect::Fencer(fencer::Event::Withdraw(it.name.clone()))));
     }
 
-    /// Two-node mode: reports the peer loss known to Raft to the coordinator, which has just gained
-    /// authority as a result of that loss.
+    /// Two-node mode: tells the coordinator about the peer loss that Raft recorded. The coordinator
+    /// has just gained its authority as a result of that loss.
     pub(super) fn report_lost_peer(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(loss) = &now.lost_peer else {
             return;

@@ -1,5 +1,5 @@
-//! Safe takeover, from cluster level 3 on: the loss timeout, this node's stop plan, and the
-//! evidence by which a leader recovers the resources of others.
+//! Safe takeover, from cluster level 3 (ownership tracking) on: the loss timeout, this node's stop
+//! plan, and the evidence by which a leader recovers the resources of others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
     })
 }
 
-/// Takeover state, which exists once the cluster level is 3 or higher.
+/// Takeover state, which exists once the cluster level is 3 (ownership tracking) or higher.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
     loss_ms: u64,
@@ -83,8 +83,8 @@ impl Machine {
         }
     }
 
-    /// Applies configuration changes. A node without a lease keeps the plan that the majority
-    /// relies on.
+    /// Applies configuration changes. A node without a lease keeps its current stop plan, because
+    /// the majority relies on it.
     pub(super) fn update_takeover_config(
         &mut self,
         now: &Now,
@@ -328,8 +328,8 @@ impl Machine {
         }
     }
 
-    /// Stops the addresses under the short lease. The leader may be moving them now, although the
-    /// run lease is still valid.
+    /// Stops the IP addresses held under the short lease. The leader may be moving them now,
+    /// although the run lease is still valid.
     pub(super) fn on_short_lease_expired(&self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(takeover) = self
             .takeover

@@ -145,8 +145,8 @@ impl World {
     }
 }
 
-/// Returns the number of states in which a watchdog releases the target, or the steps that lead to
-/// a violation.
+/// Returns the number of states in which the target's ownership is released with its watchdog as
+/// proof, or the steps that lead to a violation.
 fn explore() -> Result<usize, Vec<Step>> {
     let mut open = vec![(World::new(), Vec::new())];
     let (mut seen, mut releases) = (BTreeSet::new(), 0);

@@ -1,15 +1,16 @@
 //! The leader's failure detector: decides when a peer is suspect, lost, or past its lease.
 //!
 //! Suspicion is the leader's own opinion and permits only reversible actions. A loss requires the
-//! loss timeout, counted while the leader itself hears a majority, and a majority of voters that do
-//! not hear the node either and refuse it a lease.
+//! loss timeout, counted only while the leader is in contact with a majority. In addition, a
+//! majority of the voters must have lost contact with the node too, and refuse to renew its lease.
 
 use super::voter_leases::DetectorState;
 use super::*;
 use crate::presence::types::{LeaseLapseProof, QuorumHeartbeat};
 
 /// Grace period for a node that other voters can reach but the leader cannot. Such a node receives
-/// no commands, so this long after the loss timeout it is declared lost without their agreement.
+/// no commands, so once the loss timeout and this period have passed, it is declared lost without
+/// the other voters' agreement.
 const UNREACHABLE_GRACE_MS: u64 = 15_000;
 
 /// A [`LeaseLapseProof`] stays valid for this long: more than the time between two lease snapshots.
@@ -24,8 +25,8 @@ fn is_unresponsive(state: PeerState) -> bool {
 }
 
 impl Machine {
-    /// Returns the leader's part of a heartbeat: unresponsive nodes to refuse, and fenced
-    /// incarnations.
+    /// Returns the leader's part of a heartbeat: unresponsive nodes whose leases the voters should
+    /// refuse to renew, and fenced incarnations.
     pub(super) fn leader_heartbeat_fields(&self) -> QuorumHeartbeat {
         let Some(detector) = self
             .quorum
@@ -134,7 +135,8 @@ impl Machine {
                 detector.reported.insert(id, state);
                 effects.push(Effect::Peer(id, state));
             }
-            // A node that joined below cluster level 2 reports its startup information only later.
+            // A node that joined below cluster level 2 (quorum leases) reports its startup
+            // information only later.
             let is_alive = matches!(state, Some(PeerState::Alive { .. }));
             if is_alive && detector.startups.insert(id, startup).unwrap_or_default() != startup {
                 effects.push(Effect::Startup(id, startup));
@@ -149,7 +151,7 @@ impl Machine {
     }
 
     /// Recovery relies on the lost node getting no new lease, so a loss is reported only once a
-    /// majority refuses the node.
+    /// majority refuses to renew its lease.
     fn confirmed_peer_state(
         &self,
         now: Mono,
@@ -218,8 +220,9 @@ impl Machine {
         if let Some((heard, incarnation)) = last_heard
             && (now.since(heard) <= timeout_ms || seeded(Bug::NeverSuspect))
         {
-            // The previous leader may be frozen and resume its transition. So nothing is planned
-            // before all nodes know of this term or have had time to be suspected.
+            // The previous leader may be frozen and resume its transition. So report a peer as
+            // alive, which lets planning begin, only once it knows of this term or the suspicion
+            // timeout has passed since the term began.
             let term = tracker.map(|tracker| tracker.term);
             let knows_term = term >= Some(self.term) || now.since(detector.since) > timeout_ms;
             let was_alive = matches!(last_reported, Some(PeerState::Alive { .. }));
@@ -344,8 +347,8 @@ impl Machine {
     }
 
     /// Returns when the last lease of each other node ends. This is proven for a node that a
-    /// majority refuses. For the others it is derived from this voter's own promise, since all
-    /// voters answered the same heartbeats and learn of a refusal in time.
+    /// majority refuses. For the others it is estimated from this voter's own promise: all voters
+    /// answered the same heartbeats, and they learn of a refusal in time.
     pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
         if !self.uses_quorum_leases {
             return Vec::new();
@@ -392,7 +395,8 @@ impl Machine {
                     .chain([lost]);
                 deadlines.filter(|at| *at > now).min()
             }
-            // The peer must be refused first, and the voters' responses wake this node.
+            // No timer is needed: the state changes only once the voters refuse the peer a lease,
+            // and their responses trigger the next step.
             Some(PeerState::Alive { .. }) | None
                 if detector.refusal_thresholds.contains_key(&id) =>
             {

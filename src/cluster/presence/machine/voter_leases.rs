@@ -31,9 +31,10 @@ pub(super) struct QuorumLeaseState {
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,
     /// When this voter began to track renewals. An earlier daemon, or a leader that granted leases,
-    /// may have renewed any lease until then.
+    /// may have renewed any lease up to that time.
     pub(super) tracking_since: Mono,
-    /// Tracks last renewals as `refusals` tracks lease ends: a renewal is a promise of length zero.
+    /// Tracks each node's last renewal in the same way as `refusals` tracks the end of its lease,
+    /// by treating a renewal as a promise of length zero.
     pub(super) renewals: RefusalTracker,
     /// Nodes that hold IP addresses under the short lease (see `timing.rs`).
     pub(super) short_leases: BTreeSet<NodeId>,
@@ -43,8 +44,8 @@ pub(super) struct QuorumLeaseState {
     pub(super) detector: Option<DetectorState>,
 }
 
-/// A voter configuration learned from a lease response, so that a stalled disk does not cost the
-/// lease.
+/// A voter configuration learned from a lease response, so that this node keeps its lease even if a
+/// stalled disk delays its log.
 #[derive(Debug)]
 pub(super) struct LearnedVoterConfig {
     voter_config: VoterConfigId,
@@ -252,8 +253,8 @@ impl QuorumLeaseState {
     }
 }
 
-/// Returns the time after which an incarnation without a first lease ends. It allows for a newly
-/// started voter, which promises nothing at first.
+/// Returns how long an incarnation may wait for its first lease before it ends. This includes the
+/// startup period in which a voter makes no promises.
 fn unleased_timeout_ms(suspect_ms: u64) -> u64 {
     suspect_ms + LeaseDurations::STANDARD.refusal_ms
 }
@@ -313,7 +314,7 @@ impl Machine {
         self.quorum.detector = Some(detector);
     }
 
-    /// Returns the time after which an incarnation without a first lease ends.
+    /// Returns how long an incarnation may wait for its first lease before it ends.
     pub(super) fn first_lease_timeout_ms(&self) -> u64 {
         match self.uses_quorum_leases {
             true => unleased_timeout_ms(self.timing.suspect_ms),
@@ -321,8 +322,8 @@ impl Machine {
         }
     }
 
-    /// Detects loss of contact with a majority. That indicates a network failure, after which all
-    /// peers need a moment to be heard again.
+    /// Detects loss of contact with a majority. That indicates a network failure, after which the
+    /// peers' heartbeats take a moment to resume.
     pub(super) fn check_majority_contact(&mut self, now: Mono) {
         let heard = majority_value(&self.voters, |voter| match voter == self.me {
             true => Some(now),
@@ -341,9 +342,10 @@ impl Machine {
         }
     }
 
-    /// Handles a change of the voters. Leases may still depend on the former voters for the longest
-    /// length that nodes request. This voter's limit covers the recent requests, and a node
-    /// requests more only after a configuration change that the leader knows of.
+    /// Handles a change of the voters. Leases may still depend on the former voters for as long as
+    /// the longest requested lease. This voter's limit on promise length covers all recent
+    /// requests, and a node requests a longer lease only after a configuration change that the
+    /// leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
         self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
@@ -467,7 +469,8 @@ impl Machine {
                 self.quorum.refusals.clear_refusals(node);
                 self.quorum.renewals.clear_refusals(node);
             }
-            // A promise that cannot arrive would only delay the recovery by one more lease.
+            // Make no promise to a node that cannot receive it: that would only delay recovery by
+            // another lease period.
             let cannot_receive =
                 self.loss_ms > 0 && tracker.last_delivered.is_some_and(|at| !hears_us(at));
             // A node that was removed from the cluster gets no promise and so runs nothing.
@@ -550,8 +553,8 @@ impl Machine {
             Some(newer) if newer > response.number => {
                 self.quorum.answered.insert(from, newer);
             }
-            // The same applies after a gap in the responses. Sequence numbers advance with the
-            // clock, so their difference is in milliseconds.
+            // Also confirm immediately after a gap in the responses. Sequence numbers advance with
+            // the clock, so their difference is in milliseconds.
             Some(older)
                 if self.loss_ms > 0
                     && response.number - older > self.timing.suspect_ms + self.timing.renew_ms =>
@@ -604,8 +607,8 @@ impl Machine {
             }
             self.lease_until = until;
         }
-        // A lease-expiry policy takes effect only once a majority has it, from which the next
-        // leader learns it, and the current leader has it too.
+        // A lease-expiry policy takes effect only once the current leader and a majority of the
+        // voters have received it. The next leader learns it from that majority.
         let heard = heard.unwrap_or(0);
         if let Some((_, sent_at)) = self
             .sent_heartbeats

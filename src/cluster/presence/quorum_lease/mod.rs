@@ -88,9 +88,9 @@ pub struct VoterConfigId {
 enum Past {
     /// Irrelevant as soon as it has passed.
     Over,
-    /// Relevant for a node's stop deadline.
+    /// Relevant until a node's stop deadline has elapsed after it.
     Ended,
-    /// Relevant for the stop deadline plus the maximum lease length.
+    /// Relevant until the stop deadline plus the maximum lease length has elapsed after it.
     Began,
 }
 

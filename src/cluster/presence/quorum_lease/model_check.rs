@@ -540,7 +540,7 @@ const SCENARIOS: [Bound; 9] = [
     },
 ];
 
-/// A restart in which persisted voter records make up for the lost memory.
+/// A voter restarts, loses its in-memory promises and relies on its persisted voter record.
 const RESTART_WITH_RECORD: Bound = Bound {
     records: true,
     reached: (&[0, 1], &[1, 2]),

@@ -14,8 +14,8 @@ pub(crate) struct RefusalTracker {
     lengths: LeaseDurations,
     /// Until this time, a lease may still depend on former voters.
     former_until: Mono,
-    /// The configuration that the voter record on disk recorded as settled (no lease depends on
-    /// other voters), and the time of this daemon's start.
+    /// The voter configuration that is marked as settled on disk (no lease depends on voters
+    /// outside it), and this daemon's start time.
     settled: Option<(VoterConfigId, Mono)>,
     /// By node, then by voter.
     refusals: BTreeMap<NodeId, BTreeMap<NodeId, ReportedRefusal>>,

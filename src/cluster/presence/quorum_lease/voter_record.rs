@@ -6,7 +6,7 @@
 //!
 //! After a crash during a write, the next daemon may find either the old record or the new one. So
 //! a voter uses the shorter of the two limits until the longer one is durable, and writes a shorter
-//! limit only when none of its promises lasts longer.
+//! limit only when none of its outstanding promises exceeds that limit.
 
 use std::collections::BTreeMap;
 

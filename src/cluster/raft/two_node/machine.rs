@@ -151,7 +151,8 @@ impl Machine {
             (VotingStatus::Other, _) => Phase::Off,
             (VotingStatus::Sole, _) => Phase::Alone,
             (VotingStatus::Outside, _) => Phase::Following,
-            // This node re-added the peer itself, and has been part of every majority since.
+            // This node itself made the peer a voter again, and has been part of every majority
+            // since.
             (VotingStatus::Both, Phase::Alone) => Phase::Together,
             (VotingStatus::Both, Phase::Off) if before == VotingStatus::Other => {
                 match seeded(Bug::TwoNodeStartsAtOnce) {
@@ -171,7 +172,8 @@ impl Machine {
         match self.phase {
             Phase::Off | Phase::Deciding | Phase::Superseded | Phase::Leaving => return,
             Phase::Alone => return self.on_split_brain(hello, effects),
-            // A request may have been delayed, so its content grants no right to fence.
+            // A request may have been delayed, so its content must not move this node to a phase in
+            // which it may fence.
             Phase::Waiting | Phase::Following if !is_response => return,
             Phase::Fencing if self.target.0 == Some(hello.life) => {
                 // Only a response shows that both directions work.
@@ -218,7 +220,8 @@ impl Machine {
                 Phase::Following
             }
             (VotingStatus::Outside, _) => Phase::Following,
-            // The peer had started to make this node a voter again, and lost that entry in a crash.
+            // The peer had started to make this node a voter again, but lost that membership entry
+            // in a crash.
             (VotingStatus::Both, ReportedState::Sole)
                 if self.phase == Phase::Waiting
                     && hello.membership_position < self.membership_position =>
@@ -231,8 +234,8 @@ impl Machine {
                 Phase::Waiting
             }
             (VotingStatus::Both, ReportedState::Deciding) => Phase::Following,
-            // The message predates this node's return as a voter, or is from outside this mode. For
-            // a new incarnation, assume the worst and follow it.
+            // The message predates this node's return as a voter, or was sent outside two-node
+            // mode. If the peer has a new incarnation, assume that its log is newer and follow it.
             (VotingStatus::Both, _) if is_new_incarnation && self.phase != Phase::Waiting => {
                 Phase::Following
             }
@@ -330,7 +333,8 @@ impl Machine {
         }
     }
 
-    /// Records that the peer is dead. From now on, this node reports that in its state.
+    /// Records that the peer is dead. From now on, this node reports the state `Deciding` to its
+    /// peer.
     fn declare_peer_dead(&mut self, proof: PeerDownProof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
         effects.push(Effect::Say(format!(
@@ -343,9 +347,9 @@ impl Machine {
     }
 }
 
-/// Returns the term in which a node continues alone: higher than any that it or its peer is known
-/// to have seen. If the peer has since campaigned unheard, its term is higher still; the sole voter
-/// then re-elects itself when it learns of that term.
+/// Returns the term in which a node becomes the sole voter: higher than any that it or its peer is
+/// known to have seen. If the peer has campaigned since they lost contact, the peer's term may be
+/// higher still; the sole voter then re-elects itself when it learns of that term.
 pub fn next_term(mine: u64, peers: u64) -> u64 {
     match seeded(Bug::TwoNodeOldTerm) {
         true => mine,

@@ -34,11 +34,11 @@ pub(super) struct Bound {
     pub(super) unknown_fencing_results: u8,
     /// Fencing attempts against a peer that is responding.
     pub(super) false_alarms: u8,
-    /// Manual confirmations that a node is off. They are always true.
+    /// Manual confirmations that a node is off. The model never confirms falsely.
     pub(super) confirmations: u8,
     /// Clean shutdowns.
     pub(super) leaves: u8,
-    /// Elections that only raise the term.
+    /// Failed elections, which only raise the term.
     pub(super) lost_votes: u8,
     /// Number of states after which the search is abandoned.
     pub(super) states: usize,
@@ -459,8 +459,8 @@ impl World {
             push_if(!node.up(), Step::Boot(x));
             push_if(!self.cut[x] && budget.link_failures > 0, Step::CutLink(x));
             push_if(self.cut[x], Step::Heal(x));
-            // A confirmation is true if the peer is off and has not continued alone since their
-            // last contact.
+            // An operator's confirmation is correct if the peer is off and has not become the sole
+            // voter since the two nodes were last in contact.
             let is_confirmation_true = !peer.up() && peer.config().1 <= node.config().1;
             push_if(
                 node.up() && budget.confirmations > 0 && is_confirmation_true,
@@ -671,7 +671,8 @@ impl World {
 
     /// Checks the safety properties.
     fn violation(&self) -> Option<String> {
-        // This applies even to a node that is down, since it continues alone as soon as it starts.
+        // This applies even to a node that is down, since it resumes as the sole voter as soon as
+        // it starts.
         let sole = |x: usize| self.nodes[x].config_on_disk() == Payload::Sole(x);
         if sole(0) && sole(1) {
             return Some("both nodes are sole voters according to their disks".into());

@@ -126,7 +126,8 @@ pub enum Event {
         /// The proof, or why success is not certain.
         result: Result<PeerDownProof, String>,
     },
-    /// An operator confirmed that the peer is off and did not continue alone.
+    /// An operator confirmed that the peer is off and has not run as the sole voter since the last
+    /// contact.
     Confirmed(String),
     /// The proof is on disk.
     ProofWritten,
@@ -167,7 +168,8 @@ pub enum Phase {
     Deciding,
     /// The node is the sole voter.
     Alone,
-    /// The peer continued alone later than this node did, so this node's data is obsolete.
+    /// Both nodes became the sole voter, and the peer did so more recently, so this node's data is
+    /// obsolete.
     Superseded,
     /// The node is shutting down.
     Leaving,
@@ -239,7 +241,8 @@ impl TwoNodeStatus {
     }
 }
 
-/// The record that is persisted before a node continues alone, and again with the decision.
+/// The record that is persisted before a node becomes the sole voter, and again together with the
+/// entry that makes it so.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TwoNodeRecord {
     pub(crate) peer: NodeId,

@@ -12,7 +12,7 @@ use crate::rpc::Caller;
 
 /// The prefix of every token.
 const TOKEN_PREFIX: &str = "systole-web1.";
-/// Maximum token length that browsers store.
+/// Maximum token length, so that browsers can store the token.
 const MAX_TOKEN_LENGTH: usize = 3800;
 
 /// Idle timeout of a session.

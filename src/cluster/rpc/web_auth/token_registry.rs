@@ -18,8 +18,8 @@ const WEB_CA_SECRET: &str = "authority";
 const TOKEN_LEDGER_PREFIX: &str = "register.";
 
 /// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
-/// have created a newer one that no client trusts yet. The secret with the greater version wins, so
-/// the version decreases with time.
+/// have created a newer one that no client trusts yet. Replication keeps the secret with the
+/// greater version, so the CA's creation time is subtracted from this base.
 const CA_VERSION_BASE: i64 = 1 << 62;
 /// Range of the tiebreaker, derived from the key, for CAs created in the same millisecond.
 const TIEBREAKER_RANGE: i64 = 1_000_000;

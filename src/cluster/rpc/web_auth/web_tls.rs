@@ -1,6 +1,6 @@
-//! The web UI's TLS certificate, issued by a dedicated web CA. Its certificates cannot authenticate
-//! a cluster member, so users can trust it in their browsers and the web server process can hold
-//! the key.
+//! The web UI's TLS certificate, issued by a dedicated web CA. That CA's certificates cannot
+//! authenticate a cluster member, so users can trust the CA in their browsers and the web server
+//! process can hold the certificate's key.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -29,7 +29,8 @@ pub fn count_resources(element: &Element) -> usize {
     own + element.children().map(count_resources).sum::<usize>()
 }
 
-/// Checks the chains in a `<cib>`. A group counts with all of its members, and so does a cycle.
+/// Checks the chains in a `<cib>`. A chain's length includes all members of each group, and all
+/// resources of each dependency cycle, that it passes through.
 ///
 /// # Errors
 /// Names the longest chain, if it exceeds the limit.

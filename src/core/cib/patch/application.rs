@@ -188,7 +188,8 @@ pub(super) fn locate(root: &Element, path: &str) -> Result<Option<Vec<usize>>, E
 /// A tag and an optional id.
 type PathStep<'a> = (&'a str, Option<&'a str>);
 
-/// Splits a path into steps. An id may contain anything except its terminator.
+/// Splits a path into steps. An id may contain any text; it ends at the first `']` that is followed
+/// by `/` or the end of the path.
 fn parse_path_steps(path: &str) -> Result<Vec<PathStep<'_>>, Error> {
     let invalid = || Error::Invalid(format!("`{path}` is not a path of a patch"));
     let mut rest = path;

@@ -35,8 +35,8 @@ impl Patch {
         let read = |tag| version.and_then(|v| v.child(tag)).map(Version::of);
         let mut changes = Vec::new();
         for change in root.children_named("change") {
-            // Tools also emit changes without an operation, for content such as text that a
-            // configuration does not have. Skip them.
+            // Tools also emit changes without an `operation` attribute, for content that does not
+            // occur in a configuration, such as text nodes. Skip them.
             if change.has("operation") {
                 changes.push(Change::from_element(change)?);
             }

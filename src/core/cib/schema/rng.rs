@@ -290,7 +290,8 @@ impl ContentModel {
         choice(alternatives)
     }
 
-    /// Returns the name of the pattern for a child's cardinality. An empty name means exactly once.
+    /// Returns the RELAX NG element for a child's cardinality, such as `optional` or `zeroOrMore`.
+    /// An empty string means exactly once.
     fn cardinality(&self, child: &ChildRule) -> Option<&'static str> {
         Some(match (self.tag, child.name) {
             ("group", "primitive") => "oneOrMore",

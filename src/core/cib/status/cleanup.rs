@@ -88,7 +88,8 @@ fn has_failed(name: &str, history: &Element) -> bool {
 fn is_failure(entry: &Entry) -> bool {
     let rc = OcfExit(entry.rc);
     let as_expected = match entry.key.target_rc {
-        // A state that a probe reports is not a failure, whatever was expected.
+        // A probe that reports running, stopped or promoted has not failed, whichever state was
+        // expected.
         _ if entry.op.task == Verb::Monitor && entry.op.interval_ms == 0 => {
             [OcfExit::OK, OcfExit::NOT_RUNNING, OcfExit::PROMOTED].contains(&rc.effective())
         }

@@ -118,7 +118,7 @@ impl Execution {
     }
 
     /// Returns the effect on the fail count: `None` if no failure is recorded, `Some(None)` if only
-    /// its time is. // rules/cluster §11
+    /// the failure time is recorded. // rules/cluster §11
     fn fail_count_effect(&self, offsets: FailCountOffsets) -> Option<Option<FailCountIncrement>> {
         let incomplete = [ExecStatus::Pending, ExecStatus::Cancelled].contains(&self.status);
         if incomplete || self.rc.effective().0 == self.key.target_rc {

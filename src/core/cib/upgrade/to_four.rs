@@ -27,7 +27,8 @@ pub(super) fn transform(root: &mut Element) {
     }
 }
 
-/// Replaces an `id-ref` that renames a pair with a standalone pair.
+/// Replaces each `<nvpair>` that has both an `id-ref` and its own `name` with a standalone pair
+/// that holds the referenced value.
 fn inline_renaming_references(root: &mut Element) {
     let is_renaming_reference = |e: &Element| e.is("nvpair") && e.has("id-ref") && e.has("name");
     if !root.descendants().any(is_renaming_reference) {

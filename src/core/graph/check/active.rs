@@ -187,7 +187,7 @@ fn cluster_node<'c>(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FencingRequirement {
     NeedsFencing,
-    /// Fencing is not assumed: fence devices, and resources that set `requires`.
+    /// The check does not require fencing: fence devices, and resources that set `requires`.
     Other,
 }
 
@@ -329,8 +329,8 @@ fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
             (Some("start"), _) => is_active = false,
             (Some("stop"), Some("0" | "7")) if done => is_active = false,
             (Some("stop"), _) => is_active &= failed_stop_counts,
-            // A successful probe shows that the resource is active; a monitor that did not find it
-            // overrides earlier results.
+            // A successful probe shows that the resource is active; a monitor with a non-zero exit
+            // status overrides earlier results.
             (Some("monitor"), Some("0")) if done && operation.get("interval") == Some("0") => {
                 is_active = true;
             }

@@ -96,8 +96,8 @@ impl Document {
         }
         if let Some(section) = self.configuration.child_mut("constraints") {
             if let Some(successor) = successor {
-                // A member outside its clone is never promoted, so constraints on promotion could
-                // not be satisfied and are not redirected.
+                // A member outside its clone is never promoted, so constraints that depend on
+                // promotion could not be satisfied and are not redirected.
                 let promotable = is_promotable(element);
                 let except: BTreeSet<String> = section
                     .children()

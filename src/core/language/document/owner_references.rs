@@ -15,7 +15,8 @@ pub(super) fn id_references(objects: &[Object]) -> BTreeSet<(String, String)> {
 }
 
 impl Document {
-    /// Rewrites those references that name an object with exactly one child of the same tag.
+    /// Where a reference names an object that has exactly one child with the reference's tag,
+    /// rewrites the reference to point to that child.
     pub(super) fn resolve_owner_references(&mut self, references: &BTreeSet<(String, String)>) {
         for (tag, name) in references {
             if let Some(id) = self.sole_child_id(name, tag) {

@@ -9,8 +9,8 @@ use crate::xml::{Element, Node};
 use super::is_resource;
 use crate::language::equivalence;
 
-/// Restores the elements of `new` that are semantically equal to those in `old`. Returns whether
-/// any were restored. Explicitly written ids are significant.
+/// Replaces each element of `new` with its counterpart in `old` if the two are semantically equal,
+/// and returns whether any was replaced. The comparison includes the ids in `explicit_ids`.
 pub(super) fn restore_unchanged(
     new: &mut Element,
     old: &Element,

@@ -3,7 +3,7 @@
 use super::Document;
 use crate::{cib::config::constraint::ENDS, xml::Element};
 
-/// The other attributes that hold the id of an object.
+/// Attributes that hold the id of an object, in addition to the constraint attributes in `ENDS`.
 const REFERENCE_ATTRIBUTES: [&str; 3] = ["id", "template", "reference"];
 
 impl Document {

@@ -374,8 +374,8 @@ fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), Synt
     }
 }
 
-/// Decides whether a bare set, as crmsh writes it, holds resource or operation defaults: by its
-/// option names, or by its id if it has none.
+/// Decides whether a set without an enclosing section, as crmsh writes it, holds resource or
+/// operation defaults. Uses the set's option names, or its id if it has no options.
 fn infer_defaults_section(set: &Element) -> ObjectSection {
     const OF_OPERATIONS: &[&str] = &[
         "timeout",

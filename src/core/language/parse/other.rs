@@ -190,8 +190,8 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
     Ok(element)
 }
 
-/// Parses one permission per object, because a permission that names two objects matches neither.
-/// An attribute belongs to the adjacent tag.
+/// Parses a list of targets into one permission each, because a permission that names two objects
+/// matches neither. An `attribute:` token is combined with the adjacent `tag:` token.
 fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
     let new = || Element::new("acl_permission").with("kind", kind);
     let mut found: Vec<Element> = Vec::new();

@@ -278,8 +278,8 @@ pub(super) fn order_after_unfencing(
     }
 }
 
-/// Requires unfencing of `node`, or otherwise of every eligible node on which `device` is allowed.
-/// rules/actions §12.4b
+/// Schedules required unfencing of `node` if it is given and eligible (online, clean, not shutting
+/// down), or else of every eligible node on which `device` is allowed. rules/actions §12.4b
 pub(super) fn require_unfencing(
     plan: &mut Plan,
     facts: &Facts,

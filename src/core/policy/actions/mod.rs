@@ -74,8 +74,8 @@ pub fn plan(facts: &Facts, constraints: &Constraints, placement: &Placement, rec
     scheduler.plan
 }
 
-/// Returns the state of resources and nodes before assignment, with ticket effects applied. History
-/// and definition changes request their actions in this state.
+/// Returns the state of resources and nodes before assignment, with ticket effects applied. Actions
+/// caused by the operation history or by definition changes are created against this state.
 fn state_before_placement(facts: &Facts, constraints: &Constraints) -> WorkingState {
     let mut now = WorkingState::new(facts);
     for effect in &constraints.ticket_effects {

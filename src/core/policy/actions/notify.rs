@@ -97,7 +97,7 @@ fn create_post_pseudo_actions(
 }
 
 /// Meta attribute names of a notification pseudo-action. Shared, because each clone with
-/// notifications has eight of them.
+/// notifications has eight such actions.
 static NOTIFY_META_NAMES: LazyLock<[Str; 4]> = LazyLock::new(|| {
     [
         "notify_key_type",

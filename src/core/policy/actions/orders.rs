@@ -13,7 +13,7 @@ use super::{fencing, request};
 use crate::policy::constraints::GateIdx;
 
 /// Adds all orderings from the constraints, in order, and a pseudo-action for each "one or more"
-/// gate.
+/// ordering (see `Gate`).
 pub(super) fn add_constraint_orderings(plan: &mut Plan, facts: &Facts, constraints: &Constraints) {
     let gates: IdxVec<GateIdx, ActIdx> = IdxVec::from_fn(constraints.gates.len(), |at| {
         let gate = &constraints.gates[at];

@@ -498,8 +498,8 @@ impl Plan {
         own.filter(|idx| self.keys[*idx] == key).collect()
     }
 
-    /// Returns the resource's oldest action with this key at or after position `from`, and the
-    /// position after it.
+    /// Returns the resource's oldest action with this key, starting at position `from` in its
+    /// action list, and the position at which to continue the search.
     #[must_use]
     pub fn next_with_key(
         &self,

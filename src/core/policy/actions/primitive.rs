@@ -165,8 +165,9 @@ impl ActionScheduler<'_> {
         }
     }
 
-    /// Creates the actions down to Stopped and back up to the current role; they are optional
-    /// unless needed. rules/actions §8.4
+    /// Creates the actions that take the resource down to Stopped and back up to its current role.
+    /// They are optional unless `need_stop` or `need_promote` makes them required.
+    /// rules/actions §8.4
     fn schedule_restart(&mut self, rsc: RscIdx, need_stop: bool, need_promote: bool) {
         self.plan.now.rscs[rsc].restarting = true;
         let orig = self.plan.now.rscs[rsc].orig_role;

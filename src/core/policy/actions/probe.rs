@@ -50,8 +50,8 @@ impl ActionScheduler<'_> {
             }
             let now = &self.plan.now.nodes[node];
             if !now.online {
-                // A fenced remote node runs nothing until a connection succeeds, which clears
-                // `node_fenced`, so it need not be fenced again.
+                // A fenced remote node need not be fenced again: it runs nothing until a connection
+                // succeeds, and that clears `node_fenced`.
                 if self.is_remote(node)
                     && !facts.nodes[node].fenced
                     && let Some(connection) = facts.nodes[node].connection

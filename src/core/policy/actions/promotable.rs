@@ -10,7 +10,7 @@ impl ActionScheduler<'_> {
         let (mut promotes, mut demotes) = (false, false);
         for instance in self.plan.now.rscs[clone].children.clone() {
             // Creating the actions a second time is harmless. It only resets their reasons, which
-            // matches Pacemaker's recorded results.
+            // matches Pacemaker's output in the conformance cases.
             self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {

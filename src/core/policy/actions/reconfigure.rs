@@ -92,8 +92,8 @@ impl ActionScheduler<'_> {
                 continue;
             }
             // A pending probe, including one on a lost node, has no digest to compare. Treating it
-            // as a parameter change would restart the running resource repeatedly. (own rule,
-            // rules/input §28.5)
+            // as a parameter change would restart the running resource repeatedly.
+            // (Systole-specific rule, rules/input §28.5)
             if op.is_probe() && op.status == Some(-1) {
                 continue;
             }
@@ -283,8 +283,8 @@ impl ActionScheduler<'_> {
     }
 }
 
-/// Returns the name of the assigned or else current node of a connection's container.
-/// rules/input §15.8
+/// Returns the name of the node to which a connection's container is assigned or, if it has no
+/// assignment, on which it currently runs. rules/input §15.8
 pub(in super::super) fn container_host_name<'a>(
     plan: &super::plan::Plan,
     facts: &'a super::super::facts::Facts,

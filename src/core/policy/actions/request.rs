@@ -176,7 +176,8 @@ fn block_without_quorum(plan: &mut Plan, idx: ActIdx, reason: &str) {
     plan.record_blocked(idx, || Cause::Option("no-quorum-policy"));
 }
 
-/// Returns the effective no-quorum policy for this resource. May lower its next role.
+/// Returns the effective no-quorum policy for this resource. With the `demote` policy, also limits
+/// the resource's next role to Unpromoted.
 fn effective_quorum_policy(plan: &mut Plan, facts: &Facts, rsc: RscIdx) -> QuorumPolicy {
     if facts.quorate {
         return QuorumPolicy::Ignore;

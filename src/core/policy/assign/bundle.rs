@@ -8,8 +8,8 @@ use super::Assigner;
 use crate::terms::{Role, Score};
 
 impl Assigner<'_> {
-    /// Assigns a bundle. Deliberately not guarded against running twice: Pacemaker's recorded
-    /// results repeat the bundle's score lines in that case. rules/placement §15.5
+    /// Assigns a bundle. Deliberately not guarded against running twice: Pacemaker's output in the
+    /// conformance cases then repeats the bundle's score lines. rules/placement §15.5
     pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;
@@ -65,8 +65,8 @@ impl Assigner<'_> {
         self.placement.now.rscs[rsc].unassigned = false;
     }
 
-    /// Colocates the connection to a container on a remote node with that node's own connection.
-    /// rules/placement §15.2 step 3b
+    /// If a container is assigned to a remote node, colocates the container's connection resource
+    /// with the remote node's connection resource. rules/placement §15.2 step 3b
     fn colocate_with_host_connection(&mut self, connection: RscIdx, container: RscIdx) {
         let Some(host) = self.placement.now.rscs[container].assigned else {
             return;

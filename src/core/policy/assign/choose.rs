@@ -41,7 +41,7 @@ impl Assigner<'_> {
 
     /// Whether the node is the guest node of this container or of another replica of its bundle
     /// (replicas could otherwise be moved into each other). A guest node cannot host its own
-    /// container, whatever the constraint scores. (own rule, rules/placement §11.3)
+    /// container, whatever the constraint scores. (Systole-specific rule, rules/placement §11.3)
     fn is_guest_of(&self, node: NodeIdx, container: RscIdx) -> bool {
         let facts = self.facts;
         facts.host_container(node).is_some_and(|host| {

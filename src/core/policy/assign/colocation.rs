@@ -15,8 +15,8 @@ enum ColocationSide {
     Primary,
 }
 
-/// Returns the colocations that apply when assigning `rsc` in which it is (or represents) the
-/// dependent.
+/// Returns the colocations in which `rsc` is (or represents) the dependent and that apply to its
+/// assignment.
 #[must_use]
 pub(in super::super) fn this_with(
     facts: &Facts,
@@ -152,7 +152,7 @@ impl ColocationCollector<'_> {
         }
     }
 
-    /// Inserts `col` before the first entry that does not sort strictly before it.
+    /// Inserts `col` into the sorted list, ahead of any entries that compare equal to it.
     /// rules/placement §7.5
     fn insert(&self, col: ColIdx, out: &mut Vec<ColIdx>) {
         let at = out
@@ -252,7 +252,8 @@ pub(super) fn has_influence(
     col.influence || active.is_empty()
 }
 
-/// The value by which a colocation treats two nodes as the same location.
+/// A node's value of a colocation's `node-attribute`. Nodes with equal values count as the same
+/// location.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ColocationValue<'a> {
     Unset,

@@ -1,6 +1,6 @@
 //! Node criteria applied before assignment: tickets, shutdown locks, locations, stickiness,
-//! migration thresholds, exclusive discovery, and bans implied by launchers.
-//! rules/placement §6, §8, §17
+//! migration thresholds, exclusive discovery, and bans implied by launchers (containers or virtual
+//! machines in which other resources run). rules/placement §6, §8, §17
 
 use super::super::causes::Cause;
 use super::super::constraints::ticket::TicketEffectKind;

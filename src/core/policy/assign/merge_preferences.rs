@@ -14,14 +14,15 @@ use crate::terms::Score;
 pub(super) struct MergeMode {
     /// Follow "this with" colocations to primaries; otherwise follow colocations to dependents.
     pub(super) this_with: bool,
-    /// A score that would make a usable node negative sets it to 1 instead, which keeps the node as
-    /// a last resort.
+    /// If merging would make a usable node's score negative, set the score to 1 instead, which
+    /// keeps the node as a last resort.
     pub(super) nonneg: bool,
     /// Discard a merge that leaves no usable node.
     pub(super) active: bool,
 }
 
-/// A table being merged, and the nodes that have become a last resort.
+/// A table being merged, and the nodes that are kept only as a last resort (see
+/// `MergeMode::nonneg`).
 #[derive(Clone)]
 pub(super) struct MergedScores {
     pub(super) table: NodeTable,
@@ -278,7 +279,7 @@ impl Assigner<'_> {
         }
         let colocation = self.placement.colocations[col].clone();
         let table = std::mem::take(&mut self.placement.allowed[primary]);
-        // Colocation loops may read the table during the merge, so it stays in place.
+        // Colocation loops may read the table during the merge, so leave a copy in place.
         self.placement.allowed[primary] = table.clone();
         let clone = matches!(self.facts.rscs[primary].kind, ResourceKind::Clone(_));
         let mode = MergeMode {

@@ -101,8 +101,8 @@ impl Assigner<'_> {
         let on = self.attribute_node(rsc, node)?;
         let attribute = |name: &str| self.promotion_scores.get(name, on);
         let name = fact.history_id.as_ref().unwrap_or(&fact.id);
-        // Most instances have no score on most nodes, so applicability is checked only when there
-        // is one.
+        // Most instances have no score on most nodes, so look up the score first and only then
+        // check whether it applies.
         let text = attribute(name.as_str()).or_else(|| {
             if fact.flags.unique {
                 None

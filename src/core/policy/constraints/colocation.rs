@@ -186,7 +186,7 @@ fn colocate_within_set(
         .is_some_and(|ordering| ordering != "group");
     let mut before: Vec<RscIdx> = Vec::new();
     for id in &set.refs {
-        // An unknown resource ends the set; the remaining members are skipped.
+        // Stop at an unknown resource, skipping the remaining members of the set.
         let Some(rsc) = facts.rsc_named(id) else {
             return;
         };

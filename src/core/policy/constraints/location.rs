@@ -13,7 +13,8 @@ use crate::policy::nvtable::Str;
 use crate::terms::{Role, Score, text};
 use crate::xml::Element;
 
-/// The role filters that remain after parsing (rules/placement §7.3).
+/// The role to which a location constraint is limited. Started and Unpromoted are parsed as no
+/// filter (rules/placement §7.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoleFilter {
     /// Applies only to promotion scores.
@@ -31,8 +32,8 @@ pub struct Location {
     pub rsc: RscIdx,
     /// The role that the constraint is limited to.
     pub role: Option<RoleFilter>,
-    /// The `resource-discovery` mode. It replaces a node's current mode only if it is greater in
-    /// the order of [`Discovery`].
+    /// The `resource-discovery` mode. It replaces a node's current mode only if it is declared
+    /// later in [`Discovery`].
     pub discovery: Discovery,
     /// Nodes and scores; empty if a rule matches no node.
     pub nodes: Vec<(NodeIdx, Score)>,

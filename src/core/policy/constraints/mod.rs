@@ -27,15 +27,15 @@ use crate::xml::Element;
 /// All constraints: the result of step 2 of the scheduler. Immutable once the next step starts.
 #[derive(Debug, Default)]
 pub struct Constraints {
-    /// Location constraints in order of creation: health first, then as configured (rules/placement §6.3; applied in
-    /// reverse order).
+    /// Location constraints in order of creation: those from node health first, then the configured
+    /// ones. They are applied in reverse order (rules/placement §6.3).
     pub locations: Vec<Location>,
     /// Colocations (rules/placement §7.5, §8).
     pub colocations: IdxVec<ColIdx, Colocation>,
-    /// For each resource, the colocations in which it is the dependent, in storage order
+    /// For each resource, the colocations in which it is the dependent, sorted by `storage_order`
     /// (rules/placement §7.5).
     pub this_with: IdxVec<RscIdx, Vec<ColIdx>>,
-    /// For each resource, the colocations in which it is the primary, in storage order.
+    /// For each resource, the colocations in which it is the primary, sorted by `storage_order`.
     pub with_this: IdxVec<RscIdx, Vec<ColIdx>>,
     /// Orderings in order of creation: configured ones in document order, then implicit ones in resource list
     /// order, each followed by its migration equivalents (rules/actions §8.1, §8.7, §9, §10).
@@ -48,8 +48,8 @@ pub struct Constraints {
     pub tickets: Vec<TicketConstraint>,
     /// Effects of missing tickets, in order; assignment applies them first (rules/placement §17).
     pub ticket_effects: Vec<TicketEffect>,
-    /// Bans that launchers and connections imply, applied between the node criteria and the assignment, in
-    /// order (rules/placement §8).
+    /// Bans implied by launchers and connections. They are applied in order, after the other node
+    /// criteria (`assign/criteria.rs`) and before assignment (rules/placement §8).
     pub implicit_bans: Vec<ImplicitBan>,
     /// Configuration problems found while reading.
     pub warnings: Vec<Warning>,

@@ -33,7 +33,8 @@ bitflags! {
         const FIRST_PULLS = 1 << 1;
         /// Like `FIRST_PULLS`, but limited to the node of `first`.
         const FIRST_PULLS_LOCAL = 1 << 2;
-        /// If `then` is required, `first` becomes required, and also unmigratable if `then` is.
+        /// If `then` is required, `first` becomes required. If `then` is also unmigratable, `first`
+        /// becomes unmigratable too.
         const THEN_PULLS = 1 << 3;
         /// Like `THEN_PULLS`, but only if the resource of `then` is promoted.
         const PROMOTED_THEN_PULLS = 1 << 4;
@@ -41,7 +42,7 @@ bitflags! {
         const FIRST_GATES = 1 << 5;
         /// Links the actions of a live migration.
         const MIG_CHAIN = 1 << 6;
-        /// If `first` is unrunnable, `then` becomes a real action.
+        /// If `first` is unrunnable, `then` stops being a pseudo-action and is executed.
         const ELSE_REAL = 1 << 7;
         /// Orders the stop of a restart before its start.
         const RESTART_STOP = 1 << 8;
@@ -63,7 +64,8 @@ bitflags! {
         const THEN_SHOWS_FIRST = 1 << 16;
         /// If `first` is required and runnable, `then` is included in the graph.
         const FIRST_SHOWS_THEN = 1 << 17;
-        /// Exempt from the guest node ordering check.
+        /// Exempt from the check that disables orderings between a guest node's actions and its own
+        /// container (`ordering/invalid.rs`).
         const GUEST_OK = 1 << 18;
         /// If `then` is required, `first` becomes optional.
         const THEN_CANCELS = 1 << 19;

@@ -3,11 +3,12 @@
 //! unmanaged, such a pseudo-action is missing, and so is the ordering. It is then added directly
 //! between the affected actions.
 //!
-//! - The outgoing instance is demoted before another is promoted, so that too many are never
-//!   promoted at once.
+//! - The outgoing instance is demoted before another is promoted, so that the promotion limit is
+//!   never exceeded.
 //! - A recurring monitor begins after its resource's start, not in the middle of a restart.
 //!
-//! Both are our own rules: without them, plans promote too early. They change no recorded case.
+//! Both rules are specific to Systole: without them, plans promote too early. They do not change
+//! the result of any Pacemaker conformance case.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,8 +88,8 @@ fn planned_action(plan: &Plan, id: ActionId) -> &Action {
     plan.get(ActIdx(id.0 - 1))
 }
 
-/// Returns the id without its instance number. It is shared by all instances of a resource,
-/// including ones no longer in a clone.
+/// Returns the id without its instance number. All instances of a resource share this base id,
+/// including those that no longer belong to a clone.
 fn base_id(facts: &Facts, rsc: RscIdx) -> &str {
     let id = facts.rscs[rsc].id.as_str();
     id.split_once(':').map_or(id, |(base, _)| base)

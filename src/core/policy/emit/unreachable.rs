@@ -3,7 +3,8 @@
 //! the first of them. The graph is equivalent without them, and a transition with nothing left to
 //! do is then not reported as failed.
 //!
-//! Our own rule (rules/actions §17.2); no recorded graph contains such actions.
+//! This rule is specific to Systole (rules/actions §17.2); no graph in the Pacemaker conformance
+//! cases contains such actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -29,8 +29,8 @@ pub enum ActionRequest {
         /// The cause of the stop.
         cause: Box<Cause>,
     },
-    /// Existing stops on the node become optional, as do stops without a node, which are assigned
-    /// to it (rules/input §23.2 step 6).
+    /// Makes the resource's existing stops on this node optional. Stops without a node are assigned
+    /// to this node and also become optional (rules/input §23.2 step 6).
     StopsOptional {
         /// The resource.
         rsc: RscIdx,
@@ -66,7 +66,8 @@ pub enum ActionRequest {
         node: NodeIdx,
         /// The reason shown in the graph's causes.
         reason: &'static str,
-        /// Ordered after an (optional) fencing of this remote node, kinds FIRST_PULLS (rules/input §25.4 step 5).
+        /// If set, the action is ordered with `FIRST_PULLS` after an optional fencing action for
+        /// this remote node (rules/input §25.4 step 5).
         after_fencing: Option<NodeIdx>,
     },
     /// Required `lrm_delete` of an expired shutdown lock (rules/input §29.1).

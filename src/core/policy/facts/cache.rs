@@ -3,9 +3,9 @@
 //! invalidation is needed, and the cache cannot be stale.
 //!
 //! Three things are cached. A parsed history entry depends only on its element. A resource
-//! definition depends on its element and on settings common to all resources (`DefinitionInputs`). The facts
-//! before the status section is read depend only on the configuration, provided that no rule in it
-//! uses the time.
+//! definition depends on its element and on settings common to all resources (`DefinitionInputs`).
+//! The facts that are built before reading the status section depend only on the configuration,
+//! provided that no rule in it uses the time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -213,8 +213,8 @@ pub(super) struct ParsedNodeHistory {
 #[derive(Debug, Clone)]
 pub(super) struct CachedEntry {
     pub(super) recorded: Arc<ParsedEntry>,
-    /// A copy of `recorded.element`, stored here to avoid a cache miss: it is compared for every
-    /// entry of a large history.
+    /// A copy of `recorded.element`, stored here to avoid a CPU cache miss: it is compared for
+    /// every entry of a large history.
     element: Element,
     /// The entry's resource, if the configuration alone determines it.
     pub(super) plain: Option<RscIdx>,
@@ -296,7 +296,7 @@ impl HistoryCursor {
             self.at += skipped + 1;
             return Some(cached);
         }
-        // A changed entry keeps its position.
+        // If the entry was modified in place (same id and position), skip its stale cached version.
         let replaced = self.entries.get(self.at);
         if replaced.is_some_and(|cached| Some(cached.recorded.id()) == element.get("id")) {
             self.at += 1;

@@ -14,7 +14,8 @@ const SOFT_MAX_INSTANCES: u32 = 1_000;
 const HARD_MAX_INSTANCES: u32 = 10_000;
 
 /// Caps the number of instances, so that one mistyped number cannot exhaust the memory of the
-/// coordinator and then of its successor. (own rule, rules/input §13.1)
+/// coordinator and then that of each coordinator that takes over. (Systole-specific rule,
+/// rules/input §13.1)
 pub(super) fn cap_instances(
     facts: &mut Facts,
     id: &str,
@@ -80,7 +81,7 @@ pub(super) fn unpack(
         create_instance(facts, at, spec)?;
         return Ok(());
     }
-    // Creating the first instance may lower the maximum.
+    // Re-read `clone-max` on each iteration: creating the first instance may lower it.
     while facts.rscs[at].children.len() < facts.clone_max(at) as usize {
         create_instance(facts, at, spec)?;
     }

@@ -93,8 +93,9 @@ impl Facts {
         }
     }
 
-    /// Whether comparing the operation again can be skipped: it belongs to the resource's only
-    /// entry on that node, it matched the definition before, and the definition is unchanged.
+    /// Whether comparing the operation again can be skipped: no other operation in its history
+    /// entry has the same task and interval, it matched the definition before, and the definition
+    /// is unchanged.
     #[must_use]
     pub fn is_settled(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
         let same = |it: &&ComparisonResult| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
@@ -124,8 +125,9 @@ impl Facts {
         current.secure.as_deref() == Some(recorded)
     }
 
-    /// Returns the digests of a resource's operation on a node. They are computed once, even if
-    /// entries with the same key differ. // rules/input §28.2
+    /// Returns the digests of a resource's operation on a node. They are computed once per
+    /// resource, node, task and interval, even if several history entries with that key differ.
+    /// // rules/input §28.2
     #[must_use]
     pub fn digests(
         &self,

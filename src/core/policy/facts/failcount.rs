@@ -29,8 +29,8 @@ pub struct FailQuery {
 }
 
 /// Resources whose `failure-timeout` is permanently disabled because an operation with
-/// on-fail=block failed (rules/input §25.2). The set depends on the order of queries, so later
-/// callers must continue from [`Facts::timeouts_off`].
+/// on-fail=block failed (rules/input §25.2). Fail count queries add to the set, so it depends on
+/// their order, and later callers must start from [`Facts::timeouts_off`].
 pub type TimeoutsOff = BTreeSet<RscIdx>;
 
 impl Facts {

@@ -118,8 +118,8 @@ pub(super) fn apply_history_result(facts: &mut Facts, state: &EntryState) {
     }
 }
 
-/// Marks the resource's state on the node as known, also for its ancestors up to the first unique
-/// one.
+/// Marks the resource's state on the node as known. Does the same for its ancestors, stopping after
+/// the first resource that is globally unique.
 fn mark_known(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let mut at = Some(rsc);
     while let Some(here) = at {

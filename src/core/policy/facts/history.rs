@@ -157,7 +157,7 @@ pub struct ParsedEntry {
     pub element: Element,
     /// Operations from oldest to newest (rules/input §21).
     pub ops: Box<[HistoryOp]>,
-    /// Position of the start-like operation, or -1 (rules/input §21).
+    /// Position of the operation that made the resource active, or -1 (rules/input §21).
     pub start_index: i32,
     /// Position of the last successful stop, or -1.
     pub stop_index: i32,
@@ -364,8 +364,9 @@ fn mark_unique_ops(ops: &mut [HistoryOp]) {
 /// Returns the operations of an `lrm_resource`, oldest first. // rules/input §21
 ///
 /// All operations of one entry are treated as having run on the same node, whatever node their
-/// results name. Our own rule: otherwise a stop or monitor that was recorded after a start, but
-/// names no node or a different one, would appear older than the start and be rescheduled forever.
+/// results name. This rule is specific to Systole. Without it, a stop or monitor that was recorded
+/// after a start, but names no node or a different one, would appear older than the start and be
+/// rescheduled forever.
 fn sorted_ops(entry: &Element) -> Vec<HistoryOp> {
     let mut ops: Vec<HistoryOp> = entry
         .children_named("lrm_rsc_op")
@@ -435,9 +436,9 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
     compare_pending(a, b)
 }
 
-/// Whether the operation has completed but has no call id. Our own rule: if it were treated as
-/// pending, and thus as newer than everything recorded since, a stop would appear older than the
-/// preceding monitor and be rescheduled forever.
+/// Whether the operation has completed but has no call id. Systole-specific rule: such an operation
+/// is not pending. If it were treated as pending, and thus as newer than everything recorded since,
+/// a stop would appear older than the preceding monitor and be rescheduled forever.
 fn lacks_call_id(op: &HistoryOp) -> bool {
     op.call_id == -1 && op.status.is_some_and(|status| status >= 0)
 }

@@ -173,7 +173,7 @@ fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
     let resource = &facts.rscs[found];
     // The node may have two entries for this instance, one of them stopped and under another name.
     // Use the name of this entry: otherwise a stop would be recorded under the other name, and this
-    // entry would stay active forever. (own rule, rules/input §20.1)
+    // entry would stay active forever. (Systole-specific rule, rules/input §20.1)
     let two_names = |entry: HistoryEntry<'_>| entry.rsc == Some(found);
     if resource.id == *id
         && resource.history_id.is_some()

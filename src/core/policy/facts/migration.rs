@@ -1,5 +1,5 @@
-//! Partial live migrations. The two halves are recorded on different nodes; what each node has
-//! recorded since then determines which half applies (rules/input §24).
+//! Partial live migrations. `migrate_to` and `migrate_from` are recorded on different nodes; each
+//! node's later operations determine which of the two results still applies (rules/input §24).
 
 use super::Facts;
 use super::history::{self, HistoryOp};

@@ -488,8 +488,8 @@ fn roll_back_resource(facts: &mut Facts, before: usize) {
     facts.context.last_read_inactive.truncate(before);
     // Cached parameters would be wrong for the resource that reuses its index.
     facts.context.params = Mutex::default();
-    // If a removed resource was a node's connection, revert to the earlier connection of that name,
-    // if any.
+    // If a rolled-back resource was a node's connection, revert to the earlier connection of that
+    // name, if any.
     for node in facts.nodes.indexes() {
         let node_facts = &facts.nodes[node];
         if node_facts
@@ -507,7 +507,7 @@ fn roll_back_resource(facts: &mut Facts, before: usize) {
 }
 
 /// Rejects duplicate resource ids; the first resource keeps the id. Otherwise both would be
-/// started, and the history could not distinguish them. (own rule, rules/input §9.1)
+/// started, and the history could not distinguish them. (Systole-specific rule, rules/input §9.1)
 fn check_unique_ids(
     facts: &Facts,
     rsc: RscIdx,

@@ -55,7 +55,8 @@ pub struct Node {
     pub standby_on_fail: bool,
     /// In maintenance (rules/input §18.1, §18.6).
     pub maintenance: bool,
-    /// Was in maintenance in the last run (remote nodes; rules/input §18.6).
+    /// The status section records the node as in maintenance (remote nodes only;
+    /// rules/input §18.6).
     pub maintenance_recorded: bool,
     /// Shutting down (rules/input §18.2).
     pub shutdown: bool,
@@ -70,7 +71,7 @@ pub struct Node {
     /// Whether resources may be probed on the node (rules/input §18.6).
     pub probes_allowed: bool,
     /// Probed even if startup probes are disabled, because the node rejoined and its history was
-    /// cleared. (own rule, rules/input §18.1)
+    /// cleared. (Systole-specific rule, rules/input §18.1)
     pub probe_all: bool,
     /// Its history has been read (rules/input §19).
     pub unpacked: bool,

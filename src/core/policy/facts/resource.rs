@@ -129,8 +129,8 @@ pub enum MultipleActive {
     StopUnexpected,
 }
 
-/// The prerequisite for starting a resource (rules/input §9.5). Ordered: with respect to fencing,
-/// each variant includes the preceding ones.
+/// The prerequisite for starting a resource (rules/input §9.5). Variants compare in declaration
+/// order; for fencing decisions, each implies the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Requires {
     /// No prerequisite.
@@ -169,7 +169,8 @@ pub struct ResourceFlags {
     pub notify: bool,
     /// May be migrated live (rules/input §9.3).
     pub migratable: bool,
-    /// Not an anonymous clone's instance (rules/input §9.3).
+    /// Globally unique: true for every resource except the instances of an anonymous clone
+    /// (rules/input §9.3).
     pub unique: bool,
     /// In a promotable clone (rules/input §9.3).
     pub promotable: bool,
@@ -179,7 +180,7 @@ pub struct ResourceFlags {
     pub connection: bool,
     /// Known only from history, or an instance beyond clone-max (rules/input §13.3, §20.4).
     pub removed: bool,
-    /// Removed, and its history names a launcher (rules/input §20.4).
+    /// No longer configured, and its history names a container that it ran in (rules/input §20.4).
     pub removed_launched: bool,
     /// Probed only on nodes marked for exclusive discovery in its table (rules/input §15.3,
     /// rules/placement §7.3).
@@ -357,8 +358,8 @@ impl Rsc {
 }
 
 impl super::Facts {
-    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, stopping below a
-    /// bundle. This is *top(r)* in rules/placement §2.2.
+    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, without ascending to an
+    /// enclosing bundle. This is *top(r)* in rules/placement §2.2.
     #[must_use]
     pub fn top_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;

@@ -35,7 +35,7 @@ pub(crate) struct ResourceSpec {
     pub(crate) attributes: NvTable,
     /// Members of a group, or the one child of a clone.
     pub(crate) children: Vec<Arc<ResourceSpec>>,
-    /// Cache of the operation tables that are the same for all times and instances.
+    /// Cache of the operation tables that depend neither on the time nor on the clone instance.
     pub(super) tables: OpSettingsCache,
 }
 

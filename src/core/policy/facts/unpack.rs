@@ -208,8 +208,8 @@ fn apply_meta(facts: &mut Facts, at: RscIdx) {
     }
 }
 
-/// Parses `target-role`. Returns a role only if the value restricts the resource.
-/// // rules/input §9.6
+/// Parses `target-role`. Returns a role only if it limits the resource: Stopped, or Unpromoted for
+/// a promotable one. // rules/input §9.6
 pub(super) fn parse_target_role(text: Option<&str>, promotable: bool) -> Option<Role> {
     match text.and_then(Role::parse)? {
         Role::Stopped => Some(Role::Stopped),

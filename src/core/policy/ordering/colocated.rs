@@ -53,9 +53,9 @@ impl FlagPropagator<'_> {
     }
 
     /// Propagates colocation blocks to dependent actions, so that nothing waits for an action that
-    /// never runs. Our own rule: otherwise the monitor of a resource that cannot start would stay
-    /// in the graph, because only the blocked action is reprocessed, not its successors. Runs last
-    /// so that it does not displace other reasons.
+    /// never runs. This rule is specific to Systole. Without it, the monitor of a resource that
+    /// cannot start would stay in the graph, because only the blocked action is reprocessed, not
+    /// its successors. Runs last so that it does not displace other reasons.
     pub(super) fn propagate_colocation_blocks(&mut self) {
         let mut next = 0;
         while let Some(action) = self.colocation_blocked.get(next).copied() {

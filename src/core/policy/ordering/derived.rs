@@ -137,7 +137,7 @@ pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: Act
 }
 
 /// Returns the resource at position `at` among those that perform the task: a clone's instances, or
-/// a bundle's containers (its bundled instances for tasks that only they perform).
+/// a bundle's containers (for tasks other than starting and stopping, the instances inside them).
 fn performing_instance(
     plan: &Plan,
     facts: &Facts,

@@ -18,7 +18,7 @@ pub(super) fn expand_orderings(plan: &mut Plan, facts: &Facts) {
     plan.orders = orders;
 }
 
-/// A side with the resource and key of its action filled in.
+/// One side of an ordering, resolved to a resource, an action key and, if it names one, an action.
 #[derive(Clone, Copy)]
 pub(super) struct ResolvedSide {
     pub(super) rsc: Option<RscIdx>,

@@ -52,8 +52,8 @@ fn is_guest_before_container(
         && facts.host_container(node) == Some(host)
 }
 
-/// Whether this is the inverse of such an ordering: the container would stop before a resource
-/// inside it, which then could never stop.
+/// The inverse of `is_guest_before_container`: whether the container would stop before a resource
+/// inside it. That resource could then never be stopped.
 fn is_container_before_guest(
     plan: &Plan,
     facts: &Facts,

@@ -90,7 +90,8 @@ fn order_before_restarts(
     }
 }
 
-/// Orders the probe before the inverse of `after`, and returns the actions to visit next.
+/// Orders the probe before the inverse of `after` (the stop for a start, the demote for a promote),
+/// and returns the actions to visit next.
 fn order_before_inverse(
     plan: &mut Plan,
     facts: &Facts,

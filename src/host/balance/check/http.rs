@@ -76,7 +76,8 @@ where
         .await
         .map_err(|e| e.to_string())?;
     let request = build_request(target, version, url)?;
-    // Poll the request and the connection in this task, so that dropping it closes the connection.
+    // Poll the request and the connection in this task, so that cancelling the task closes the
+    // connection.
     let round_trip = async {
         let pending = sender.send_request(request);
         let mut response = with_timeout(target, "request", async {

@@ -79,7 +79,7 @@ pub struct RealServerConfig {
     pub weight: u32,
     /// Forwarding method.
     pub method: ForwardingMethod,
-    /// Connection count at which new connections stop; 0 is unlimited.
+    /// Connection count at which the server stops getting new connections; 0 is unlimited.
     pub upper: u32,
     /// Connection count below which new connections resume.
     pub lower: u32,

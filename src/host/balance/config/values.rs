@@ -71,7 +71,7 @@ pub(super) fn parse_number<T: FromStr>(item: &Item, example: &str) -> ParseResul
 pub(super) fn parse_millis(item: &Item, min_ms: u64) -> ParseResult<u64> {
     let text = single_argument(item, "2")?;
     let seconds: Option<f64> = text.parse().ok();
-    // One day is ample and keeps sums far from overflow.
+    // Limit the value to one day, which is ample and keeps sums far from overflow.
     let ms = seconds
         .filter(|s| (0.0..=86_400.0).contains(s))
         .map(|s| (s * 1000.0).round() as u64);

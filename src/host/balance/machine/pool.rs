@@ -25,7 +25,7 @@ pub(super) struct Pool {
     /// In the order of `service.servers`.
     states: Vec<RealServerState>,
     quorum: bool,
-    /// Whether no balancer process has evaluated this virtual server yet.
+    /// True until a balancer process has evaluated this virtual server for the first time.
     is_new: bool,
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
@@ -143,7 +143,8 @@ impl Pool {
             quorum_changed(name, &service, self.quorum, effects);
         }
         let desired = (self.desired_table(name), !self.is_withheld(addresses));
-        // While the table is withheld from the kernel, changes to its contents need no effect.
+        // While the table is withheld from the kernel, changes to its contents need not emit an
+        // `Effect::Table`.
         let is_same = |last: &(Table, bool)| *last == desired || !last.1 && !desired.1;
         // The nftables rules exempt standby addresses, so they change when one of several moves.
         let standby = standby_addresses(&service.fronts, addresses);
@@ -221,9 +222,9 @@ impl Pool {
         }
     }
 
-    /// Whether to withhold the table. With DR or TUN, packets keep the virtual address, so a
-    /// standby director that is also a real server would forward them again if it had its own
-    /// table (spec keepalived §9.3).
+    /// Whether to keep the table out of the kernel. With DR or TUN, packets keep the virtual
+    /// address, so a standby director that is also a real server would forward them again if it had
+    /// its own table (spec keepalived §9.3).
     fn is_withheld(&self, addresses: &[LocalAddress]) -> bool {
         let is_local_server = |real: &RealServerConfig| {
             real.method != ForwardingMethod::Nat

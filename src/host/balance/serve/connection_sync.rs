@@ -72,7 +72,7 @@ impl ConnectionSync {
         let _ = sender.send(desired);
     }
 
-    /// Returns how many references to `busy` this holds even when idle.
+    /// Returns how many references to `busy` the sync task holds even when it is idle.
     pub(super) fn idle_task_count(&self) -> usize {
         usize::from(self.task.is_some())
     }

@@ -106,7 +106,8 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
         state_dir,
     };
     server.adopt().await;
-    // Listen only after adoption, or a monitor could report a virtual server as not running.
+    // Listen only after adopting the previous process's virtual servers, or a monitor could report
+    // one as not running.
     let listener = UnixListener::bind(server.state_dir.socket_path())?;
     tokio::spawn(listen(listener, sender));
     let (mut was_needed, mut idle_since) = (false, None);
@@ -118,8 +119,9 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
             } else {
                 UNUSED_EXIT_MS
             };
-            // Each task holds a reference to `busy`, as do this process and the attribute task.
-            // While scripts still run, keep the lock and continue to serve requests.
+            // Each background task holds a reference to `busy`; the main loop and the attribute
+            // task always hold one each, hence the 2. While scripts still run, keep the state
+            // directory locked and continue to serve requests.
             let is_done =
                 Arc::strong_count(&server.busy) <= 2 + server.connection_sync.idle_task_count();
             if now.since(*idle_since.get_or_insert(now)) > timeout_ms && is_done {
@@ -286,8 +288,8 @@ impl BalancerProcess {
         });
     }
 
-    /// Starts removing a virtual server's table. One left by an earlier process is found through
-    /// its state file or the current parameters.
+    /// Starts removing a virtual server's table. A table left by an earlier process is identified
+    /// from the virtual server's state file, or else from the current parameters.
     async fn begin_removal(&mut self, name: &str, params: &Env) -> Result<(), OcfError> {
         if !self.services.contains_key(name) {
             if !self.state_dir.record_path(name).exists() {
@@ -367,8 +369,8 @@ impl BalancerProcess {
             Some(service) => Arc::clone(&service.plane),
             None => self.plane(config.plane).await?,
         };
-        // Agents detect a started virtual server by its state file, so it could not be stopped
-        // without one.
+        // Agents recognize a started virtual server by its state file, so write that first: without
+        // the file, the virtual server could not be stopped.
         if !self.state_dir.record_path(name).exists() {
             let record = StateRecord {
                 params: params.clone(),
@@ -481,8 +483,8 @@ impl BalancerProcess {
                 part: scope,
             } => {
                 let sender = self.sender.clone();
-                // Never abort a script check, since that would cancel its timeout; the process
-                // waits for it.
+                // Never abort a script check, since that would cancel its timeout. Holding `busy`
+                // makes the balancer process wait for the script before exiting.
                 let busy = matches!(definition.probe, CheckKind::Program(_))
                     .then(|| Arc::clone(&self.busy));
                 let is_program = busy.is_some();

@@ -1,5 +1,5 @@
-//! Keeper discovery: the new host of an address queries the link and learns the MAC addresses of
-//! its previous hosts.
+//! Discovery of keepers, the processes that drain connections on an address's previous hosts. The
+//! new host queries the link and learns the MAC addresses of those hosts.
 //!
 //! IPv4 uses an ARP probe and its replies. With IPv6, advertising the address would make the new
 //! host's kernel detect a duplicate. The reply therefore advertises the old host's own address, and

@@ -23,7 +23,7 @@ use crate::vip::param::VipParams;
 /// Interval between keeper queries, and the number of unanswered ones that ends forwarding.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_MISSED_QUERIES: u32 = 3;
-/// Maximum number of connections recorded as local.
+/// Maximum number of connections recorded as belonging to this host, and thus not forwarded.
 const MAX_LOCAL_CONNECTIONS: u32 = 1_048_576;
 
 /// Finds the keepers and sets up forwarding to them. Call before adding the address. Returns false
@@ -103,8 +103,8 @@ pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
 }
 
 /// Renders the table, which replaces any older one. While the address is in the set `moved`,
-/// packets that neither open a connection nor belong to one in `ours` go to the keepers. Entries in
-/// `ours` outlast `moved`.
+/// packets go to the keepers unless they open a connection or belong to one in the set `ours`.
+/// Entries in `ours` expire later than the one in `moved`.
 fn render_table(
     ip: IpAddr,
     nic: &str,

@@ -26,11 +26,12 @@ const MIN_LIFETIME_MS: u64 = 3000;
 const CHECK_INTERVAL_MS: u64 = 1000;
 /// Startup timeout of the keeper.
 const STARTUP_TIMEOUT_MS: u64 = 2000;
-/// Written to the state file once the keeper is ready. It is not a valid interface name.
+/// Written to the state file once the keeper is ready. Until then the file holds an interface name,
+/// and this value is not a valid one.
 const READY_MARKER: &str = "/ready";
 
 /// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
-/// false if there is nothing to keep.
+/// false if there are no connections that can be drained.
 pub(crate) async fn start_keeper(
     netlink: &RouteNetlink,
     env: &Env,
@@ -74,7 +75,7 @@ pub(crate) async fn start_keeper(
     let setup = async {
         fs::write(&path, &link.name)?;
         suppress_arp(ip).await?;
-        // The new host finds earlier keepers itself, so stop forwarding to them.
+        // The new host discovers the keepers of earlier moves itself, so stop forwarding to them.
         remove_table(ip).await?;
         let moved = netlink
             .apply(&NetworkChange::Add(loopback_address(lo, ip)))
@@ -192,7 +193,7 @@ pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::
             drop(socket.send_reply(&sender));
         }
         if !is_same_file(&path, &state) {
-            // The address is back, and the agent that started it has cleaned up.
+            // The address has returned to this host, and the agent that started it has cleaned up.
             return Ok(());
         }
         if Mono::now() >= next_check {
@@ -214,8 +215,8 @@ fn is_same_file(path: &Path, file: &OwnedFd) -> bool {
 }
 
 /// Hides an address on `lo`: this host neither answers ARP requests for it nor uses it as the
-/// sender of its own (IPv6 needs neither rule). It also sends no resets for unknown connections,
-/// which another host may be keeping.
+/// sender address of its own ARP requests (IPv6 needs neither rule). The host also sends no TCP
+/// resets for unknown connections, which another host may still be draining.
 async fn suppress_arp(ip: IpAddr) -> io::Result<()> {
     let (name, family) = (nft_table_name(ip), nft_family(ip));
     let mut text = format!(

@@ -16,8 +16,8 @@ impl RealCluster<'_> {
     pub(super) fn check_safety(&self) -> Option<String> {
         self.resources.iter().find_map(|resource| {
             let on = self.active_on(resource);
-            // Hosts are probed one at a time, so a moving resource can appear on both, but not in
-            // two consecutive rounds.
+            // Hosts are probed one at a time, so a moving resource can appear on both its old and
+            // its new host, but not in two consecutive rounds of probes.
             let is_duplicated = on.len() > 1 && self.active_on(resource) == on;
             is_duplicated.then(|| format!("{resource} is active on {}", on.join(" and ")))
         })

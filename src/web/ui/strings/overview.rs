@@ -57,7 +57,7 @@ texts! {
         zh "正在推演下一次故障的影响。"
     }
 
-    /// The node that would have to fail, for [`Locale::if_it_fails`].
+    /// Names the node whose failure is being predicted, for [`Locale::if_it_fails`].
     named_node(node: &str) { en "{node}" de "{node}" zh " {node} " }
     one_more_node { en "one more node" de "ein weiterer Knoten" zh "再有一个节点" }
     one_of_nodes(count: usize) {

@@ -6,7 +6,7 @@ use systole_admin::analysis::dashboard::{
 };
 
 texts! {
-    /// A resource's state, worded to follow its name.
+    /// A resource's state, as a phrase to place after the resource's name.
     resource_state(state: &DashboardResourceState) {
         en { state:
             DashboardResourceState::Unknown => "unknown",

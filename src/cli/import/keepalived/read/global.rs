@@ -32,7 +32,8 @@ const PROCESS_KEYWORDS: &[&str] = &[
     "instance",
 ];
 
-/// Keywords that exist once per keepalived process, with a prefix.
+/// Keywords that configure one of keepalived's processes when prefixed, e.g. with `vrrp_`,
+/// `checker_` or `bfd_`.
 const PER_PROCESS_KEYWORDS: &[&str] = &[
     "process_name",
     "priority",

@@ -192,7 +192,8 @@ fn read_instance_line(
         return Ok(());
     }
     match word {
-        // Notes for these three are added later, since their effect depends on all hosts' files.
+        // Notes for `state`, `nopreempt` and `preempt_delay` are added later, since their effect
+        // depends on the files of all hosts.
         "state" => instance.state = Some((line.at.clone(), value(line)? == "MASTER")),
         "nopreempt" => instance.nopreempt = Some(line.at.clone()),
         "preempt_delay" => {

@@ -17,7 +17,8 @@ use super::{
 pub(super) const BFD_ALTERNATIVE: &str = "BFD is not supported: a node failure is detected through its lease in under a second; to \
      detect a path failure, use ocf:pacemaker:ping with a location rule";
 
-/// The valid weight range; keepalived allows one more for files and processes.
+/// The valid weight range. This is keepalived's range for files and processes; for other checks it
+/// allows only -253 to 253.
 const WEIGHT_RANGE: (i32, i32) = (-254, 254);
 
 /// Reads a `weight N [reverse]` line. Returns what it was converted to.
@@ -176,7 +177,8 @@ pub(super) fn read_track_process(
                 value(line)?;
                 read_weight(line, &mut script, WEIGHT_RANGE, builder)
             }
-            // The check runs once per second, so this many consecutive results equal the delay.
+            // The check runs once per second, so a delay of N seconds spans N + 1 consecutive
+            // results.
             word @ ("delay" | "fork_delay" | "terminate_delay") => parse_seconds(line, builder)
                 .map(|s| {
                     let consecutive = s.parse::<f64>().unwrap_or(0.0).ceil() as u32 + 1;
@@ -433,7 +435,8 @@ pub(super) fn read_tracks(
             }
         }
         if let TrackedCheck::File(_, factor) = &mut track.check {
-            // The file's number is used directly, so the factor includes weight and sign.
+            // The attribute is used directly as a score, so the factor applied to the file's value
+            // must include the weight and `reverse`.
             *factor = if track.reverse {
                 -track.weight
             } else {

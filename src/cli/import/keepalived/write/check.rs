@@ -42,7 +42,7 @@ pub(super) fn rules(track: &Track) -> Vec<(&'static str, String)> {
                 format!("-inf: defined {attribute} and {attribute} ne 0"),
             )],
             (0, true) => vec![("", format!("-inf: {attribute} eq 0"))],
-            // The number is used as a score, and a low enough value is a fault.
+            // The attribute's value is used as a score; a value below -253 is a fault.
             _ => vec![
                 ("", format!("{attribute}: defined {attribute}")),
                 ("-fault", format!("-inf: {attribute} lt -253")),
@@ -303,7 +303,8 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
-    // The agent applies the factor to the value in the file but not to `first`, so apply it here.
+    // The agent applies the factor to the value in the file but not to its initial value (the
+    // `first` parameter), so apply it here.
     let multiplier = match check {
         TrackedCheck::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,

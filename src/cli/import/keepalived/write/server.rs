@@ -102,10 +102,10 @@ fn write_virtual_server(
             continue;
         }
         has_address = true;
-        // The IPVS table is set up before the address starts, but later failures of the health
-        // checks do not stop the address. The positive score moves it off a node that reaches too
-        // few real servers only if another node reaches enough; a negative score would stop it when
-        // no node does. The colocation is finite because the address may have other services, which
+        // The IPVS table is set up before the address starts, but later health check failures do
+        // not stop the address. The rule has a positive score, so the address leaves a node that
+        // reaches too few real servers only if another node reaches enough. A negative score would
+        // stop the address when no node reaches enough. The colocation is finite because the address may have other services, which
         // must outlive a stop of this one.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),

@@ -184,8 +184,9 @@ fn note_mismatched_settings(router: &Router<'_>, builder: &mut ImportBuilder) {
     }
 }
 
-/// Returns the VRRP priority that the cluster advertises from every node: that of the importing
-/// host, which migrates first, or else the lowest. This way the import moves no address.
+/// Returns the VRRP priority that the cluster advertises from every node: the priority of the host
+/// running the import, which migrates first, or else the lowest of all hosts. This ensures that the
+/// import does not move any address.
 fn cluster_priority(router: &Router<'_>) -> i32 {
     let here = router.per_host.iter().find(|(host, _)| host.is_local);
     let lowest = router.per_host.iter().min_by_key(|(_, it)| it.priority.1);

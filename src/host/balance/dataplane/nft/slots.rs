@@ -1,6 +1,6 @@
-//! Assigns slots to servers in proportion to their weights. An nftables rule counts or hashes to a
-//! slot below N. The same servers give the same assignment on every host, so another director can
-//! take over connections that it has never seen.
+//! Assigns slots to servers in proportion to their weights. An nftables rule picks one of N slots
+//! with a counter or a hash. The same servers give the same assignment on every host, so another
+//! director can take over connections that it has never seen.
 
 use md5::{Digest, Md5};
 
@@ -61,8 +61,8 @@ pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
         .collect();
     let mut taken = vec![None; size];
     let mut free = size;
-    // A server with half the maximum weight claims a slot every second round; all claim one in the
-    // first.
+    // A server with half the maximum weight claims a slot every second round. In the first round,
+    // every server claims one.
     let mut credit = vec![max_weight; order.len()];
     loop {
         for (index, server) in order.iter().enumerate() {

@@ -185,8 +185,8 @@ enum Distribution {
     HighestWeight,
 }
 
-/// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so those
-/// schedulers hash instead (spec keepalived §6.3).
+/// Maps a scheduler to its nftables equivalent. nftables cannot compare connection counts, so
+/// schedulers that need them fall back to hashing (spec keepalived §6.3).
 fn distribution_for(table: &Table) -> Distribution {
     match table.scheduler {
         Scheduler::Rr | Scheduler::Wrr => Distribution::RoundRobin,
@@ -321,15 +321,16 @@ impl RuleBuilder<'_> {
                 .chains
                 .push((server_object_name("via", server), lines));
         }
-        // Marks are set by chains of priority mangle.
+        // Firewall marks are set by chains at priority `mangle`, so matching on a mark must run
+        // after them.
         let priority = if self.has_marks() {
             "mangle + 5"
         } else {
             "raw"
         };
         let hook = format!("filter hook prerouting priority {priority}");
-        // A standby director that is also a real server holds the address on `lo` and must not
-        // forward packets from the active director again.
+        // A standby director that is also a real server holds the address on `lo`. It must not
+        // re-forward packets that the active director has forwarded to it.
         let is_local_server = self
             .servers
             .iter()
@@ -374,7 +375,8 @@ impl RuleBuilder<'_> {
             lines.extend(live().map(sticky_rule));
         }
         lines.extend(self.selection_rule(verb, chain, by));
-        // A server's chain returns at its connection limit, so try each of the others in turn.
+        // A server's chain returns if the server is at its connection limit, so try each of the
+        // other servers in turn.
         if verb == "jump" && self.servers.iter().any(|s| s.upper > 0) {
             lines.extend(live().map(|s| format!("jump {}", server_object_name(chain, s))));
         }
@@ -386,8 +388,8 @@ impl RuleBuilder<'_> {
         lines
     }
 
-    /// Builds the rule that returns from a server's chain at its connection limit. The count is
-    /// kept in a set so that it survives rule changes.
+    /// Builds the rule that returns from a server's chain if the server is at its connection limit.
+    /// The count is kept in a set so that it survives rule changes.
     fn connection_limit_rule(&mut self, server: &Server) -> Option<String> {
         let limit = Some(server.upper).filter(|n| *n > 0)?;
         let set = format!("{}/{limit}", server_object_name("load", server));
