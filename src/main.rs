@@ -114,14 +114,14 @@ enum Command {
     /// Serve the web UI and Prometheus metrics
     #[command(
         args_conflicts_with_subcommands = true,
-        after_help = "Examples:\n  systemctl enable --now systole-web      start it now and at each \
-             boot\n  ssh -L 9664:localhost:9664 host1        from elsewhere; then open \
+        after_help = "Examples:\n  systemctl enable --now systole-web      start it now and at \
+             each boot\n  ssh -L 9664:localhost:9664 host1        from elsewhere; then open \
              http://localhost:9664\n  curl localhost:9664/metrics\n  systole web rules > \
              /etc/prometheus/systole.yml\n\nMetrics are served only to this machine, unless \
              /etc/systole/systole.toml lists other networks:\n  [metrics]\n  from = \
-             [\"127.0.0.0/8\", \"::1\", \"192.0.2.0/24\"]\n\nSo is the web UI. Networks listed \
-             under [web] reach both at https://THIS-MACHINE:7630, with a link or token from \
-             `systole token --web`."
+             [\"127.0.0.0/8\", \"::1\", \"192.0.2.0/24\"]\n\nBy default, the web UI is also served \
+             only to this machine. Networks listed under [web] can reach the web UI and metrics at \
+             https://THIS-MACHINE:7630, with a link or token from `systole token --web`."
     )]
     Web(web::WebArgs),
     /// Print a systemd unit for the daemon

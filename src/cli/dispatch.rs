@@ -98,10 +98,8 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
         | ShellLevel::Ra { command: None }
         | ShellLevel::Maintenance { command: None }
         | ShellLevel::Site { command: None }
-        | ShellLevel::Cluster { command: None } => {
-            Err(Failure::usage("a command is missing after the level")
-                .cure("see --help, or run crm without a command for an interactive shell"))
-        }
+        | ShellLevel::Cluster { command: None } => Err(Failure::usage("a subcommand is missing")
+            .cure("see --help, or run crm without a command for an interactive shell")),
     }
 }
 

@@ -231,7 +231,7 @@ impl CertificateManager {
         };
         let der = crate::rpc::certificate_of(&pem).map_err(|e| e.to_string())?;
         self.keys.replace(&key, &der).map_err(|e| e.to_string())?;
-        tracing::info!("this node now uses certificate {generation}");
+        tracing::info!("this node now uses certificate generation {generation}");
         self.peers.renew();
         let started = Instant::now();
         sleep(Duration::from_millis(OVERLAP_MS + 200)).await;

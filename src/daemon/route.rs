@@ -311,7 +311,7 @@ impl Router {
             }
             FencerOutput::PoweredOff(name) => self.step(Event::PoweredOff(name)).await,
             FencerOutput::Panic(why) => {
-                tracing::error!("this node was requested to fence itself: {why}");
+                tracing::error!("this node received a request to fence itself: {why}");
                 // Exiting is not enough: the daemon would be restarted and its resources would keep
                 // running.
                 self.guard_client

@@ -301,8 +301,8 @@ impl std::fmt::Display for Round {
         let back = if self.back { "" } else { ", NOT RECOVERED" };
         write!(
             f,
-            "{role} {} lost, disks stalled {} ms: outage {:.0} ms{back}; healthy host's address {:.0} \
-             ms; load {:.1}",
+            "{role} {} lost, disks stalled {} ms: outage {:.0} ms{back}; outage of the healthy \
+             host's address {:.0} ms; load {:.1}",
             self.lost, self.stall_ms, self.outage_ms, self.other_silence_ms, self.load
         )?;
         for harm in &self.harm {

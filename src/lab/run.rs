@@ -214,7 +214,10 @@ fn run_demo(args: &Args) -> Result<bool, HarnessError> {
         if args.stall > 0 || args.busy_disk {
             return Err(e.into());
         }
-        progress.print(&format!("Disks are directories in {}: {e}.", dir.display()))?;
+        progress.print(&format!(
+            "Using plain directories as the hosts' disks, in {}: {e}.",
+            dir.display()
+        ))?;
     }
     super::service::prepare(&lab, args.example.name())?;
     let result = run_rounds(args, &progress, &lab, started);
@@ -625,7 +628,8 @@ fn print_summary(progress: &ProgressOutput, summary: &Summary) -> io::Result<()>
     }
     if let Some(cold) = summary.cold_start_ms {
         progress.print(&format!(
-            "\nPower cut to the first answer after a cold start of all hosts: {cold}."
+            "\nTime from the power cut to the first answer after a cold start of all hosts: \
+             {cold}."
         ))?;
     }
     for idle in &summary.idle {

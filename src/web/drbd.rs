@@ -209,7 +209,8 @@ fn parse_status(
     }
     let mut split = gauge(
         "split_brain",
-        "Split brain was detected on this volume; remove the handler's file after resolving it.",
+        "Split brain was detected on this volume; remove the marker file in /run/drbd/splitbrain \
+         after resolving it.",
     );
     for file in files {
         if let Some((resource, volume)) = file

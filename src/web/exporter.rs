@@ -295,7 +295,8 @@ pub(super) fn corosync_metrics(ring: &MembershipView) -> Vec<MetricFamily> {
 fn ring_metrics(ring: &MembershipView) -> (MetricFamily, MetricFamily) {
     let mut rings = MetricFamily::gauge(
         "ha_cluster_corosync_rings",
-        "Each address of this node; 1 if every reachable node can be reached through it.",
+        "Status of each ring (address) of this node; 1 if all reachable nodes respond over that \
+         ring.",
     );
     let own = ring
         .local_member()

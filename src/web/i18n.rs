@@ -219,7 +219,7 @@ macro_rules! texts {
         maud::PreEscaped(format!($text))
     }};
     (@put ($($name:ident)+) $text:literal) => {{
-        $(#[allow(unused_variables, reason = "one of them chose the form")] let $name = $crate::i18n::PlaceholderValue(&$name);)+
+        $(#[allow(unused_variables, reason = "an argument may be used only to select the plural form or variant")] let $name = $crate::i18n::PlaceholderValue(&$name);)+
         maud::PreEscaped(format!($text))
     }};
 }

@@ -51,7 +51,8 @@ impl BalancerFamilies {
             ),
             quorum: MetricFamily::gauge(
                 "systole_virtual_server_quorum",
-                "Whether a node sees enough available real servers.",
+                "Whether a node sees enough available real servers for the virtual server's \
+                 quorum.",
             ),
             up: MetricFamily::gauge(
                 "systole_real_server_up",

@@ -81,8 +81,8 @@ impl OutageTracker {
     pub(super) fn families(&self, now: Mono) -> [MetricFamily; 2] {
         let mut current = MetricFamily::gauge(
             "systole_resource_down_seconds",
-            "Duration of the current outage of a resource that should be running; 0 if it runs or \
-             should not.",
+            "Duration of the current outage of a resource that should be running; 0 if it is \
+             running or is meant to be stopped.",
         );
         let mut sum = MetricFamily::new(
             "systole_outage_seconds",

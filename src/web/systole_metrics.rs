@@ -89,7 +89,7 @@ pub(super) fn status_metrics(status: &ClusterStatus) -> Vec<MetricFamily> {
         ),
         gauge(
             "systole_alone",
-            "Whether this node is acting on its own under no-quorum-policy.",
+            "Whether this node has lost quorum and is applying no-quorum-policy on its own.",
             bool_value(more["alone"] == true),
         ),
         gauge(

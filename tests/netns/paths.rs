@@ -120,7 +120,7 @@ fn losing_one_network_causes_no_failover() {
                 &[stage.lab.bin().join("crm").to_str().unwrap(), "doctor"],
             );
             let doctor = doctor.unwrap().out;
-            let told = format!("does not reach {victim} at {}", stage.lab.ip(victim));
+            let told = format!("unable to reach {victim} at {}", stage.lab.ip(victim));
             assert!(doctor.contains(&told), "{doctor}");
             undisturbed(stage, &term, &active, since_us);
             stage.lab.heal(victim).unwrap();

@@ -242,7 +242,7 @@ fn corosync_1_members_are_imported_as_nodes() {
 
     file.write("corosync.conf", "totem {\nversion: 2\n}\n");
     let text = file.ok("crm import corosync.conf");
-    assert!(text.contains("the file names no node"), "{text}");
+    assert!(text.contains("the file does not list any nodes"), "{text}");
 }
 
 #[test]

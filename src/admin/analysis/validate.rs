@@ -551,7 +551,7 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
             && text::boolean(enabled).is_none()
         {
             found.push(ValidationFinding::error(
-                format!("{id}: enabled={enabled:?} of {name} is neither true nor false"),
+                format!("{id}: enabled={enabled:?} in operation {name} is neither true nor false"),
                 "write true or false".to_owned(),
             ));
         }
@@ -562,7 +562,8 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
         {
             if let Some(attribute) = meant(parameter, OPERATION_ATTRIBUTES.iter().copied()) {
                 found.push(ValidationFinding::warning(format!(
-                    "{id}: {parameter} of {name} is given to the agent as a parameter (did you mean {attribute:?}?)"
+                    "{id}: {parameter} in operation {name} is passed to the agent as a parameter \
+                     (did you mean {attribute:?}?)"
                 )));
             }
         }

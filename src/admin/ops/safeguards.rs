@@ -22,7 +22,7 @@ pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<Strin
         let same =
             nodes_and_resources(new).find(|it| it.tag() == owner.tag() && name(it) == name(owner));
         if same.is_some_and(|it| !has_flag(it, "maintenance")) {
-            removed.push(format!("ends the maintenance of {}", name(owner)));
+            removed.push(format!("takes {} out of maintenance", name(owner)));
         }
     }
 

@@ -134,8 +134,8 @@ fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", dir.display());
         Failure::new(failure.exit, text).cure(
-            "without a running daemon only root can list transitions; with one, any user who \
-                 can read the configuration can",
+            "while the daemon is stopped, only root can list transitions; while it runs, read \
+                 access to the configuration is enough",
         )
     })?;
     let found = names.into_iter().map(|(at, name)| {

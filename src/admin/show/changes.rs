@@ -85,8 +85,8 @@ pub fn lines_changed(old: &Element, new: &Element) -> String {
     let diff = TextDiff::from_lines(&old, &new);
     let text = diff.unified_diff().context_radius(1).to_string();
     if text.is_empty() {
-        "the difference cannot be shown: it is in a secret, or cannot be expressed in crm \
-         shell syntax (--xml)"
+        "the difference cannot be shown: it affects a secret value, or cannot be expressed in crm \
+         shell syntax (use --xml)"
             .to_owned()
     } else {
         text

@@ -75,7 +75,7 @@ pub const PRIMITIVE: &[Opt] = &[
         "critical",
         "boolean",
         Some("true"),
-        "whether it can make the resources that it is colocated with move",
+        "whether the resource can force a move of the resources it is colocated with",
     ),
     choice(
         "target-role",

@@ -49,7 +49,7 @@ pub struct ConfirmFencingArgs {
 /// `crm undo`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Run it again to roll back the change before that.\nNode membership and the state written by \
+    after_help = "Run it again to roll back the next older change.\nNode membership and the state written by \
      agents and fence handlers are not rolled back.\nThe command first shows the planned actions; \
      on a terminal, it asks for confirmation.\n\nExamples:\n  crm undo\n  crm undo --dry-run\n  \
      crm cib log                 lists all changes; crm cib rollback returns to any of them"

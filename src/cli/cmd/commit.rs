@@ -196,8 +196,8 @@ fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Resul
     let end = i64::try_from(within_s).unwrap_or(i64::MAX);
     let end = DateTime::from_epoch(clock::wall_s().saturating_add(end));
     shell.say(&format!(
-        "Awaiting confirmation for {}: run `crm configure confirm`, or the change is rolled back \
-         at {end}.",
+        "Confirmation is required within {}: run `crm configure confirm`, or the change is rolled \
+         back at {end}.",
         span::readable(within_s * 1000)
     ))
 }
@@ -238,7 +238,8 @@ pub(crate) fn apply_change(
             }
             Some(to) => format!("now refers to {to}, which contains {}", redirect.from),
             None => format!(
-                "was removed: it referred to two members of the same resource, including {}",
+                "was removed: it referred to two members of the same parent resource, one of \
+                 which is {}",
                 redirect.from
             ),
         };

@@ -112,8 +112,8 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
             Some(false) => {
                 Err(
                     Failure::new(CrmExit::NO_SUCH, format!("{id} has no attribute {name:?}")).cure(
-                        "set only changes existing values; add new ones with crm resource param \
-                         or meta",
+                        "crm configure set changes only existing values; add new ones with crm \
+                         resource param or meta",
                     ),
                 )
             }

@@ -126,7 +126,7 @@ fn describe_confirmation(
     let mut text = manual_confirmation_warning(name) + "\n";
     if is_two_node_mode(recovery_status) {
         text.push_str(&format!(
-            "You also confirm that {name} has not continued alone since: any changes it made are \
+            "You also confirm that {name} has not run the cluster on its own since the two nodes lost contact: any changes it made are \
              discarded.\n"
         ));
     }

@@ -281,7 +281,7 @@ fn require_session(shell: &Shell) -> Result<(), Failure> {
     }
     Err(
         Failure::usage("this setting only lasts for an interactive session")
-            .cure("run it interactively: crm, then history"),
+            .cure("run crm without arguments, enter history, then repeat the command"),
     )
 }
 

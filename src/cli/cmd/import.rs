@@ -75,8 +75,8 @@ fn apply(
     let nodes = shell.session()?.document.nodes();
     for node in imported.keep_nodes(&nodes) {
         shell.warn(&format!(
-            "{node} is not a node of this cluster yet, so its settings are skipped; join it and \
-             import again"
+            "{node} is not a node of this cluster yet, so its settings are skipped; join it to \
+             the cluster and import again"
         ));
     }
     if !import_args.how.json && !import_args.quiet {

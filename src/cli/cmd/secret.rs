@@ -54,10 +54,8 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
         }
         ("set", None) => Err(Failure::usage("no value specified for the secret")
             .cure("crm resource secret RESOURCE set PARAMETER VALUE")),
-        (_, Some(word)) => {
-            Err(Failure::usage(format!("unexpected argument {word:?}"))
-                .cure("only set takes a value"))
-        }
+        (_, Some(word)) => Err(Failure::usage(format!("unexpected argument {word:?}"))
+            .cure("only the `set` subcommand takes a value")),
         ("stash", None) => {
             let value = current.ok_or_else(|| not_set_error(id, param))?;
             if value == REFERENCE {

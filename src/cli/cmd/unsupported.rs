@@ -90,7 +90,7 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "cluster geo",
         "geo clusters require your own booth setup",
-        "use crm configure rsc_ticket and crm site ticket with it",
+        "once booth is set up, use crm configure rsc_ticket and crm site ticket",
     ),
     (
         "configure rsctest",

@@ -57,8 +57,8 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
         builder.note_no_equivalent(
             &SourceLocation::new(file, totem.line),
             "no nodelist",
-            "the file names no node, and there is no discovery by multicast: run systole init on \
-             one host and systole join on the others",
+            "the file does not list any nodes, and multicast discovery is not supported: run \
+             systole init on one host and systole join on the others",
         );
     }
     add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), builder);
@@ -259,7 +259,8 @@ fn read_members(totems: &[&Section], file: &str, builder: &mut ImportBuilder) ->
                 format!("{key}: {address}"),
             );
             if !is_first_ring {
-                let alternative = format!("add --address {address} to the command of its node");
+                let alternative =
+                    format!("add --address {address} to this node's systole init or join command");
                 builder.note_no_equivalent(&at, what, alternative);
                 continue;
             }
@@ -359,7 +360,7 @@ fn read_totem(
                 }
             }
             "cluster_name" => {
-                builder.note_converted(&at, what, format!("--cluster {value} of systole init"))
+                builder.note_converted(&at, what, format!("systole init --cluster {value}"))
             }
             "crypto_cipher" | "crypto_hash" | "secauth" | "keyfile" | "key" | "crypto_model"
             | "crypto_type" => builder.note_not_needed(

@@ -51,10 +51,10 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("attrd_updater", "name", "Attribute name"),
     ("attrd_updater", "pattern", "All attributes that match this regular expression"),
     ("attrd_updater", "update", "Set this value; value++ and value+=N increment the current one"),
-    ("attrd_updater", "update-both", "Set this value and the dampening of --delay"),
-    ("attrd_updater", "update-delay", "Set the dampening of --delay only"),
-    ("attrd_updater", "lines", "Read NAME=VALUE lines from standard input; a bare NAME is deleted. Exits once they are \
-         accepted"),
+    ("attrd_updater", "update-both", "Set this value, and set the dampening to --delay"),
+    ("attrd_updater", "update-delay", "Only set the dampening to --delay"),
+    ("attrd_updater", "lines", "Read NAME=VALUE lines from standard input; a bare NAME is \
+         deleted. Exits once the updates are accepted"),
     ("attrd_updater", "refresh", "Write all values to the CIB now"),
     ("attrd_updater", "all", "Query all nodes"),
     ("attrd_updater", "delay", "Dampening: how long to collect changes before writing them"),
@@ -155,8 +155,8 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_mon", "operations", "Show the operation history"),
     ("crm_mon", "timing-details", "Show the operation history with times and results"),
     ("crm_mon", "tickets", "Tickets"),
-    ("crm_mon", "fence-history", "Fencing history: 0 none, 1 failed and pending, 2 also successful (if no level is given), \
-         3 everything"),
+    ("crm_mon", "fence-history", "Fencing history: 0 none, 1 failed and pending, 2 also \
+         successful (used if the level is omitted), 3 everything"),
     ("crm_mon", "neg-locations", "Show negative location constraints, optionally only those with this id prefix"),
     ("crm_mon", "show-node-attributes", "Show node attributes"),
     ("crm_mon", "hide-headers", "Hide the summary"),
@@ -204,7 +204,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_report", "cluster", "Ignored; there is only one cluster type"),
     ("crm_report", "corosync", "Ignored; there is only one cluster type"),
     ("crm_report", "user", "Login user for nodes that the cluster cannot reach (default: root)"),
-    ("crm_report", "rsh", "Remote shell command for such nodes (default: ssh -T)"),
+    ("crm_report", "rsh", "Remote shell command for nodes that the cluster cannot reach (default: ssh -T)"),
     ("crm_report", "stdout", "Write the archive to standard output"),
     ("crm_report", "max-depth", "Ignored; no directories are searched"),
     ("crm_report", "cts", "Not supported: for Pacemaker's test suite"),

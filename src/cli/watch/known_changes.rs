@@ -83,8 +83,8 @@ pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
         affected: conflicting_fail_counts,
     },
     KnownChange {
-        what: "fail counts are per operation; 2.1 looks for other attribute names if the feature \
-             set is below 3.0.13",
+        what: "fail counts are per operation; Pacemaker 2.1 looks for different attribute names \
+             if the feature set is below 3.0.13",
         rule: "rules/input §25.1",
         affected: per_operation_fail_counts,
     },

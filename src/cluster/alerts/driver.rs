@@ -160,7 +160,7 @@ impl AlertDriver {
                 Effect::Dropped(receiver) => {
                     tracing::warn!(
                         alert = %receiver,
-                        "queue of alert {receiver} is full; dropping its oldest call"
+                        "queue of alert {receiver} is full; dropping the oldest queued agent call"
                     );
                 }
             }

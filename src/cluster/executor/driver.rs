@@ -628,8 +628,8 @@ async fn wait_for_guard(
     while !guard.0(&stop.rsc, Some(&stop)) {
         if Mono::now() >= until {
             return Err(
-                "start refused: the guard of this node (systole guard) is not responding; see its \
-                 messages in the log"
+                "start refused: the guard process on this node (systole guard) is not responding; \
+                 see its messages in the log"
                     .to_owned(),
             );
         }

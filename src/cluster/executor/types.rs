@@ -516,7 +516,9 @@ pub enum CommandRejection {
     #[error("the operation could not be recorded as pending, so it was not executed")]
     NotRecorded,
     /// A stop ordered by an earlier coordinator was not yet recorded when this command was planned.
-    #[error("the action was planned before {0}, ordered by an earlier coordinator, was recorded")]
+    #[error(
+        "the action was planned without knowledge of {0}, which an earlier coordinator ordered"
+    )]
     Unaware(OpKey),
     /// The node lost contact with the cluster before the operation started.
     #[error("the node lost contact with the cluster before the action started")]

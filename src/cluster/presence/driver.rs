@@ -121,7 +121,10 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         }
     }
     if opened.is_empty() {
-        let why = format!("failed to listen for leases: {}", failed.join("; "));
+        let why = format!(
+            "failed to listen for lease connections: {}",
+            failed.join("; ")
+        );
         return Err(std::io::Error::other(why));
     }
     let (events, events_in) = mpsc::channel(EVENT_QUEUE_CAPACITY);

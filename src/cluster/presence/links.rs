@@ -111,7 +111,7 @@ impl LeaseListeners {
         match listener.and_then(TcpListener::from_std) {
             Ok(listener) => {
                 if self.bind_errors.remove(&address).is_some() {
-                    tracing::info!("now listening for leases on {address}");
+                    tracing::info!("now listening for lease connections on {address}");
                 }
                 let accepting = accept(listener, self.tls.clone(), self.events.clone());
                 let receiving = datagrams::serve(address, self.tls.clone(), self.events.clone());
@@ -122,7 +122,7 @@ impl LeaseListeners {
             Err(e) => {
                 let why = cannot_listen(address, &e);
                 if self.bind_errors.get(&address) != Some(&why) {
-                    tracing::warn!(error = %why, "failed to listen for leases: {why}");
+                    tracing::warn!(error = %why, "failed to listen for lease connections: {why}");
                 }
                 self.bind_errors.insert(address, why);
             }
@@ -172,7 +172,9 @@ async fn serve(
     let certificate =
         certificate.ok_or_else(|| std::io::Error::other("the peer presented no certificate"))?;
     let untrusted = || {
-        std::io::Error::other("the peer's certificate belongs to no node or has been superseded")
+        std::io::Error::other(
+            "the peer's certificate does not belong to any node, or has been superseded",
+        )
     };
     let mut revision = (tls.revision)();
     let node = (tls.peer_of)(&certificate).ok_or_else(untrusted)?;

@@ -714,7 +714,7 @@ impl Inner {
             && !matches!(message, Message::Hello(_) | Message::SupportedLevel(_))
         {
             return Reply::Refused(format!(
-                "node {} is waiting for its peer and rejects Raft messages until then",
+                "node {} rejects Raft messages while it is waiting for its peer",
                 self.me
             ));
         }

@@ -335,7 +335,9 @@ impl RaftLogStorage<TypeConfig> for Log {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let saved = self.shared().vote.map_or(0, |saved| saved.leader_id.term);
         if vote.leader_id.term < saved {
-            let why = format!("invariant violated: vote {vote} follows one in term {saved}");
+            let why = format!(
+                "invariant violated: vote {vote} is older than the saved vote of term {saved}"
+            );
             return Err(storage_error(ErrorSubject::Vote, ErrorVerb::Write, &why));
         }
         // Reject commands from older terms before any other node can learn of the new term.

@@ -91,8 +91,8 @@ impl TwoNode {
         if let Some(record) = record.filter(|record| !record.alone) {
             tracing::warn!(
                 peer = %record.peer,
-                "ignoring the stored proof that node {} was down ({}): this node stopped before \
-                 it could continue alone, and the peer may have continued alone since",
+                "ignoring the stored proof that node {} was down ({}): this node stopped before it \
+                 became the sole voter, and the peer may since have run as the sole voter",
                 record.peer,
                 record.proof
             );

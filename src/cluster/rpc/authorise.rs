@@ -122,7 +122,7 @@ pub fn authorise(
             ", or grant it a role that reads /cib and has no deny permissions".into(),
         ),
         RequiredPermission::WriteStatus => deny(
-            "this changes the status",
+            "the request changes the CIB status section",
             ", or grant it a role that writes /cib/status and has no deny permissions".into(),
         ),
         RequiredPermission::Administrator => deny(

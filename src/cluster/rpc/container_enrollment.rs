@@ -175,7 +175,8 @@ async fn enroll_container_at(
         exit: CrmExit::INSUFFICIENT_PRIV,
         message: format!(
             "{address} is not {name}, or its host has a different {AUTHKEY} than this node: copy \
-             one to all nodes, or remove it everywhere so that the cluster generates one"
+             the same file to all nodes, or remove it from all of them so that the cluster \
+             generates one"
         ),
     })?;
     let certificate = sign(&request).map_err(Error::Tls)?;

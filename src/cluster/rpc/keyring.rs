@@ -253,8 +253,8 @@ pub fn renew_if_ended(
     let Some(authority) = authority else {
         return Err(Error::Tls(format!(
             "this node's certificate has expired {}. The node has no CA key to issue a new one, \
-             and other nodes will reject its connections: remove it (`crm cluster remove`) and let \
-             it join again",
+             and other nodes will reject its connections: remove the node (`crm cluster remove`) \
+             and let it join again",
             tls::clock_hint(now_s)
         )));
     };

@@ -263,7 +263,8 @@ impl ShortToken {
             &compute_proof(&hash, RESPONSE_PROOF_LABEL, nonce, &resolved.rest),
         ) {
             let why = format!(
-                "{} does not know this code, so it is not a member of that cluster",
+                "{} failed to prove that it knows this code, so it is not a member of the cluster \
+                 that issued the code",
                 self.address
             );
             return Err(Error::Tls(why));

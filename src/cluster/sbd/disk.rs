@@ -31,7 +31,7 @@ pub enum Error {
     #[error("{path} has no free slot: run `sbd -d {path} list` to see their owners", path = .0.display())]
     Full(PathBuf),
     /// The node has no slot, so it would not see a message.
-    #[error("{path} has no slot for {1}: the node allocates one when its guard reads the disk", path = .0.display())]
+    #[error("{path} has no slot for {1}: the node allocates one when its guard process reads the disk", path = .0.display())]
     NoSlot(PathBuf, String),
     /// No disk accepted the message.
     #[error("the disks do not respond")]

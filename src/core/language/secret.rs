@@ -86,7 +86,8 @@ pub fn unknown(name: &str) -> String {
 }
 
 /// The hint for the error that [`unknown`] returns.
-pub const CURE: &str = "specify the real value: show masks it, crm configure save FILE does not";
+pub const CURE: &str =
+    "specify the real value: `crm configure show` masks it, but `crm configure save FILE` does not";
 
 /// Whether any value in the element is masked.
 pub fn has_mask(element: &Element) -> bool {

@@ -22,7 +22,7 @@ pub enum DecodeError {
     #[error("line {0}: the file contains binary data, not text")]
     Binary(usize),
     /// The content does not match its byte order mark or declaration.
-    #[error("the file declares the encoding {0}, but is not valid in it")]
+    #[error("the file declares the encoding {0}, but its content is not valid in that encoding")]
     Wrong(&'static str),
     /// The XML declaration names an unsupported encoding.
     #[error("the encoding {0} is not known; convert the file to UTF-8")]

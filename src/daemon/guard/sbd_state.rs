@@ -103,9 +103,9 @@ pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<D
     {
         let (has, needs) = (msgwait_ms / 1_000, (2 * timeout_ms).div_ceil(1_000));
         return Err(format!(
-            "{device} has a msgwait of {has} s, but the watchdog needs {needs} s, twice its \
-             timeout: reinitialize the disk with `sbd -d {device} -4 {needs} create`, or lower \
-             the timeout in systole.toml"
+            "{device} has a msgwait of {has} s, but needs {needs} s (twice the watchdog timeout): \
+             reinitialize the disk with `sbd -d {device} -4 {needs} create`, or lower the timeout \
+             in systole.toml"
         ));
     }
     if disks.iter().filter(|disk| disk.is_read).count() < read_quorum(disks.len()) {

@@ -165,7 +165,7 @@ impl Watchdog {
             } = &watchdog.status;
             tracing::info!(
                 %device,
-                "the watchdog {device} ({identity}) is armed: {timeout_ms} ms"
+                "the watchdog {device} ({identity}) is armed: timeout {timeout_ms} ms"
             );
             if watchdog.is_nowayout {
                 tracing::warn!(
@@ -222,7 +222,9 @@ impl Watchdog {
             && !self.is_self_fencing
         {
             self.is_self_fencing = true;
-            tracing::error!("this machine is fenced by a shared disk: {action:?}");
+            tracing::error!(
+                "this machine is fencing itself after a poison pill on an SBD disk: {action:?}"
+            );
             self.self_fence(now, action);
         }
     }
@@ -361,7 +363,7 @@ fn open_device(
         tracing::info!("using the watchdog timeout of the shared disks: {timeout_ms} ms");
     }
     let DeviceKind::Kernel(id) = kind else {
-        status.identity = "a file in place of a watchdog".into();
+        status.identity = "a test file, not a watchdog device".into();
         status.is_test_file = true;
         return open_test_file(&settings.device)
             .map(Device::File)
@@ -527,8 +529,9 @@ impl CachedWatchdogStatus {
             ))
         } else if option_ms > 0 && option_ms < own_ms {
             Some(format!(
-                "stonith-watchdog-timeout is {text}, but the watchdog of {name} takes {own_ms} \
-                 ms, so the cluster waits that long instead; set the option to at least twice that"
+                "stonith-watchdog-timeout is {text}, but the watchdog of {name} has a timeout of \
+                 {own_ms} ms, so the cluster waits that long instead; set the option to at least \
+                 twice the watchdog timeout"
             ))
         } else {
             None

@@ -82,8 +82,8 @@ pub fn join(join: &RemoteJoinArgs) -> ExitCode {
             systemd_unit::start(UNIT)?;
         }
         let next = match runs {
-            true => "it is running; on the cluster",
-            false => "start it with `systole remote`, and on the cluster",
+            true => "it is running; now run on a cluster member",
+            false => "start it with `systole remote`, then run on a cluster member",
         };
         Ok(format!(
             "this machine is remote node {name} of cluster {}; {next}: \

@@ -180,8 +180,8 @@ impl Router {
                     Ok(_) => return drop(router_requests.send(RouterRequest::CaughtUp(term))),
                     Err(e) => tracing::warn!(
                         error = %e,
-                        "this node is the leader, but failed to catch up with its log; retrying: \
-                         {e}"
+                        "this node is the leader, but failed to apply all committed log entries; \
+                         retrying: {e}"
                     ),
                 }
                 tokio::time::sleep(CATCH_UP_RETRY_DELAY).await;

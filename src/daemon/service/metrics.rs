@@ -26,7 +26,7 @@ impl Service {
         });
         let lease = MetricFamily::gauge(
             "systole_lease_seconds",
-            "Duration of this node's lease without renewal.",
+            "Time for which this node's run lease stays valid if it is not renewed.",
         );
         let mut queues = MetricFamily::gauge(
             "systole_queue_length",

@@ -239,7 +239,7 @@ impl Service {
         let mut message = format!("revoked token `{name}`");
         if !unreached.is_empty() {
             message.push_str(&format!(
-                "; not reached: {}, where it stays valid until the revocation arrives",
+                "; failed to reach {}: the token stays valid there until the revocation arrives",
                 unreached.join(", ")
             ));
         }

@@ -273,7 +273,8 @@ impl Raft {
     /// Describes the state, for debugging a violation.
     pub(super) fn describe(&self) -> String {
         format!(
-            "{:?} of term {}, shut {}, log {:?} with {} on disk and {} committed, voters {:?} since {:?}, elects at {}",
+            "{:?} of term {}, disabled: {}, last log ID {:?} with {} entries on disk and {} \
+             committed, voters {:?} since entry {:?}, next election at {}",
             self.role,
             self.term,
             self.is_disabled,

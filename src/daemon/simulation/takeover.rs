@@ -78,7 +78,8 @@ impl World {
             {
                 let (node, now) = (n + 1, self.now);
                 self.checks.record_violation(format!(
-                    "S19: the guard of h{node} has a weaker plan for {rsc} than the record at {now}"
+                    "S19: the guard of h{node} has a less strict lease-expiry policy for {rsc} \
+                     than the ownership record at {now}"
                 ));
             }
         }
@@ -93,7 +94,10 @@ impl World {
                 it.get(coordinator::BOOT_ID_ATTRIBUTE) != Some(&node.boot.to_string())
             })
         })?;
-        Some(format!("S20: the boot of {} is not recorded", node.name))
+        Some(format!(
+            "S20: the current boot ID of {} is not recorded",
+            node.name
+        ))
     }
 
     pub(super) fn send_local_resources(&mut self, n: usize) {

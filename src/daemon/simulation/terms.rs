@@ -73,7 +73,7 @@ impl World {
         if raft.log.len() < raft.commit {
             let (have, commit) = (raft.log.len(), raft.commit);
             self.checks.record_violation(format!(
-                "S5: h{} has {have} entries, of which {commit} were committed",
+                "S5: h{} has only {have} log entries, but {commit} were committed",
                 n + 1
             ));
         }

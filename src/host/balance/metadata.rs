@@ -92,9 +92,9 @@ const PARAMETERS: &[Parameter] = &[
         "strict",
         "boolean",
         Some("false"),
-        "Require full support for config",
-        "If true, start fails when config uses features that nftables does not support. If false, \
-         the closest equivalent is used.",
+        "Fail on unsupported features",
+        "If true, start fails when the `config` parameter uses features that nftables does not \
+         support. If false, the closest equivalent is used.",
     )
     .reloadable(),
     parameter(
@@ -102,8 +102,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "User for scripts",
-        "Default user for scripts in config, optionally followed by a space and a group. Defaults \
-         to root.",
+        "Default user for scripts in the `config` parameter, optionally followed by a space and a \
+         group. Defaults to root.",
     )
     .reloadable(),
     parameter(

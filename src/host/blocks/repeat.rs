@@ -38,7 +38,9 @@ pub(super) fn parse_directive<'l>(
         return Ok(None);
     }
     let Some((inner, line)) = rest.split_once(')') else {
-        return Err(invalid("missing )").cure("add it before the text to repeat"));
+        return Err(
+            invalid("missing )").cure("add the closing parenthesis before the text to repeat")
+        );
     };
     let found = match directive {
         "LST" => parse_list(inner),

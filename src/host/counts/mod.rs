@@ -60,7 +60,7 @@ pub static WITHDRAWN: LabeledMetric<1, u64> = LabeledMetric::counters(
 /// Node losses by node and type of proof.
 pub static NODE_LOSSES: LabeledMetric<2, u64> = LabeledMetric::counters(
     "systole_node_losses",
-    "Number of proven node losses, with recovery, observed by this node.",
+    "Number of node losses observed by this node that were proven, allowing recovery to start.",
     ["node", "proof"],
 );
 
@@ -147,8 +147,8 @@ pub static QUEUE_FULL: LabeledMetric<1, u64> = LabeledMetric::counters(
 /// Changes with automatic rollback (`--confirm-within`), by outcome.
 pub static TRIALS: LabeledMetric<1, u64> = LabeledMetric::counters(
     "systole_trials",
-    "Number of unconfirmed changes resolved through this node: confirmed, rolled back manually, \
-     or expired.",
+    "Number of changes awaiting confirmation that this node confirmed, rolled back on request, or \
+     rolled back at their deadline.",
     ["end"],
 );
 

@@ -24,7 +24,7 @@ pub fn unseal<'a>(location: &str, sealed: &'a [u8]) -> Result<&'a [u8], String> 
         Ok(content)
     } else {
         Err(format!(
-            "its digest does not match its {} bytes",
+            "the stored digest does not match the {} bytes of content",
             content.len()
         ))
     }

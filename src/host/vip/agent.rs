@@ -89,7 +89,9 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         let holder = std::fs::File::open("/dev/null")
             .and_then(|null| announce::spawn(env, "hold", null.into()));
         holder.map_err(|e| {
-            OcfError::error(format!("failed to start the address lease holder: {e}"))
+            OcfError::error(format!(
+                "failed to start the process that renews the address's lifetime: {e}"
+            ))
         })?;
     }
     if adds && param.address.ip.is_ipv6() && !param.address.nodad {
@@ -98,8 +100,11 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     // An earlier move may have left the address on `lo` for draining. Remove it from `lo` only now
     // that it is back on its interface, so that the draining connections survive.
     let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
-    reclaimed
-        .map_err(|e| OcfError::error(format!("failed to reclaim the address from lo: {e}")))?;
+    reclaimed.map_err(|e| {
+        OcfError::error(format!(
+            "failed to remove the address from lo, where it was kept for connection draining: {e}"
+        ))
+    })?;
     let link = snapshot.link(placement.link);
     loss::record(env, param, param.address.nic.as_ref().unwrap_or(&link.name));
     if link.broadcast && !link.is_ethernet() {
@@ -206,7 +211,8 @@ async fn migrate_from(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError>
     };
     if let Err(e) = watched {
         warn(&format!(
-            "failed to forward connections to the previous node; they are dropped: {e}"
+            "failed to forward connections to the previous node; those connections are dropped: \
+             {e}"
         ));
     }
     Ok(started)

@@ -220,8 +220,8 @@ const PARAMETERS: &[Parameter] = &[
         Some("false"),
         "Expire the address automatically",
         "Adds the address with a lifetime of two seconds, which a helper process renews while the \
-         node's guard is running. The address therefore expires even if both the daemon and the \
-         guard are killed.",
+         node's guard process is running. The address therefore expires even if both the daemon \
+         and the guard are killed.",
     ),
     parameter(
         "drain",

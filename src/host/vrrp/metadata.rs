@@ -150,7 +150,7 @@ const PARAMETERS: &[Parameter] = &[
         Some("0"),
         "Seconds to wait before preempting",
         "Counted from the lower-priority master's first advert. Does not apply if that master \
-         goes silent.",
+         stops sending adverts.",
     ).reloadable(),
     parameter(
         "auth_type",
@@ -173,8 +173,9 @@ const PARAMETERS: &[Parameter] = &[
         None,
         "Sync group members",
         "Other resources of this agent on the same node, such as 'gw-in gw-out'. Either all are \
-         master or none is, and a fault of one is a fault of all. Each must list the others, and \
-         a resource group keeps them on one node. keepalived calls it vrrp_sync_group.",
+         master or none is, and a fault in one puts all of them in the fault state. Each must list \
+         the others, and a resource group keeps them on one node. keepalived calls it \
+         vrrp_sync_group.",
     ).reloadable(),
     parameter(
         "accept",
@@ -205,8 +206,9 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("true"),
         "Probe for the addresses before taking them",
-        "Do not take over from a silent master while a host still answers for its addresses. In \
-         that case only its adverts are being lost, and taking over would create two masters.",
+        "Do not take over from a master whose adverts have stopped while a host still answers \
+         probes for its addresses. In that case only the adverts are being lost, and taking over \
+         would create two masters.",
     ).reloadable(),
     parameter(
         "skip_check_adv_addr",
@@ -219,7 +221,7 @@ const PARAMETERS: &[Parameter] = &[
         "lower_prio_no_advert",
         "boolean",
         Some("false"),
-        "Do not answer lower priorities with an advert",
+        "Send no advert in reply to a lower-priority one",
         "If true, a master that receives a lower-priority advert only announces the addresses again.",
     ).reloadable(),
     parameter(

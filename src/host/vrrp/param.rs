@@ -88,7 +88,8 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
     let interface = raw.text("interface").ok_or_else(|| {
         param_error(
             "interface",
-            "missing; set it to the interface on which the other speakers are, for example eth0",
+            "missing; set it to the interface that connects to the other VRRP routers, for example \
+             eth0",
         )
     })?;
     let addresses = parse_addresses("addresses", raw.text("addresses").unwrap_or_default())?;
@@ -112,8 +113,9 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         return Err(param_error(
             parameter,
             format!(
-                "{ip} has a different IP version from the other addresses; a virtual router has \
-                 only one, so list addresses of the other version in excluded"
+                "{ip} has a different IP version from the other addresses; a virtual router uses \
+                 only one IP version, so list addresses of the other version in the parameter \
+                 `excluded`"
             ),
         ));
     }
@@ -475,7 +477,7 @@ mod tests {
         for (text, reason) in [
             (
                 "vrid=1",
-                "interface: missing; set it to the interface on which the other speakers are, for example eth0",
+                "interface: missing; set it to the interface that connects to the other VRRP routers, for example eth0",
             ),
             (
                 "interface=a",

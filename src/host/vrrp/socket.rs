@@ -128,7 +128,7 @@ impl AdvertSocket {
                     self.sender.send_to(&message, &SockAddr::from(to))
                 }
                 (IpAddr::V6(_), IpAddr::V4(_)) => {
-                    unreachable!("parameters have one IP version")
+                    unreachable!("the source and destination addresses have the same IP version")
                 }
             };
             if let Err(error) = sent {

@@ -65,8 +65,8 @@ pub(super) async fn create(
     };
     let name = names.find(|name| !is_taken(name)).ok_or_else(|| {
         format!(
-            "interfaces named vrrp.{vrid} already exist, but not on {}; use another vrid, or \
-             remove them with `ip link delete`",
+            "interfaces named vrrp.{vrid} already exist, but on a parent interface other than {}; \
+             use another vrid, or remove them with `ip link delete`",
             parent.name
         )
     })?;

@@ -156,8 +156,8 @@ impl Report {
         let faults: Vec<String> = faults.map(|(name, n)| format!("{name} {n}")).collect();
         writeln!(
             io::stdout(),
-            "\n{} s, {} rounds, seed {}: {} violations\nfaults: {}; {} fencings; guards killed {} daemons\nwrites: {} acknowledged, \
-             {} in doubt; slowest settling {} ms",
+            "\n{} s, {} rounds, seed {}: {} violations\nfaults: {}; {} fencings; guards killed {} \
+             daemons\nwrites: {} acknowledged, {} in doubt; longest time to settle {} ms",
             self.seconds,
             self.rounds,
             self.seed,

@@ -170,7 +170,7 @@ pub(super) const ROUTES: &[Route] = &[
         "Transitions",
         history::list_transitions,
         "crm history --json",
-        "Transitions, and the nodes that did not report theirs; ?last=N",
+        "Transitions of all nodes, and a list of the nodes that could not be queried; ?last=N",
     )),
     mark_as_forecast(get(
         "/transitions/{node}/{number}",

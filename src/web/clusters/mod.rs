@@ -130,7 +130,8 @@ impl ClusterMonitor {
                     {
                         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
                         for it in all.iter_mut() {
-                            let why = "failed to read this host's settings: see its log";
+                            let why =
+                                "failed to read this host's settings: see the web server's log";
                             *it = it.clone().with_poll_result(Err(why.to_owned()), wall_s());
                         }
                     }

@@ -172,7 +172,7 @@ fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
             severity: Severity::Danger,
             kind: "outlives-its-node",
             object: rsc.id.to_string(),
-            what: format!("{} can't be killed, and fencing is disabled", rsc.id),
+            what: format!("{} can't be stopped by killing its processes, and fencing is disabled", rsc.id),
             why: "If an isolated node cannot stop it in time, it keeps running while another node \
                  uses the same data.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
@@ -198,7 +198,7 @@ fn check_leftover_constraints(input: &DoctorInput<'_>) -> Vec<Finding> {
                 it.node.as_deref().unwrap_or("some nodes"),
                 it.id
             ),
-            why: "Left by a move or ban: the resource does not fail over as configured.",
+            why: "A move or ban left this constraint behind: the resource does not fail over as configured.",
             command: format!("crm resource clear {}", it.rsc),
         })
         .collect();

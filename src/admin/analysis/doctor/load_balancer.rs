@@ -68,7 +68,9 @@ fn check_slow_health_checks(facts: &Facts, rsc: RscIdx) -> Option<Finding> {
             span::readable(interval_ms)
         ),
         why: "A hung server is removed only after that timeout, not after delay_loop.",
-        command: format!("crm configure edit {id}      (in config: a shorter {keyword})"),
+        command: format!(
+            "crm configure edit {id}      (shorten {keyword} in the config parameter)"
+        ),
     })
 }
 

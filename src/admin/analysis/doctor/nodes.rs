@@ -70,7 +70,7 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
         .filter(|member| member.role.votes())
         .count();
     let all = cluster.members.len();
-    let command = "systole token --role witness      (and join with it on a small third machine)";
+    let command = "systole token --role witness      (then run systole join with the token on a small third machine)";
     let (severity, what, why) = match voters {
         1 if all > 1 => (
             Severity::Danger,
@@ -163,7 +163,7 @@ fn check_lost_paths(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fin
             kind: "path-down",
             object: node.name.clone(),
             what: format!(
-                "{} does not reach {other} at {} for {}: {why}",
+                "{} has been unable to reach {other} at {} for {}: {why}",
                 node.name,
                 path.remote,
                 span::readable(path.for_ms)

@@ -19,8 +19,9 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "slow-failover",
             what: format!("{resource} fails over only after {}", readable(ms)),
             object: resource,
-            why: "It cannot be killed, so recovery waits for its stop timeouts and those of its dependents. A watchdog or a fence device would shorten that.",
-            command: "crm drill --all-single-failures      (shows the time of each service)".into(),
+            why: "It cannot be stopped by killing its processes, so recovery waits for its stop timeouts and those of its dependents. A watchdog or a fence device would shorten that.",
+            command: "crm drill --all-single-failures      (shows each service's failover time)"
+                .into(),
         }),
         _ => None,
     };

@@ -24,7 +24,10 @@ pub fn outcome_text(outcome: &DrillOutcome) -> String {
         }
         DrillOutcome::Promotes { on } => format!("is promoted on {}", join_names(on)),
         DrillOutcome::Unpromoted { on } => {
-            format!("LOST: runs on {}, but is promoted nowhere", join_names(on))
+            format!(
+                "LOST: runs on {}, but no instance is promoted",
+                join_names(on)
+            )
         }
         DrillOutcome::Lost { why } => format!("LOST: {why}"),
     }

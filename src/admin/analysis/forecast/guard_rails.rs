@@ -86,7 +86,7 @@ impl fmt::Display for ChangeWarning {
             } => {
                 let what = match instances {
                     1 => format!("stops {rsc}, which runs nowhere afterwards"),
-                    n => format!("stops the last of {n} instances of {rsc}"),
+                    n => format!("stops all {n} running instances of {rsc}"),
                 };
                 write!(f, "{what}: {why}")
             }
@@ -114,7 +114,7 @@ impl fmt::Display for ChangeWarning {
             ),
             ChangeWarning::SplitBrain { policy } => write!(
                 f,
-                "neither fencing nor quorum is left (stonith-enabled=false with \
+                "neither fencing nor quorum protects the cluster (stonith-enabled=false with \
                  no-quorum-policy={policy}): after a network partition, both sides run the same \
                  resources"
             ),

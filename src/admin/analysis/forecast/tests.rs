@@ -159,7 +159,7 @@ fn warns_about_last_instance_and_deleting_running_resource() {
     );
     let result = warning_texts(&forecast_change(&old, &cib(NO_FENCING, &clone(none), "")));
     assert!(
-        result[0].starts_with("stops the last of 2 instances of web: "),
+        result[0].starts_with("stops all 2 running instances of web: "),
         "{result:?}"
     );
     let result = warning_texts(&forecast_change(&old, &cib(NO_FENCING, "", "")));
@@ -194,7 +194,7 @@ fn warns_once_when_safety_is_disabled() {
     ));
     assert!(result[0].starts_with("turns fencing off"), "{result:?}");
     assert!(
-        result[1].starts_with("neither fencing nor quorum is left"),
+        result[1].starts_with("neither fencing nor quorum protects the cluster"),
         "{result:?}"
     );
     let split = cib(&format!("{NO_FENCING}{SPLIT}"), "", "");

@@ -19,7 +19,7 @@ pub fn as_text(forecast: &Forecast) -> String {
     out.push('\n');
     if forecast.due_anyway > 0 {
         out.push_str(&format!(
-            "The cluster is busy: {} due without this change, too.\n",
+            "The cluster is busy: {} pending regardless of this change.\n",
             match forecast.due_anyway {
                 1 => "1 action is".to_owned(),
                 n => format!("{n} actions are"),

@@ -91,7 +91,7 @@ fn note_other_block(item: &Item, host: &HostConfig, builder: &mut ImportBuilder)
                 true => builder.note_converted(
                     at,
                     text,
-                    "addresses of the virtual server that references it",
+                    "addresses of the virtual server that references this group",
                 ),
                 false => builder.note_not_needed(at, text, "no virtual_server references it"),
             }
@@ -164,7 +164,7 @@ fn name(item: &Item) -> Result<&str, BlockSyntaxError> {
 fn value(item: &Item) -> Result<&str, BlockSyntaxError> {
     item.words.get(1).map(String::as_str).ok_or_else(|| {
         BlockSyntaxError::at(&item.at, format!("{} has no value", item.text()))
-            .cure("add the value after it")
+            .cure("add a value after the keyword")
     })
 }
 

@@ -238,9 +238,10 @@ fn disable_fencing_without_device(
     builder.note_no_equivalent(
         at,
         "fencing",
-        "keepalived has no fencing, so it is disabled: a failed host's addresses move after its \
-         lease has expired and it has released them. With a fence device they move sooner: crm \
-         configure primitive ... stonith:..., then crm configure property stonith-enabled=true",
+        "keepalived has no fencing, so fencing is disabled: a failed host's addresses move once \
+         its run lease has expired and the host has released them. With a fence device they move \
+         sooner: crm configure primitive ... stonith:..., then crm configure property \
+         stonith-enabled=true",
     );
     builder.add_statement(at, "property stonith-enabled=false")
 }

@@ -35,7 +35,7 @@ pub(super) fn run(
 fn target_from_options(options: &CrmResourceArgs) -> Result<AgentTarget, Failure> {
     let (Some(class), Some(kind)) = (&options.class, &options.agent) else {
         return Err(Failure::usage("Must supply a resource id with -r")
-            .cure("or an agent, with --class, --provider and --agent"));
+            .cure("or specify an agent with --class, --provider and --agent"));
     };
     AgentTarget::from_agent(class, options.provider.as_deref(), kind)
 }

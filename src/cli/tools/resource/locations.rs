@@ -83,7 +83,7 @@ fn vacated_node(
     if active_count > 1 && facts.rscs[rsc].clone_facts().is_none() {
         let text = format!("{id} is active in {active_count} locations");
         let failure = Failure::new(CrmExit::MULTIPLE, text);
-        return Err(failure.cure("select the node to leave with crm_resource --ban --node NODE"));
+        return Err(failure.cure("to move it off one node, run crm_resource --ban --node NODE"));
     }
     let only = nodes.first().filter(|_| active_count == 1);
     Ok((
@@ -162,7 +162,9 @@ fn ban_current(tool: &mut Tool, options: &CrmResourceArgs, facts: &Facts) -> Res
             let active_count = nodes.len();
             let message =
                 format!("Resource '{id}' not moved: active in {active_count} locations{also}");
-            return Err(Failure::usage(message).cure("specify the node to leave with --node"));
+            return Err(
+                Failure::usage(message).cure("use --node to specify the node to move it away from")
+            );
         }
     };
     let root = tool.access.cib()?.into_root();

@@ -376,7 +376,9 @@ impl CoordinatorMachine {
             }
             return;
         }
-        effects.push(Effect::Say(format!("{target} is fenced by {delegate}")));
+        effects.push(Effect::Say(format!(
+            "{target} has been fenced by {delegate}"
+        )));
         let commands = match id {
             Some(id) => {
                 let incarnation = self.incarnation_of(target);
@@ -439,7 +441,7 @@ impl CoordinatorMachine {
             }
             Ok(delegate) => {
                 effects.push(Effect::Say(format!(
-                    "{} is fenced by {delegate}",
+                    "{} has been fenced by {delegate}",
                     node.name
                 )));
                 self.fencing_failures.remove(&node.name);

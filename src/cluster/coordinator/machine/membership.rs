@@ -179,8 +179,9 @@ impl CoordinatorMachine {
         }
         if self.awaits_reboot(id) {
             effects.push(Effect::Say(format!(
-                "{name} does not rejoin: it was cut off from its storage and has not rebooted since. Reboot it, \
-                 or stop its resources and its daemon and run `crm node clearstate {name}`"
+                "{name} is not allowed to rejoin: it was cut off from its storage and has not \
+                 rebooted since. Reboot it, or stop its resources and its daemon and run `crm \
+                 node clearstate {name}`"
             )));
         }
     }

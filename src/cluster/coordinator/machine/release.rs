@@ -85,7 +85,8 @@ impl CoordinatorMachine {
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
         effects.push(Effect::Say(format!(
-            "lease and stop budget have passed on {name}: {} may be recovered",
+            "the run lease of {name} has expired and its time to stop resources has elapsed: {} \
+             may be recovered",
             resources.join(", ")
         )));
         commands.extend(due.into_iter().map(OwnershipEntry::mark_fulfilled_command));

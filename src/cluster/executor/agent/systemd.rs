@@ -206,7 +206,8 @@ fn unit_name(kind: &str) -> String {
 /// Returns the failure for a start skipped by an unmet condition, which systemd reports as success.
 fn skipped_start_outcome(unit: &str) -> Outcome {
     let reason = format!(
-        "systemd did not start {unit}: a condition in its file is not met; `systemctl status {unit}` names it"
+        "systemd did not start {unit}: a condition in its unit file is not met; `systemctl status \
+         {unit}` names it"
     );
     Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason)
 }
@@ -285,7 +286,8 @@ async fn run_job(manager: &ManagerProxy<'_>, verb: &str, unit: &str) -> zbus::Re
             }
         });
     }
-    let reason = format!("the bus closed before the systemd {verb} job for {unit} ended");
+    let reason =
+        format!("the D-Bus connection closed before the systemd {verb} job for {unit} ended");
     Ok(Outcome::failed(ExecStatus::Error, OcfExit::ERROR, reason))
 }
 

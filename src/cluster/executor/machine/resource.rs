@@ -240,7 +240,10 @@ impl Resource {
     }
 
     pub(super) fn start_next(&mut self, now: Mono, run: RunId, effects: &mut Vec<Effect>) {
-        let mut op = self.queue.pop_front().expect("a ready resource has a head");
+        let mut op = self
+            .queue
+            .pop_front()
+            .expect("a ready resource has a queued operation");
         if op.command.op.task == Verb::Stop {
             op.command.params = self.history.stop_parameters(&op.command);
         }

@@ -20,8 +20,9 @@ impl Machine {
     ) {
         use coordinator::Effect as CoordinatorEffect;
         if effect.needs_authority() && self.unacknowledged_authorities > 0 {
-            let text =
-                format!("discarded a coordinator effect from a previous authority: {effect:?}");
+            let text = format!(
+                "discarded a coordinator effect produced before the coordinator's authority changed: {effect:?}"
+            );
             effects.push(Effect::Say(tracing::Level::DEBUG, text));
             return;
         }

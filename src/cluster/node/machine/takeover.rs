@@ -343,7 +343,10 @@ impl Machine {
             .local_resources_where(|it| it.short_lease_ms.is_some());
         if !addresses.is_empty() {
             let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
-            let text = format!("the short lease has lapsed: stopping {}", names.join(", "));
+            let text = format!(
+                "the short lease for independent IP addresses has expired: stopping {}",
+                names.join(", ")
+            );
             effects.push(Effect::Say(tracing::Level::WARN, text));
             effects.push(Effect::Executor(executor::Event::StopNow(addresses)));
         }

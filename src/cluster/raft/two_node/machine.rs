@@ -338,7 +338,7 @@ impl Machine {
     fn declare_peer_dead(&mut self, proof: PeerDownProof, effects: &mut Vec<Effect>) {
         self.phase = Phase::Deciding;
         effects.push(Effect::Say(format!(
-            "continuing alone once the proof is on disk ({proof})"
+            "continuing alone after persisting the proof that the peer is down ({proof})"
         )));
         effects.push(Effect::WriteProof(proof));
         if seeded(Bug::TwoNodeActsBeforeDisk) {

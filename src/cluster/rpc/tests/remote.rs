@@ -218,6 +218,6 @@ async fn container_is_enrolled_only_by_a_member() {
     let (_dir, port, enrollment) = start_container("a secret supplied by the operator").await;
     let why = enroll_container(&member, "b-0", port).await;
     let why = why.expect_err("another secret").to_string();
-    assert!(why.contains("copy one to all nodes"), "{why}");
+    assert!(why.contains("copy the same file to all nodes"), "{why}");
     enrollment.abort();
 }

@@ -500,8 +500,8 @@ pub const OPTIONS: &[ClusterOption] = &[
         Kind::Count,
         "730",
         Systole,
-        "Validity of new node certificates in days; they are renewed when a third remains. 0 \
-         means no expiry",
+        "Validity of new node certificates in days; they are renewed when a third of that time \
+         remains. 0 means no expiry",
     ),
     option(
         "move-lifetime",

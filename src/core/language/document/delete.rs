@@ -76,7 +76,7 @@ impl Document {
                 .find(|(_, other)| other.get("template") == Some(&id))
         {
             return Err(format!(
-                "the template {id:?} is used by {:?}; delete that first",
+                "the template {id:?} is used by {:?}; delete that resource first",
                 user.id().unwrap_or_default()
             ));
         }
@@ -91,7 +91,8 @@ impl Document {
             });
         if level.is_some() {
             return Err(format!(
-                "{id:?} is in the fencing topology; edit that first: crm configure edit fencing_topology"
+                "{id:?} is in the fencing topology; edit the topology first: crm configure edit \
+                 fencing_topology"
             ));
         }
         if let Some(section) = self.configuration.child_mut("constraints") {

@@ -220,7 +220,7 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
                          quotes are missing"
                     );
                     return Err(SyntaxError::at(token.span.clone(), text).cure(
-                        "the shell strips one pair of quotes and crm another: \
+                        "the shell and crm each strip one pair of quotes, so write: \
                          \"xpath:\\\"//nvpair[@name='ip']\\\"\"",
                     ));
                 }

@@ -125,8 +125,8 @@ pub(super) fn parse_sets_and_operations(
                     // Reject the pair; it would otherwise become an agent parameter.
                     let what = format!("{:?} is not expected here", token.text);
                     return Err(SyntaxError::at(token.span.clone(), what).cure(
-                        "operations takes $id=ID or $id-ref=ID; use single quotes so that the \
-                         shell does not expand $id",
+                        "the keyword `operations` takes $id=ID or $id-ref=ID; use single quotes so \
+                         that the shell does not expand $id",
                     ));
                 }
                 ops = Some(found);

@@ -526,7 +526,7 @@ fn check_unique_ids(
                     .filter(|_| resource.flags.connection)
                 {
                     Some(host) => format!(
-                        "`{host}` names the guest node `{id}`, but a resource with that id \
+                        "`{host}` defines the guest node `{id}`, but a resource with that id \
                          exists: choose a different remote-node"
                     ),
                     None => format!(

@@ -18,7 +18,11 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
         .rev()
     {
         if let Some(node) = facts.current_node(container) {
-            facts.request_stop(container, node, Cause::Implied("a replica failed in it"));
+            facts.request_stop(
+                container,
+                node,
+                Cause::Implied("a bundle replica failed in this container"),
+            );
         }
     }
     for node in facts.node_order.clone() {

@@ -451,7 +451,7 @@ fn duplicate_resource_ids_are_rejected() {
     let texts: Vec<&str> = facts.warnings.iter().map(|it| &*it.text).collect();
     for expected in [
         "`g` contains the id `db`, which another resource already uses: change one of the two ids",
-        "`vm2` names the guest node `guest`, but a resource with that id exists: choose a different remote-node",
+        "`vm2` defines the guest node `guest`, but a resource with that id exists: choose a different remote-node",
     ] {
         assert!(texts.contains(&expected), "{expected}: {texts:?}");
     }

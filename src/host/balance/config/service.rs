@@ -385,8 +385,8 @@ fn parse_real_server(
                 "lthreshold {} is above uthreshold {}",
                 real.lower, real.upper
             ),
-            "make uthreshold the larger value: new connections stop there and resume below \
-             lthreshold",
+            "make uthreshold the larger value: a server gets no new connections at uthreshold, and \
+             gets them again below lthreshold",
         ));
     }
     for item in checks {
@@ -604,7 +604,7 @@ fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
                 "a quorum of {} with a hysteresis of {} can never be lost",
                 service.quorum, service.hysteresis
             ),
-            "make quorum at least 1, and hysteresis less than that",
+            "make quorum at least 1, and hysteresis less than quorum",
         );
     }
     if needed > total_weight

@@ -613,9 +613,10 @@ impl BalancerProcess {
 /// Returns the error for a started virtual server whose state file is unreadable.
 fn state_lost_error(name: &str) -> OcfError {
     OcfError::error(format!(
-        "the state file of {name} is unreadable, so its table may still be in the kernel; \
-         restore the parameters that it was started with and stop it, or remove the table (nft \
-         delete table ip systole_lb_{name}, or ipvsadm -D) and then the state file {name}.json"
+        "the state file of {name} is unreadable, so its table may still be in the kernel; restore \
+         the resource's parameters to those it was started with and stop the resource, or remove \
+         the table (nft delete table ip systole_lb_{name}, or ipvsadm -D) and then the state file \
+         {name}.json"
     ))
 }
 

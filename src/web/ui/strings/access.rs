@@ -90,7 +90,7 @@ texts! {
     /// Shown by the script when a submission gets no response.
     no_response_to_submit {
         en "The server did not respond, so it is unknown whether anything changed. Your text is \
-             still here: resubmit it when the page is live."
+             still here: resubmit it when the page has reconnected."
         de "Niemand antwortet; ob etwas geändert wurde, ist nicht bekannt. Der Text steht noch hier: noch einmal senden, sobald die Seite aktuell ist."
         zh "没有响应，尚不清楚是否已更改。您编写的内容仍在这里：页面恢复实时更新后请重新发送。"
     }
@@ -102,7 +102,7 @@ texts! {
     }
     completions { en "Completions" de "Passende Wörter" zh "可用的词" }
     tab_completes {
-        en "Tab completes; Escape, then Tab leaves the field."
+        en "Press Tab to complete a word. To leave the field, press Escape and then Tab."
         de "Tab ergänzt; Escape, dann Tab verlässt das Feld."
         zh "Tab 键补全；先按 Esc 再按 Tab 离开输入框。"
     }

@@ -50,7 +50,7 @@ texts! {
         zh "在该集群的一台机器上创建只读令牌："
     }
     add_cluster_to_settings {
-        en "Copy the file to this host, and add it to /etc/systole/systole.toml:"
+        en "Copy the file to this host, and add the cluster to /etc/systole/systole.toml:"
         de "Die Datei hierher kopieren und in /etc/systole/systole.toml nennen:"
         zh "将文件复制到本机，并在 /etc/systole/systole.toml 中指定："
     }

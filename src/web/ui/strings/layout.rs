@@ -105,8 +105,9 @@ texts! {
         zh "本机的守护进程没有响应。"
     }
     daemon_down_help {
-        en "The state of the resources is unknown. If the daemon was running, its guard watches \
-             the resources it started, and other nodes take over when its run lease expires."
+        en "The state of the resources is unknown. If the daemon was running, the guard process \
+             watches the resources that the daemon started, and other nodes take over when this \
+             node's run lease expires."
         de "Was läuft, ist hier nicht bekannt. Lief er, so überwacht sein Wächter, was er gestartet hat, und die anderen Knoten übernehmen, sobald seine Lease abgelaufen ist."
         zh "此处不知道正在运行什么。如果它之前在运行，其看护进程会看管它启动的服务；租约到期后，其他节点将接管。"
     }

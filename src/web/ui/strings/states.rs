@@ -74,7 +74,7 @@ texts! {
     /// A node's state.
     node_state(state: DashboardNodeState) {
         en { state:
-            DashboardNodeState::Lost => "unclean (lost, not proven off)",
+            DashboardNodeState::Lost => "unclean (lost, not proven to be down)",
             DashboardNodeState::Unclean => "unclean (fencing required)",
             DashboardNodeState::Gone => "offline",
             DashboardNodeState::Joins => "joining",

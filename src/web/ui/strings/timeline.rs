@@ -7,9 +7,9 @@ use crate::ui::incident::TimelineEventKind;
 
 texts! {
     timeline_coverage {
-        en "Outages and millisecond times are available since the web server started. Earlier \
-             history includes decisions with their reasons, the last operation of each kind, \
-             configuration changes and fencing."
+        en "Outages and millisecond timestamps are available only for the time since the web \
+             server started. Earlier history includes decisions with their reasons, the last \
+             operation of each kind, configuration changes and fencing."
         de "Zeiten auf die Millisekunde und Unterbrechungen sind bekannt, seit der Server dieser Seite läuft; aus der Zeit davor Entscheidungen mit ihren Gründen, die letzte Operation jeder Art, Änderungen und Fencing."
         zh "自本页面的服务器启动以来，记录精确到毫秒的时间和中断；在此之前，有决定及其原因、每类操作的最后一次、配置更改和隔离记录。"
     }

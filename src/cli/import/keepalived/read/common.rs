@@ -39,7 +39,7 @@ pub(super) fn read_lvs_keyword(
             builder.note_converted(
                 at,
                 text,
-                "a clone of ocf:systole:process that reads it on each node",
+                "a clone of ocf:systole:process that runs this FIFO reader on each node",
             );
         }
         _ => return Ok(false),

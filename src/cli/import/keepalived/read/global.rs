@@ -97,7 +97,7 @@ fn read_mail_keyword(
                     builder.note_converted(
                         &mail.at,
                         address.as_str(),
-                        "a recipient of the alert with alert_mail",
+                        "a recipient of the alert that runs alert_mail",
                     );
                     if !globals.mails.iter().any(|(_, known)| known == address) {
                         globals.mails.push((mail.at.clone(), address.clone()));
@@ -133,7 +133,7 @@ fn read_mail_keyword(
                 "smtp_alert_checker" => globals.smtp_alert_checker = Some(is_on(line)),
                 _ => {}
             }
-            let new = "the alert with alert_mail, if there is a notification_email";
+            let new = "the alert that runs alert_mail, if notification_email is set";
             match is_on(line) {
                 true => builder.note_converted(&line.at, line.text(), new),
                 false if word != "email_faults" => {
@@ -142,15 +142,15 @@ fn read_mail_keyword(
                 false => builder.note_no_equivalent(
                     &line.at,
                     line.text(),
-                    "mail covers the whole cluster: use a rule or select in the alert to define \
-                     what is left out",
+                    "mail covers the whole cluster: to exclude events, add a rule or a select \
+                     clause to the alert",
                 ),
             }
             return Ok(true);
         }
         "no_email_faults" | "no_checker_emails" => {
-            let alternative = "mail covers the whole cluster: use a rule or select in the alert to define what \
-                 is left out";
+            let alternative = "mail covers the whole cluster: to exclude events, add a rule or a \
+                 select clause to the alert";
             builder.note_no_equivalent(&line.at, line.text(), alternative);
             return Ok(true);
         }
@@ -159,7 +159,7 @@ fn read_mail_keyword(
     builder.note_converted(
         &line.at,
         line.text(),
-        format!("{parameter} of the alert with alert_mail"),
+        format!("{parameter} of the alert that runs alert_mail"),
     );
     globals.mail.insert(parameter, (line.at.clone(), text));
     Ok(true)
@@ -202,7 +202,7 @@ fn read_other_keyword(
         "notify_fifo" | "vrrp_notify_fifo" => {
             let fifo = value(line)?;
             globals.fifo = Some((at.clone(), fifo.to_owned()));
-            let mut new = "fifo of the alerts with alert_notify".to_owned();
+            let mut new = "fifo of the alerts that run alert_notify".to_owned();
             if line.is("notify_fifo") {
                 common::add_notify_fifo(globals, fifo);
                 new.push_str(", and params fifo of the virtual servers");
@@ -214,7 +214,7 @@ fn read_other_keyword(
             builder.note_converted(
                 at,
                 text,
-                "a clone of ocf:systole:process that reads it on each node",
+                "a clone of ocf:systole:process that runs this FIFO reader on each node",
             );
         }
         "fifo_write_vrrp_states_on_reload" => builder.note_no_equivalent(
@@ -268,8 +268,8 @@ fn read_other_keyword(
         "vrrp_strict" if is_on(line) => builder.note_no_equivalent(
             at,
             text,
-            "it would stop the addresses from accepting connections, which is rarely intended; if \
-             it is, drop them with a firewall rule",
+            "it would stop the addresses from accepting connections, which is rarely intended; to \
+             block them anyway, use a firewall rule",
         ),
         "vrrp_strict" => builder.note_not_needed(at, text, "the addresses accept connections"),
         "vmac_prefix" | "vmac_addr_prefix" => {
@@ -288,7 +288,7 @@ fn read_other_keyword(
             builder.note_not_needed(
                 at,
                 text,
-                "each virtual server has its own table, and nothing else needs one",
+                "each virtual server has its own firewall table, and nothing else needs one",
             );
         }
         word if word.starts_with("snmp_")

@@ -139,7 +139,7 @@ pub(super) fn read_speaker_keyword(
         "check_unicast_src" | "unicast_fault_no_peer" => {
             // Neither needs a parameter: a unicast speaker always ignores senders other than its
             // peers, and reports an empty peer list.
-            let why = "adverts from hosts other than its peers are ignored";
+            let why = "adverts from hosts other than the unicast peers are ignored";
             builder.note_not_needed(
                 &line.at,
                 line.text(),
@@ -204,7 +204,7 @@ fn read_instance_line(
         "interface" => {
             let nic = value(line)?;
             instance.nic = Some(nic.to_owned());
-            builder.note_converted(&line.at, text, format!("params nic={nic} of the addresses without a dev"));
+            builder.note_converted(&line.at, text, format!("params nic={nic} of the addresses that do not specify dev"));
         }
         "priority" => {
             // An invalid priority is an error: address ownership must not be guessed.
@@ -213,14 +213,14 @@ fn read_instance_line(
                 let text = format!("{:?} is not a number from 0 to 255", value(line)?);
                 return Err(BlockSyntaxError::at(&line.at, text).cure("use a number from 1 to 255; keepalived currently falls back to 100"));
             };
-            builder.note_converted(&line.at, text, format!("a location with score {priority} on {}", host.name));
+            builder.note_converted(&line.at, text, format!("a location constraint with score {priority} on {}", host.name));
             instance.priority = (line.at.clone(), priority);
         }
         "preempt" => {
             if let Some(before) = instance.nopreempt.take() {
                 builder.note_not_needed(&before, "nopreempt", format!("overridden by line {}", line.at.line));
             }
-            builder.note_converted(&line.at, text, "meta resource-stickiness=0: it fails back to the host with the highest priority");
+            builder.note_converted(&line.at, text, "meta resource-stickiness=0: the address fails back to the host with the highest priority");
         }
         "virtual_router_id" => {
             instance.router_id = parse_number(line, (1, 255), builder);
@@ -295,7 +295,7 @@ fn read_instance_line(
             "specify an interface in the VRF; its addresses then belong to the VRF (params nic)",
         ),
         "promote_secondaries" => {
-            builder.note_not_needed(&line.at, text, "the agent sets it, so removing one address keeps the others");
+            builder.note_not_needed(&line.at, text, "the agent sets this sysctl, so removing one address keeps the others");
         }
         "lvs_sync_daemon_interface" => builder.note_converted(&line.at, text, "params sync of the virtual servers"),
         "skew_time" | "start_delay" => builder.note_not_needed(&line.at, text, FAILURE_DETECTION_REASON),
@@ -425,7 +425,7 @@ pub(super) fn read_sync_group(
         }
     }
     if group.members.is_empty() {
-        let why = "the group has no vrrp_instance; their names belong inside group { }";
+        let why = "the group has no vrrp_instance; list the instance names inside group { }";
         note_ignored(item, why, builder);
     } else {
         let new = "one group, whose addresses always run on the same node";

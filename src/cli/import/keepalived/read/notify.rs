@@ -37,7 +37,8 @@ pub(super) fn read_notify_keyword(
             return Ok(true);
         }
         "notify_deleted" => {
-            let why = "a resource is stopped before it is deleted, which notifies its scripts";
+            let why =
+                "a resource is stopped before it is deleted, and the stop runs its notify scripts";
             builder.note_not_needed(at, text, why);
             return Ok(true);
         }
@@ -54,7 +55,7 @@ pub(super) fn read_notify_keyword(
         "smtp_alert" => {
             notify.mails = Some(is_on(line));
             if is_on(line) {
-                let new = "the alert with alert_mail, if there is a notification_email";
+                let new = "the alert that runs alert_mail, if notification_email is set";
                 builder.note_converted(at, text, new);
             } else {
                 builder.note_not_needed(at, text, "it is disabled");
@@ -66,7 +67,7 @@ pub(super) fn read_notify_keyword(
     let (command, rest) = split_command(line, builder)?;
     let new = match host.is_mixed {
         true => format!("params {} of ocf:systole:vrrp", keyword_of(line)),
-        false => format!("{parameter} of an alert with alert_notify"),
+        false => format!("{parameter} of an alert that runs alert_notify"),
     };
     builder.note_converted(at, text, new);
     let program = NotifyScript {

@@ -222,7 +222,7 @@ fn normalize_lines(
             }
             "smtp_alert" => {
                 *mails |= is_on(line);
-                let new = "the alert with alert_mail, if there is a notification_email";
+                let new = "the alert that runs alert_mail, if notification_email is set";
                 builder.note_converted(&line.at, line.text(), new);
                 continue;
             }

@@ -316,12 +316,12 @@ pub(super) fn read_track_file(
                 let number = line.words.get(1).filter(|word| word.parse::<i32>().is_ok());
                 script.run.first = Some(number.map_or("0", String::as_str).to_owned());
                 if overwrites {
-                    let alternative = "the file is not modified when a host starts; have the program that \
-                         writes it reset it";
+                    let alternative = "the file is not modified when a host starts; reset it from \
+                         the program that writes it";
                     builder.note_no_equivalent(&line.at, "overwrite", alternative);
                 }
                 Some(
-                    "params first (the value used while the file does not exist; it is not \
+                    "params first (the value used while the file does not exist; the file is not \
                      created)",
                 )
             }
@@ -454,7 +454,7 @@ pub(super) fn read_tracks(
                 format!("a location rule on the node attribute process-{name}")
             }
             TrackedCheck::File(name, _) => {
-                format!("the node attribute file-{name} is added to its scores")
+                format!("the node attribute file-{name} is added to the location scores")
             }
         };
         builder.note_converted(&line.at, line.text(), what);

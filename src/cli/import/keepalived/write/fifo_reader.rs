@@ -48,7 +48,7 @@ pub(super) fn write(
                 } else {
                     "notify_fifo"
                 };
-                let why = format!("there is no {word} for it to read");
+                let why = format!("there is no {word} for this script to read");
                 builder.note_not_needed(at, program.as_str(), why);
                 continue;
             };

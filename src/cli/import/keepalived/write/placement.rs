@@ -162,14 +162,14 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             continue;
         };
         if instance.is_master() {
-            let why = "keepalived clears it if the state is MASTER: the address fails back to the host \
-                 with the highest priority";
+            let why = "keepalived ignores nopreempt if the state is MASTER: the address fails \
+                 back to the host with the highest priority";
             builder.note_not_needed(at, "nopreempt", why);
         } else if needs_master_bonus(unit) {
             let new = "a score for the current master, which this host does not preempt";
             builder.note_converted(at, "nopreempt", new);
         } else if no_failback {
-            let new = "meta resource-stickiness=INFINITY: it does not fail back";
+            let new = "meta resource-stickiness=INFINITY: the address does not fail back";
             builder.note_converted(at, "nopreempt", new);
         } else if preferences.iter().any(|preference| {
             let own = preferences
@@ -224,8 +224,8 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
                 );
             }
             None => {
-                let why = "it applies only if the state is not MASTER: the address fails back \
-                     immediately, as with keepalived";
+                let why = "preempt_delay applies only if the state is not MASTER: the address \
+                     fails back immediately, as with keepalived";
                 builder.note_not_needed(at, "preempt_delay", why);
             }
         }
@@ -269,7 +269,8 @@ pub(super) fn write_priorities<'m>(
                 best.join(" and ")
             ),
             None => format!(
-                "the priorities of {} are equal: it may start on any of them and stays there",
+                "the priorities of {} are equal: the address may start on any of these hosts and \
+                 stays there",
                 best.join(" and ")
             ),
         };
@@ -333,7 +334,10 @@ pub(super) fn write_priorities<'m>(
             .iter()
             .any(|preference| preference.host == host.name)
         {
-            let text = format!("never on {}, whose file does not define it", host.name);
+            let text = format!(
+                "banned from {}, whose keepalived.conf does not define it",
+                host.name
+            );
             builder.note_converted(unit.at, unit.name, text);
             write_location(unit.at, name, &host.name, "-inf", builder)?;
         }

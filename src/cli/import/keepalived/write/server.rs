@@ -57,8 +57,8 @@ fn write_virtual_server(
         .collect();
     if !without.is_empty() {
         let text = format!(
-            "it must run wherever its address can, so it also runs on {}, whose file does not \
-             define it",
+            "the virtual server must run on every host that can hold its address, so it also runs \
+             on {}, whose keepalived.conf does not define it",
             without.join(", ")
         );
         builder.note_no_equivalent(at, first.name.as_str(), text);
@@ -119,8 +119,8 @@ fn write_virtual_server(
         builder.note_no_equivalent(
             at,
             first.name.as_str(),
-            "no vrrp_instance has its address; if another resource provides it, colocate the two: \
-             crm configure colocation ID inf: ADDRESS CLONE",
+            "no vrrp_instance has this virtual server's address; if another resource provides it, \
+             colocate the two: crm configure colocation ID inf: ADDRESS CLONE",
         );
     }
     Ok(clone)

@@ -52,8 +52,8 @@ pub(super) fn write_speakers(
         for (address, per_host) in vip::distinct_addresses(router) {
             let ip = address.ip;
             if !written.insert(address) {
-                let text = "another instance already has this address, and two speakers must not hold it \
-                     at the same time";
+                let text = "another instance already has this address, and two VRRP speakers must \
+                     not hold it at the same time";
                 builder.note_no_equivalent(&per_host[0].2.at, ip.to_string(), text);
             }
         }
@@ -120,7 +120,7 @@ fn notify_params(
         let group = per_host.find(|(known, ..)| known.name == host.name);
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
             for (word, script) in &it.notify.commands {
-                let text = "its speaker calls only the group's scripts: call this one from them";
+                let text = "this instance's VRRP speaker runs only the sync group's scripts: call this script from those";
                 builder.note_no_equivalent(&script.at, *word, text);
             }
             return alert::speaker_notify_params(host, notify, unit.kind, unit.name);
@@ -354,7 +354,7 @@ fn weighted_priorities(
             builder.note_no_equivalent(
                 &track.at,
                 track.check.name(),
-                format!("{text}; hosts that run keepalived do not see it"),
+                format!("{text}; hosts that run keepalived do not see this check's result"),
             );
             continue;
         }

@@ -172,8 +172,8 @@ fn note_partial_address(
     let without: Vec<&str> = without.filter(|name| !has(name)).collect();
     if !without.is_empty() {
         let text = format!(
-            "an instance's addresses move together, so it can also run on {}, whose file does not \
-             define it",
+            "an instance's addresses move together, so this address can also run on {}, whose \
+             keepalived.conf does not define it",
             without.join(", ")
         );
         let address = per_host[0].2;

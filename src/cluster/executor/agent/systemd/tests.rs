@@ -380,7 +380,7 @@ async fn maps_job_results() {
     assert_eq!((status, rc), (ExecStatus::TimedOut, 1));
     let (status, rc, reason) = fixture.run("skipped", "start").await;
     assert_eq!((status, rc), (ExecStatus::Error, 1));
-    assert!(reason.contains("a condition in its file"), "{reason}");
+    assert!(reason.contains("a condition in its unit file"), "{reason}");
     // An inactive unit is no longer loaded.
     assert_eq!(fixture.run("web", KILL).await.1, 0);
     assert!(

@@ -106,7 +106,7 @@ fn start_planned_before_stop_was_recorded_is_rejected() {
     );
     assert_eq!(
         harness.step_at(3, Event::PendingWritten(2)),
-        "refused vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded; withdrawn vip_start_0 4; not done 4: vip_start_0: the action was planned before web_stop_0, ordered by an earlier coordinator, was recorded"
+        "refused vip_start_0: the action was planned without knowledge of web_stop_0, which an earlier coordinator ordered; withdrawn vip_start_0 4; not done 4: vip_start_0: the action was planned without knowledge of web_stop_0, which an earlier coordinator ordered"
     );
     let start = harness.command_with_pending_entry(2, "vip_start_0");
     assert_eq!(harness.step_at(4, start), "pending vip_start_0 #5");
