@@ -10,7 +10,7 @@
 
 mod clusters;
 
-use systole::policy::{Input, SchedulerCache, facts, schedule, schedule_again};
+use systole::policy::{Input, SchedulerCache, facts, schedule, schedule_cached};
 use systole::xml::{Element, Limits, parse};
 
 use clusters::{cluster, sizes, text};
@@ -61,11 +61,11 @@ fn decide_after_a_change(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &
     let kept = std::cell::RefCell::new(SchedulerCache::default());
     let turn = std::cell::Cell::new(0);
     for cib in &cibs {
-        drop(schedule_again(cib, &input, &mut kept.borrow_mut()));
+        drop(schedule_cached(cib, &input, &mut kept.borrow_mut()));
     }
     bencher.bench_local(|| {
         turn.set(1 - turn.get());
-        schedule_again(&cibs[turn.get()], &input, &mut kept.borrow_mut())
+        schedule_cached(&cibs[turn.get()], &input, &mut kept.borrow_mut())
     });
 }
 

@@ -162,7 +162,7 @@ enum Command {
     #[command(after_help = "Example:\n  systole schemas /usr/share/pacemaker")]
     Schemas {
         /// Output directory
-        #[arg(default_value = cli::schemas::USUAL)]
+        #[arg(default_value = cli::schemas::DEFAULT_DIR)]
         dir: PathBuf,
     },
     /// Print completions for a shell
@@ -279,9 +279,9 @@ fn main() -> ExitCode {
         run_virtual_server_agent,
         vrrp::called_as,
         cli::cmd::simulate::called_as,
-        demo::called_as,
+        demo::dispatch,
         daemon::remote::called_as,
-        sbd::called_as,
+        sbd::run_if_invoked_as_sbd,
         cli::entry::called_as,
     ];
     if let Some(code) = entry_points
@@ -293,7 +293,7 @@ fn main() -> ExitCode {
     let command = match Systole::try_parse() {
         Ok(systole) => systole.command,
         Err(error) => {
-            let exit = cli::entry::wrong_usage(&error);
+            let exit = cli::entry::report_usage_error(&error);
             return ExitCode::from(u8::try_from(exit.0).unwrap_or(1));
         }
     };

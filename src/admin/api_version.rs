@@ -62,7 +62,7 @@ pub fn expects_current_tools() -> bool {
 /// its Pacemaker name.
 fn schema_dir(configured: Option<PathBuf>, program: &Path) -> Option<PathBuf> {
     let by_own_name = program.file_name().is_some_and(|name| name == "systole");
-    let default_dir = || PathBuf::from(super::schemas::USUAL);
+    let default_dir = || PathBuf::from(super::schemas::DEFAULT_DIR);
     configured.or_else(|| (!by_own_name).then(default_dir))
 }
 
@@ -126,7 +126,7 @@ mod tests {
         let of = |configured: Option<&str>, program: &str| {
             schema_dir(configured.map(PathBuf::from), Path::new(program))
         };
-        let default_dir = Some(PathBuf::from(crate::schemas::USUAL));
+        let default_dir = Some(PathBuf::from(crate::schemas::DEFAULT_DIR));
         assert_eq!(of(None, "/usr/sbin/crm_mon"), default_dir);
         assert_eq!(of(None, "crm"), default_dir);
         assert_eq!(of(None, "target/release/systole"), None);

@@ -79,7 +79,7 @@ impl InputName {
 /// Resolves an input by name, by number, or counting back from the newest as the crm shell does
 /// (`-1` is the previous one). Returns `None` if the text is invalid or too few inputs are stored.
 #[must_use]
-pub fn meant(data: &Path, text: &str) -> Option<InputName> {
+pub fn resolve_name(data: &Path, text: &str) -> Option<InputName> {
     let Some(back) = text.strip_prefix('-') else {
         return InputName::parse(text);
     };
@@ -160,11 +160,11 @@ pub enum Error {
 
 /// Reads a saved input.
 pub fn read(data: &Path, name: InputName) -> Result<SavedInput, Error> {
-    unpacked(name, &std::fs::read(file(data, name))?)
+    parse_compressed(name, &std::fs::read(file(data, name))?)
 }
 
 /// Parses a saved input from its compressed bytes.
-pub fn unpacked(name: InputName, packed: &[u8]) -> Result<SavedInput, Error> {
+pub fn parse_compressed(name: InputName, packed: &[u8]) -> Result<SavedInput, Error> {
     let text = unpack(packed)?;
     Ok(SavedInput {
         name,
@@ -175,12 +175,12 @@ pub fn unpacked(name: InputName, packed: &[u8]) -> Result<SavedInput, Error> {
 
 /// Lists all saved inputs, oldest first. Sorts by time, since the numbers wrap around to 0.
 pub fn list(data: &Path) -> std::io::Result<Vec<InputName>> {
-    let found = dated(data)?.into_iter();
+    let found = list_with_times(data)?.into_iter();
     Ok(found.map(|(_, name)| name).collect())
 }
 
 /// Like `list`, with the modification time of each file.
-pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, InputName)>> {
+pub fn list_with_times(data: &Path) -> std::io::Result<Vec<(SystemTime, InputName)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder(data))? {
         let entry = entry?;
@@ -202,6 +202,12 @@ pub fn dated(data: &Path) -> std::io::Result<Vec<(SystemTime, InputName)>> {
 pub use self::InputName as Name;
 #[doc(hidden)]
 pub use self::SavedInput as Saved;
+#[doc(hidden)]
+pub use self::list_with_times as dated;
+#[doc(hidden)]
+pub use self::parse_compressed as unpacked;
+#[doc(hidden)]
+pub use self::resolve_name as meant;
 
 #[cfg(test)]
 mod tests {

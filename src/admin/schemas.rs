@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::cib::schema;
 
 /// The default schema directory.
-pub const USUAL: &str = "/usr/share/pacemaker";
+pub const DEFAULT_DIR: &str = "/usr/share/pacemaker";
 
 /// A file that could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -35,5 +35,7 @@ pub fn write(dir: &Path) -> Result<usize, SchemaWriteError> {
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::DEFAULT_DIR as USUAL;
 #[doc(hidden)]
 pub use self::SchemaWriteError as NotWritten;

@@ -12,7 +12,7 @@ use rustyline::{
 
 use crate::{
     args::ShellLine,
-    completion::{Candidate, Names, arguments, bare, matching, names_in},
+    completion::{Candidate, Names, arguments, matching, names_in, plain_candidates},
     shell::Shell,
 };
 
@@ -112,9 +112,11 @@ impl ShellCompleter {
                 "start" | "stop" | "restart" | "promote" | "demote" | "move" | "ban" | "clear"
                 | "cleanup" | "manage" | "unmanage" | "trace" | "untrace",
                 [],
-            ) => Some(bare(resources)),
+            ) => Some(plain_candidates(resources)),
             ("move" | "ban" | "clear" | "cleanup", [_])
-            | ("standby" | "online" | "ready" | "fence" | "clearstate", []) => Some(bare(nodes)),
+            | ("standby" | "online" | "ready" | "fence" | "clearstate", []) => {
+                Some(plain_candidates(nodes))
+            }
             _ => None,
         }
     }
@@ -216,7 +218,7 @@ mod tests {
         let mut expected =
             ShellCompleter::new(Some("configure"), Names::default()).matching(&[], "");
         expected.retain(|word| crate::language::KEYWORDS.contains(&word.text.as_str()));
-        let offer = crate::completion::in_text(&crate::cib::Cib::empty(), "", 0);
+        let offer = crate::completion::complete_in_text(&crate::cib::Cib::empty(), "", 0);
         assert_eq!(offer.words, expected);
     }
 

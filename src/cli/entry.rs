@@ -88,7 +88,7 @@ fn run_crm(words: &[String]) -> CrmExit {
     };
     let crm = match rewrite_crmsh_forms(words).and_then(parse) {
         Ok(crm) => crm,
-        Err(error) => return wrong_usage(&error),
+        Err(error) => return report_usage_error(&error),
     };
     let shadow = crm.cib.as_deref().and_then(resolve_shadow_cib);
     let named = shadow.as_deref().and_then(Path::to_str);
@@ -139,7 +139,7 @@ fn run_crm(words: &[String]) -> CrmExit {
 }
 
 /// Prints a clap message. Help and version requests succeed; everything else is a usage error.
-pub fn wrong_usage(error: &clap::Error) -> CrmExit {
+pub fn report_usage_error(error: &clap::Error) -> CrmExit {
     // Nothing can be reported if the stream is closed.
     let _ = error.print();
     match error.kind() {
@@ -147,3 +147,7 @@ pub fn wrong_usage(error: &clap::Error) -> CrmExit {
         _ => CrmExit::USAGE,
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::report_usage_error as wrong_usage;

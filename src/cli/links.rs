@@ -31,7 +31,7 @@ pub struct LinkReport {
 ///
 /// # Errors
 /// The error names the link that could not be created.
-pub fn make(dir: &Path, program: &Path, force: bool) -> std::io::Result<LinkReport> {
+pub fn create(dir: &Path, program: &Path, force: bool) -> std::io::Result<LinkReport> {
     let with_path = |path: &Path, e: std::io::Error| {
         std::io::Error::new(
             e.kind(),
@@ -133,6 +133,8 @@ fn back_up(path: &Path) -> std::io::Result<PathBuf> {
 // Released library paths.
 #[doc(hidden)]
 pub use self::LinkReport as Made;
+#[doc(hidden)]
+pub use self::create as make;
 
 #[cfg(test)]
 mod tests {
@@ -147,7 +149,7 @@ mod tests {
         std::fs::create_dir(at("crm_node")).expect("create a temporary directory");
         symlink("/bin/sh", at("crm")).expect("a link");
         symlink("/opt/old/systole", at("cibadmin")).expect("a link");
-        let report = make(dir.path(), program, false).expect("the links are created");
+        let report = create(dir.path(), program, false).expect("the links are created");
         let left: Vec<_> = report.left.iter().map(|(path, _)| path.clone()).collect();
         assert_eq!(left, [at("crm"), at("crm_mon"), at("crm_node")]);
         assert_eq!(report.links, names().count() - 3);
@@ -159,13 +161,13 @@ mod tests {
             "theirs"
         );
 
-        let report = make(dir.path(), program, true).expect("the links are created");
+        let report = create(dir.path(), program, true).expect("the links are created");
         assert_eq!(report.kept, [at("crm.saved"), at("crm_mon.saved")]);
         assert_eq!(report.left, [(at("crm_node"), DIRECTORY_LABEL.to_owned())]);
         assert_eq!(target("crm_mon").as_deref(), Some(program));
         let saved = std::fs::read_to_string(at("crm_mon.saved")).expect("the backup exists");
         assert_eq!(saved, "theirs");
-        let again = make(dir.path(), program, false).expect("existing links are accepted");
+        let again = create(dir.path(), program, false).expect("existing links are accepted");
         assert_eq!((again.links, again.kept), (names().count() - 1, Vec::new()));
 
         // Alternate between two binary names while `crm.saved` is already taken.
@@ -174,9 +176,9 @@ mod tests {
             std::fs::write(program, "").expect("a file");
         }
         let [one, two] = &programs;
-        make(dir.path(), one, true).expect("the links are created");
+        create(dir.path(), one, true).expect("the links are created");
         for (program, saved) in [(two, 2), (one, 3), (two, 2), (one, 3)] {
-            let report = make(dir.path(), program, true).expect("the links are created");
+            let report = create(dir.path(), program, true).expect("the links are created");
             let saved = at(&format!("crm.saved.{saved}"));
             assert!(report.kept.contains(&saved), "{:?}", report.kept);
             assert_eq!(target("crm").as_ref(), Some(program));

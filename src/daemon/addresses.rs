@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::raft::{Raft, State};
 use crate::rpc::{NodeConfig, Paths, lease_address};
 use crate::terms::NodeId;
@@ -71,7 +71,10 @@ impl ListenAddresses {
             }
             for bound in [*address, lease_address(*address)] {
                 std::net::TcpListener::bind(bound).map_err(|e| {
-                    format!("this machine can't listen on {}", cannot_listen(bound, &e))
+                    format!(
+                        "this machine can't listen on {}",
+                        describe_bind_error(bound, &e)
+                    )
                 })?;
             }
         }

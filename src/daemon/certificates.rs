@@ -20,8 +20,8 @@ use crate::clock::wall_s;
 use crate::presence::OVERLAP_MS;
 use crate::raft::{AuthorityRecord, ClusterChange, KeyChange, Raft, State};
 use crate::rpc::{
-    CertificateSpec, ClusterCa, KeyAndCsr, Keyring, LIFETIME, Paths, PeerCertificateRequest,
-    PeerResponse, Peers, RemoteCertificateInfo, good_until,
+    CERTIFICATE_DAYS_OPTION, CertificateSpec, ClusterCa, KeyAndCsr, Keyring, Paths,
+    PeerCertificateRequest, PeerResponse, Peers, RemoteCertificateInfo, certificate_expiry,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 
@@ -164,7 +164,7 @@ impl CertificateManager {
     async fn run_due_steps(&self, is_requested: bool) -> Result<(), String> {
         let state = self.raft.local();
         let is_leader = self.raft.leadership().borrow().mine;
-        let days = options::integer(&state.cib, LIFETIME);
+        let days = options::integer(&state.cib, CERTIFICATE_DAYS_OPTION);
         let steps = due_steps(
             self.me,
             &self.local_credentials(),
@@ -229,7 +229,7 @@ impl CertificateManager {
                 self.query_members(&peer_request, state).await?
             }
         };
-        let der = crate::rpc::certificate_of(&pem).map_err(|e| e.to_string())?;
+        let der = crate::rpc::parse_certificate(&pem).map_err(|e| e.to_string())?;
         self.keys.replace(&key, &der).map_err(|e| e.to_string())?;
         tracing::info!("this node now uses certificate generation {generation}");
         self.peers.renew();
@@ -258,7 +258,7 @@ impl CertificateManager {
             cluster,
             node,
             generation,
-            until_s: good_until(&self.raft.local().cib, wall_s()),
+            until_s: certificate_expiry(&self.raft.local().cib, wall_s()),
         };
         let signed = authority.sign(request, spec);
         Some(
@@ -271,7 +271,7 @@ impl CertificateManager {
     /// Whether a remote node's certificate is due for renewal.
     pub(super) fn remote_is_due(&self, certificate: &RemoteCertificateInfo) -> bool {
         let state = self.raft.local();
-        let days = options::integer(&state.cib, LIFETIME);
+        let days = options::integer(&state.cib, CERTIFICATE_DAYS_OPTION);
         remote_is_due(certificate, &state, wall_s(), days)
     }
 
@@ -279,7 +279,7 @@ impl CertificateManager {
     pub(super) fn sign_remote(&self, request: &[u8], name: &NodeName) -> Result<String, String> {
         let authority = self.signing_ca()?;
         let (cluster, _) = self.keys.identity();
-        let until_s = good_until(&self.raft.local().cib, wall_s());
+        let until_s = certificate_expiry(&self.raft.local().cib, wall_s());
         let signed = authority.sign_remote(request, cluster, name, until_s);
         signed
             .map(|der| crate::rpc::to_pem(&der))

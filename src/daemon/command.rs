@@ -312,7 +312,7 @@ fn is_issued_by(token: &str, members: &[Member]) -> bool {
 }
 
 fn refuse_member(paths: &Paths) -> Result<(), Failure> {
-    rpc::refuse_member(paths).map_err(|e| match e {
+    rpc::ensure_not_member(paths).map_err(|e| match e {
         rpc::Error::Joined { .. } => (e.exit(), format!("{e}. In scripts, use --if-needed")),
         e => rpc_failure(e),
     })
@@ -345,7 +345,7 @@ pub fn token(token: &TokenArgs) -> ExitCode {
 pub fn links(dir: &Path, force: bool) -> ExitCode {
     run_and_report("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
-        let report = systole_cli::links::make(dir, &program, force)
+        let report = systole_cli::links::create(dir, &program, force)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         let mut text = format!("{} links in {}", report.links, dir.display());
         for path in &report.kept {
@@ -474,7 +474,7 @@ impl LocalNodeArgs {
             all.push(rpc::parse_address(text, rpc::PORT).map_err(rpc_failure)?);
         }
         if !all.is_empty() {
-            crate::raft::usable(&all).map_err(|why| (CrmExit::USAGE, why))?;
+            crate::raft::validate_node_addresses(&all).map_err(|why| (CrmExit::USAGE, why))?;
         }
         Ok(all)
     }

@@ -48,7 +48,7 @@ impl ContainerEnrollment {
             .write_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        rpc::keep_authkey(&self.path, &text).map_err(|e| e.to_string())
+        rpc::ensure_authkey(&self.path, &text).map_err(|e| e.to_string())
     }
 
     /// Returns the cluster-generated content of the key file.

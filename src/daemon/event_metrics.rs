@@ -68,7 +68,7 @@ fn for_each_loss(command: &Command, callback: &mut dyn FnMut(&str, &str)) {
     if let (Some(node), Some(proof)) = (attribute("uname"), attribute("proof")) {
         let proof = match proof {
             "lease" | "watchdog" => proof,
-            fencer::A_HUMAN => "assumed",
+            fencer::MANUAL_CONFIRMATION_DELEGATE => "assumed",
             _ => "fenced",
         };
         callback(node, proof);
@@ -92,7 +92,7 @@ mod tests {
             state("h1", None),
             state("h2", Some("lease")),
             state("h3", Some("h1")),
-            state("h4", Some(fencer::A_HUMAN)),
+            state("h4", Some(fencer::MANUAL_CONFIRMATION_DELEGATE)),
         ]);
         let mut losses = Vec::new();
         for_each_loss(&all, &mut |node, proof| {

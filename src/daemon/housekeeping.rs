@@ -102,7 +102,7 @@ pub(super) async fn run_loop(raft: Raft, name: NodeName) {
 pub(super) async fn follow_clock_offset(file: std::path::PathBuf) {
     loop {
         let text = tokio::fs::read_to_string(&file).await.unwrap_or_default();
-        crate::clock::jump_ahead_s(text.trim().parse().unwrap_or(0));
+        crate::clock::set_wall_offset_s(text.trim().parse().unwrap_or(0));
         tokio::time::sleep(CHECK_INTERVAL / 10).await;
     }
 }

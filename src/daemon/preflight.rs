@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 
 use super::outcome::Failure;
 use crate::clock::wall_s;
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::rpc::{PORT, lease_address};
 use crate::terms::{CrmExit, NodeName};
 
@@ -35,7 +35,7 @@ pub(super) fn check(
     for &address in addresses {
         for address in [address, lease_address(address)] {
             if let Err(e) = TcpListener::bind(address) {
-                problems.push(cannot_listen(address, &e));
+                problems.push(describe_bind_error(address, &e));
             }
         }
     }

@@ -439,8 +439,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
 
 /// Loads the keyring. An expired certificate is renewed first, if this node can sign it itself.
 fn load_keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyring> {
-    let until_s = rpc::good_until(&crate::cib::Cib::default(), wall_s());
-    if let Err(e) = rpc::renew_if_ended(paths, config, wall_s(), until_s) {
+    let until_s = rpc::certificate_expiry(&crate::cib::Cib::default(), wall_s());
+    if let Err(e) = rpc::renew_if_expired(paths, config, wall_s(), until_s) {
         tracing::error!("{e}");
     }
     Ok(rpc::Keyring::load(paths, config.cluster, config.node)?)
@@ -533,7 +533,7 @@ pub(super) fn prepare_directories(paths: &Paths, program: &Path) -> anyhow::Resu
     let restricted = restrict_permissions(&paths.data);
     restricted.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
-    let report = systole_cli::links::make(&paths.data.join("tools"), program, true)?;
+    let report = systole_cli::links::create(&paths.data.join("tools"), program, true)?;
     for (path, description) in &report.left {
         tracing::warn!(
             path = %path.display(),
@@ -596,7 +596,7 @@ fn run_policy_engine(
         ..crate::clock::input_at(now_s)
     };
     let started_at = boot_us();
-    let outcome = policy::schedule_again(cib.root(), &input, cache);
+    let outcome = policy::schedule_cached(cib.root(), &input, cache);
     counts::DECISION.took(Duration::from_micros(boot_us() - started_at));
     let violations = graph::check_against(&outcome.graph, cib.root());
     let (blocked, invalid): (Vec<_>, Vec<_>) = violations

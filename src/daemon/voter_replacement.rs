@@ -8,7 +8,7 @@ use crate::clock::Mono;
 use crate::coordinator::CommandAuthority;
 use crate::node::devices;
 use crate::presence::PeerState;
-use crate::raft::{ClusterChange, ObservedMember, spare};
+use crate::raft::{ClusterChange, ObservedMember, next_voter_replacement};
 use crate::terms::{NodeId, span};
 use crate::xml::Element;
 
@@ -63,7 +63,7 @@ impl Router {
         if observed.len() < state.members.len() {
             return; // The failure detector has no state for some members yet.
         }
-        let Some((id, role)) = spare(&observed, delay_ms) else {
+        let Some((id, role)) = next_voter_replacement(&observed, delay_ms) else {
             return;
         };
         let name = super::route::member_name(&state.members, id);

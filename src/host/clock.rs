@@ -66,7 +66,7 @@ static WALL_CLOCK_OFFSET_S: AtomicI64 = AtomicI64::new(0);
 pub const LAB_CLOCK: &str = "SYSTOLE_LAB_CLOCK";
 
 /// Sets the wall-clock offset from the system clock.
-pub fn jump_ahead_s(seconds: i64) {
+pub fn set_wall_offset_s(seconds: i64) {
     WALL_CLOCK_OFFSET_S.store(seconds, Ordering::Relaxed);
 }
 
@@ -108,3 +108,7 @@ pub fn thread_us() -> u64 {
     let t = clock_gettime(ClockId::ThreadCPUTime);
     t.tv_sec as u64 * 1_000_000 + t.tv_nsec as u64 / 1000
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::set_wall_offset_s as jump_ahead_s;

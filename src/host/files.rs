@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-pub use checksum::{SEAL, seal, unseal};
+pub use checksum::{CHECKSUM_LEN, add_checksum, verify_checksum};
 
 /// Replaces a file atomically: readers see the old or the new content, even after a power failure.
 /// The file is readable only by this user. Blocks on the disk, so it must not be called from an
@@ -32,3 +32,11 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("/"));
     File::open(dir)?.sync_all()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::CHECKSUM_LEN as SEAL;
+#[doc(hidden)]
+pub use self::add_checksum as seal;
+#[doc(hidden)]
+pub use self::verify_checksum as unseal;

@@ -22,8 +22,8 @@ pub use control_group::ControlGroup;
 #[doc(hidden)]
 pub use launcher::launch_if_called;
 pub use orphans::{EnvMarker, kill_leftovers, kill_marked};
-pub use port_owner::cannot_listen;
-pub use priority::favour_this_thread;
+pub use port_owner::describe_bind_error;
+pub use priority::set_realtime_priority;
 pub use streams::CapturedOutput;
 pub use usage::Usage;
 
@@ -389,6 +389,10 @@ pub use self::ProcessExit as How;
 pub use self::ProcessOutput as Ended;
 #[doc(hidden)]
 pub use self::ProcessSpec as Spec;
+#[doc(hidden)]
+pub use self::describe_bind_error as cannot_listen;
+#[doc(hidden)]
+pub use self::set_realtime_priority as favour_this_thread;
 #[doc(hidden)]
 pub use fifo as pipe;
 #[doc(hidden)]

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use super::network::LinkManager;
 use crate::clock;
-use crate::process::favour_this_thread;
+use crate::process::set_realtime_priority;
 
 /// UDP port of the echo service.
 pub(super) const ECHO_PORT: u16 = 7777;
@@ -342,7 +342,7 @@ fn serve_echo(socket: &UdpSocket, name: &str) {
 /// Netlink events have no timestamps, so this thread timestamps them and runs at realtime priority:
 /// a scheduling delay would look like two hosts holding the address at once.
 fn watch_addresses() {
-    if let Err(e) = favour_this_thread() {
+    if let Err(e) = set_realtime_priority() {
         drop(writeln!(
             io::stderr(),
             "lab-host: realtime scheduling is unavailable, so timestamps may be late: {e}"

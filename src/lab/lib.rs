@@ -33,7 +33,7 @@ mod suspicions;
 /// Dispatches to a lab entry point (such as `demo`, a host's init, the prober or the fence agent)
 /// if the arguments select one, and returns its exit status. Must be called before any thread is
 /// started.
-pub fn called_as(args: &[String]) -> Option<u8> {
+pub fn dispatch(args: &[String]) -> Option<u8> {
     let argv: Vec<&str> = args.iter().map(String::as_str).collect();
     let fence_agent = argv
         .first()
@@ -55,6 +55,8 @@ pub fn called_as(args: &[String]) -> Option<u8> {
 }
 
 // Released library paths.
+#[doc(hidden)]
+pub use self::dispatch as called_as;
 #[doc(hidden)]
 pub use disk_freezer as keeper;
 #[doc(hidden)]

@@ -48,7 +48,7 @@ pub enum NamespaceError {
 
 /// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
 /// Call this first in `main`, because creating a user namespace requires a single-threaded process.
-pub fn enclose() -> Result<NamespaceSide, NamespaceError> {
+pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
     let role = env::var_os(ROLE_ENV);
     if role.as_ref().is_some_and(|role| role == FREEZER_ROLE) {
         disk_freezer::run_freezer()?;
@@ -141,3 +141,5 @@ fn make_mounts_private() -> io::Result<()> {
 pub use self::NamespaceError as Refused;
 #[doc(hidden)]
 pub use self::NamespaceSide as Side;
+#[doc(hidden)]
+pub use self::enter_namespaces as enclose;

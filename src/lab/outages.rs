@@ -27,7 +27,7 @@ use self::round::OutageTest;
 use super::cluster::Cluster;
 use super::error::HarnessError;
 use super::lab::{Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enclose};
+use super::namespaces::{NamespaceSide, enter_namespaces};
 
 /// Base configuration for all rounds.
 const BASE_CONFIG: &str = "property stonith-enabled=true no-quorum-policy=stop\nrsc_defaults resource-stickiness=100\n\
@@ -239,7 +239,7 @@ pub(super) fn main(argv: &[&str]) -> u8 {
             return if e.use_stderr() { 64 } else { 0 };
         }
     };
-    let done = match enclose() {
+    let done = match enter_namespaces() {
         Ok(NamespaceSide::Outside(code)) => return code,
         Ok(NamespaceSide::Inside) => run_outages(&args).map_err(|e| e.to_string()),
         Err(e) => Err(e.to_string()),

@@ -14,7 +14,7 @@ use super::cluster::{Cluster, Prober};
 use super::disk_freezer::StallTiming;
 use super::error::HarnessError;
 use super::lab::{Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enclose, outer_path};
+use super::namespaces::{NamespaceSide, enter_namespaces, outer_path};
 use super::report::{
     IdleUsage, MinMedianMax, Round, Summary, TimelineEntry, format_timeline, parse_log_line,
 };
@@ -149,7 +149,7 @@ pub(super) fn main(argv: &[&str]) -> u8 {
             return if e.use_stderr() { 64 } else { 0 };
         }
     };
-    match enclose() {
+    match enter_namespaces() {
         Ok(NamespaceSide::Outside(code)) => return code,
         Ok(NamespaceSide::Inside) => {}
         Err(e) => {

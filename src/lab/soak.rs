@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::cluster::{Cluster, Prober};
 use super::error::HarnessError;
 use super::lab::{CLIENT, Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enclose};
+use super::namespaces::{NamespaceSide, enter_namespaces};
 use super::suspicions::LogTailer;
 use crate::clock::{self, Mono};
 
@@ -108,7 +108,7 @@ pub(super) fn main(argv: &[&str]) -> u8 {
             return if e.use_stderr() { 64 } else { 0 };
         }
     };
-    let done = match enclose() {
+    let done = match enter_namespaces() {
         Ok(NamespaceSide::Outside(code)) => return code,
         Ok(NamespaceSide::Inside) => run_soak(&args).map_err(|e| e.to_string()),
         Err(e) => Err(e.to_string()),

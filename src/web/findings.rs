@@ -11,7 +11,9 @@ use super::metrics::Metrics;
 use crate::clock::{self, Mono};
 use crate::counts::MetricFamily;
 use crate::rpc::{AdminCall, AdminResponse, Client, NodeHealthReport};
-use systole_admin::analysis::doctor::{DoctorInput, Severity, checkup_request, examine};
+use systole_admin::analysis::doctor::{
+    DoctorInput, Severity, health_report_request, run_all_checks,
+};
 use systole_admin::ops::facts::facts_of;
 
 /// Interval for checking whether this node is the leader.
@@ -60,7 +62,7 @@ async fn run_checks(
         return Some(None);
     }
     let prepared = tokio::task::spawn_blocking(move || {
-        let request = checkup_request(&facts_of(&cib), &status);
+        let request = health_report_request(&facts_of(&cib), &status);
         (request, cib, status)
     });
     let (request, cib, status) = prepared.await.ok()?;
@@ -72,7 +74,7 @@ async fn run_checks(
     };
     let nodes: Vec<NodeHealthReport> = serde_json::from_value(reports).ok()?;
     let examined = tokio::task::spawn_blocking(move || {
-        let found = examine(&DoctorInput {
+        let found = run_all_checks(&DoctorInput {
             cib: &cib,
             facts: &facts_of(&cib),
             cluster: Some(&status),

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, Render, html};
 use serde::Deserialize;
 
-use super::remote_access::parse::{as_field, own_place};
+use super::remote_access::parse::{encode_field, local_path};
 
 /// Name of the cookie that stores the chosen language.
 const LOCALE_COOKIE: &str = "systole_language";
@@ -77,7 +77,7 @@ impl Locale {
             format!(
                 "{LOCALE_SWITCH_PATH}?speak={}&back={}",
                 it.lang(),
-                as_field(back)
+                encode_field(back)
             )
         };
         html! {
@@ -130,7 +130,7 @@ pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response
     let Some(locale) = Locale::from_tag(&choice.speak) else {
         return (StatusCode::NOT_FOUND, "unsupported language\n").into_response();
     };
-    let back = choice.back.as_deref().and_then(own_place);
+    let back = choice.back.as_deref().and_then(local_path);
     let headers = [
         (header::LOCATION, back.unwrap_or("/").to_owned()),
         // `SameSite=Lax`, so that the choice also applies to links from emails.

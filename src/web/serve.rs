@@ -22,7 +22,7 @@ use super::exposition::ExpositionFormat;
 use super::metrics::Metrics;
 use super::subscribers::SubscriberHub;
 use super::{allowlist, api, backfill, findings, ui, watch};
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::rpc::{MetricsSettings, Paths, WebSettings};
 use systole_admin::ops::facts::facts_of;
 
@@ -132,7 +132,7 @@ pub(super) async fn bind(listen: Option<SocketAddr>) -> Result<TcpListener, Stri
     {
         bound = TcpListener::bind(all(IpAddr::V4(Ipv4Addr::UNSPECIFIED))).await;
     }
-    bound.map_err(|e| format!("failed to listen: {}", cannot_listen(wanted, &e)))
+    bound.map_err(|e| format!("failed to listen: {}", describe_bind_error(wanted, &e)))
 }
 
 /// Both ends of a connection.

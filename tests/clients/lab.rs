@@ -90,7 +90,7 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
 pub(crate) fn furnish() {
     let top = machine();
     let daemons = top.join("daemons");
-    links::make(&daemons, Path::new(PROGRAM), false).unwrap();
+    links::create(&daemons, Path::new(PROGRAM), false).unwrap();
     // Remove our `crm`, because crmsh's is the client under test.
     fs::remove_file(daemons.join("crm")).unwrap();
     for name in links::names().filter(|name| *name != "crm") {

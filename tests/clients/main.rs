@@ -24,7 +24,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enclose};
+use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 mod agents;
 mod crmsh;
@@ -128,7 +128,7 @@ fn run_in_child(name: &str) -> Result<(), Failed> {
 }
 
 fn inside(name: &str) -> ExitCode {
-    match enclose() {
+    match enter_namespaces() {
         Ok(NamespaceSide::Outside(code)) => return ExitCode::from(code),
         Ok(NamespaceSide::Inside) => {}
         Err(e) => {

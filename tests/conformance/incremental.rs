@@ -1,7 +1,7 @@
 //! Checks that incremental scheduling, which reuses cached state, gives the same result as a full
 //! run.
 
-use systole::policy::{Input, Outcome, SchedulerCache, schedule, schedule_again};
+use systole::policy::{Input, Outcome, SchedulerCache, schedule, schedule_cached};
 use systole::xml::Element;
 
 /// Schedules the CIB, several small variations of it, and the CIB again, each both incrementally
@@ -26,7 +26,7 @@ pub(crate) fn decided_alike(cib: &Element) -> Result<(), String> {
             causes: turn % 3 == 0,
             ..Input::at(1_700_000_000 + turn)
         };
-        let again = said(&schedule_again(cib, &input, &mut kept));
+        let again = said(&schedule_cached(cib, &input, &mut kept));
         let anew = said(&schedule(cib, &input));
         if again != anew {
             let difference = anew

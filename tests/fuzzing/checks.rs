@@ -56,8 +56,8 @@ pub(crate) fn hold(cib: &Element) -> Result<(), Problem> {
 fn unguarded(cib: &Element) -> Result<(), Problem> {
     let outcome = policy::schedule(cib, &input(cib));
     let mut kept = SchedulerCache::default();
-    drop(policy::schedule_again(cib, &input(cib), &mut kept));
-    let again = policy::schedule_again(cib, &input(cib), &mut kept);
+    drop(policy::schedule_cached(cib, &input(cib), &mut kept));
+    let again = policy::schedule_cached(cib, &input(cib), &mut kept);
     let (first, second) = (spoken(&outcome), spoken(&again));
     if first != second {
         return Err(Problem::new(
@@ -192,7 +192,7 @@ fn settles(cib: &Element, first: Outcome, kept: &mut SchedulerCache) -> Result<(
         cib = draft.cib().clone();
         outcome = policy::schedule(&cib, &input(&cib));
         // Incremental scheduling must give the same result.
-        let again = policy::schedule_again(&cib, &input(&cib), kept);
+        let again = policy::schedule_cached(&cib, &input(&cib), kept);
         let (anew, again) = (spoken(&outcome), spoken(&again));
         if anew != again {
             return Err(Problem::new(

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 
-use systole::cli::watch::{ComparisonCase, SchedulerResult, in_older_words, rows};
+use systole::cli::watch::{
+    ComparisonCase, SchedulerResult, with_legacy_option_names, without_version_specific_rows,
+};
 use systole::xml::{Element, write};
 
 use crate::checks::Problem;
@@ -26,7 +28,7 @@ pub(crate) fn present() -> bool {
 pub(crate) fn stuck(cib: &Element) -> Option<bool> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = |name: &str| folder.path().join(name);
-    let cib = in_older_words(cib).unwrap_or_else(|| cib.clone());
+    let cib = with_legacy_option_names(cib).unwrap_or_else(|| cib.clone());
     std::fs::write(file("0.xml"), write::pretty(&cib)).expect("a writable folder");
     for round in 0..ROUNDS {
         let (before, after) = (
@@ -96,7 +98,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
     .unwrap_or_default();
 
     let [theirs, ours] = [theirs, ours].map(|answer| SchedulerResult {
-        graph: rows(cib, answer.graph),
+        graph: without_version_specific_rows(cib, answer.graph),
         ..answer
     });
     let Err(problem) = compare(&theirs, &ours) else {

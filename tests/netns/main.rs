@@ -17,7 +17,7 @@ use std::process::{Command, ExitCode};
 use std::sync::RwLock;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use systole::demo::namespaces::{NamespaceSide, enclose};
+use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
 
@@ -159,7 +159,7 @@ fn run_in_child(name: &str) -> Result<(), Failed> {
 }
 
 fn inside(name: &str) -> ExitCode {
-    match enclose() {
+    match enter_namespaces() {
         Ok(NamespaceSide::Outside(code)) => return ExitCode::from(code),
         Ok(NamespaceSide::Inside) => {}
         Err(e) => {

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use systole::daemon::simulation::{SCENARIOS, TAKEOVER_SCENARIOS, hunt, run};
+use systole::daemon::simulation::{SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, run};
 use systole::seeded::Bug;
 
 fn number(name: &str, usual: u64) -> u64 {
@@ -68,7 +68,7 @@ fn takeover_is_safe_and_short_interruptions_cost_nothing() {
 #[test]
 fn each_takeover_bug_is_found() {
     for bug in Bug::TAKEOVER {
-        let found = hunt(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
+        let found = find_detecting_seed(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
         println!("{bug:?}: {found:?}");
         assert!(found.is_some(), "{bug:?} was not found in 64 seeds");
     }
@@ -114,7 +114,7 @@ fn each_seeded_bug_is_found() {
         if rare && !all {
             continue;
         }
-        let found = hunt(bug, 1..=most, 0);
+        let found = find_detecting_seed(bug, 1..=most, 0);
         count += u64::from(found.is_some());
         let _ = match &found {
             Some(report) => writeln!(

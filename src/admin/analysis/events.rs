@@ -10,7 +10,7 @@ use crate::{
     ops::{cluster::cluster_status, config_history::fetch_entries},
     raft::HistoryEntry,
     rpc::AdminRequest,
-    show::{FencingHistoryView, changes::told},
+    show::{FencingHistoryView, changes::format_summary},
     terms::{ExecStatus, OcfExit, TransitionKey},
     xml::Element,
 };
@@ -183,7 +183,7 @@ fn config_change_event(entry: &HistoryEntry) -> ClusterEventRecord {
         time_s: entry.time_s,
         kind: ClusterEventKind::Change,
         number: i64::try_from(entry.number).unwrap_or(i64::MAX),
-        text: told(entry),
+        text: format_summary(entry),
         about: objects.chain(node).collect(),
         failed: false,
         routine: false,

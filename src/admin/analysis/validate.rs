@@ -12,7 +12,7 @@ use crate::{
     agents,
     cib::{self, Cib, config, upgrade},
     executor::{self, Metadata, Parameter, agent::AgentEnvironment},
-    language::meant,
+    language::closest_match,
     ops::{agents::agent_search_paths, corosync, facts::facts_of, glue_plugins},
     policy::{causes::Warning, constraints},
     terms::{AgentName, CrmExit, Score, span, text},
@@ -171,7 +171,7 @@ pub fn unparsable_values(
     old: Option<&Element>,
     lines: bool,
 ) -> Vec<ValidationFinding> {
-    let found = new_violations(cib::schema::unreadable, root, old, lines);
+    let found = new_violations(cib::schema::unparsable_values, root, old, lines);
     let to_warning = |violation: cib::Violation| {
         ValidationFinding::warning(format!("{violation}; the value is ignored"))
     };
@@ -215,7 +215,7 @@ fn check_options(
         let (Some(name), Some(value)) = (pair.get("name"), pair.get("value")) else {
             continue;
         };
-        if let Some(successor) = upgrade::option_today(name, value) {
+        if let Some(successor) = upgrade::option_replacement(name, value) {
             found.push(ValidationFinding::warning(format!(
                 "the cluster option {name} is obsolete and has no effect; use instead: crm \
                  configure {successor}"
@@ -236,7 +236,7 @@ fn check_options(
             }
             None => {
                 let names = config::options::OPTIONS.iter().map(|option| option.name);
-                let meant = meant(name, names);
+                let meant = closest_match(name, names);
                 // Agents store state in their own property sets, and Pacemaker writes
                 // `last-lrm-refresh` to trigger a new scheduler run.
                 let own = set.id().is_some_and(|id| id != "cib-bootstrap-options");
@@ -302,8 +302,8 @@ fn collect_findings(
             && !nodes.iter().any(|known| known.eq_ignore_ascii_case(node))
             && !remotes.contains(node)
         {
-            let hint =
-                meant(node, nodes.iter().copied()).map(|name| format!(" (did you mean {name:?}?)"));
+            let hint = closest_match(node, nodes.iter().copied())
+                .map(|name| format!(" (did you mean {name:?}?)"));
             found.push(ValidationFinding::warning(format!(
                 "{id}: there is no node {node:?}{}",
                 hint.unwrap_or_default()
@@ -500,7 +500,7 @@ fn check_primitive(
                 .parameters
                 .iter()
                 .map(|parameter| parameter.name.as_str());
-            let hint = meant(name, names)
+            let hint = closest_match(name, names)
                 .map(|name| format!(" (did you mean {name:?}?)"))
                 .unwrap_or_default();
             found.push(ValidationFinding::warning(format!(
@@ -560,7 +560,8 @@ fn check_operations(element: &Element, found: &mut Vec<ValidationFinding>) {
             .flat_map(Element::children)
             .filter_map(|pair| pair.get("name"))
         {
-            if let Some(attribute) = meant(parameter, OPERATION_ATTRIBUTES.iter().copied()) {
+            if let Some(attribute) = closest_match(parameter, OPERATION_ATTRIBUTES.iter().copied())
+            {
                 found.push(ValidationFinding::warning(format!(
                     "{id}: {parameter} in operation {name} is passed to the agent as a parameter \
                      (did you mean {attribute:?}?)"
@@ -654,7 +655,7 @@ impl AgentMetadataCache {
                 .cloned()
                 .flat_map(names)
                 .collect();
-            return meant(&agent.kind, all.iter().map(String::as_str))
+            return closest_match(&agent.kind, all.iter().map(String::as_str))
                 .map(|kind| format!("stonith:{kind}"));
         }
         for other in names(root.clone()) {
@@ -667,7 +668,7 @@ impl AgentMetadataCache {
             all.extend(agents::OCF.iter().map(|(name, _)| (*name).to_owned()));
             all.extend(agents::NATIVE.iter().map(|name| (*name).to_owned()));
         }
-        meant(&agent.kind, all.iter().map(String::as_str))
+        closest_match(&agent.kind, all.iter().map(String::as_str))
             .map(|kind| format!("ocf:{provider}:{kind}"))
     }
 }

@@ -161,7 +161,7 @@ fn with_node_confirmed_off(
 fn validate_session(session: &ConfigSession, notes: &mut Vec<String>) -> Result<Element, Failure> {
     let new = session.changed();
     // `ms` creates a promotable clone in the current schema.
-    let new = upgrade::todays_words(&new).unwrap_or(new);
+    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     let findings = validate::validate_changes(session.base.root(), &new);
     let (errors, warnings): (Vec<ValidationFinding>, Vec<ValidationFinding>) =
         findings.into_iter().partition(|it| it.wrong.is_some());

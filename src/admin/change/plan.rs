@@ -11,7 +11,7 @@ use crate::{
     failure::Failure,
     ops::cluster::cluster_status,
     policy::Input,
-    show::changes::lines_changed,
+    show::changes::unified_diff,
     terms::CrmExit,
     xml::Element,
 };
@@ -127,7 +127,7 @@ impl Plan {
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let part = |root: &Element| root.child("configuration").cloned();
         let diff = match (part(old), part(new)) {
-            (Some(old), Some(new)) if old != new => lines_changed(&old, &new),
+            (Some(old), Some(new)) if old != new => unified_diff(&old, &new),
             _ => String::new(),
         };
         let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);

@@ -77,7 +77,7 @@ fn configured_names(configuration: Option<&Element>, sections: &[&str]) -> Vec<S
 
 /// Returns the candidates for the next argument of `command`, after the arguments in `given`.
 pub fn arguments(names: &Names, command: &str, given: &[&str], prefix: &str) -> Vec<Candidate> {
-    candidates_at(command, given, prefix).unwrap_or_else(|| bare(&names.all))
+    candidates_at(command, given, prefix).unwrap_or_else(|| plain_candidates(&names.all))
 }
 
 /// Keeps the candidates that start with `prefix`. After `name=`, returns that parameter's values.
@@ -95,7 +95,7 @@ pub fn matching(mut candidates: Vec<Candidate>, prefix: &str) -> Vec<Candidate> 
 }
 
 /// Converts names to candidates without a description.
-pub fn bare(names: &[String]) -> Vec<Candidate> {
+pub fn plain_candidates(names: &[String]) -> Vec<Candidate> {
     names.iter().map(Candidate::bare).collect()
 }
 

@@ -9,6 +9,10 @@ mod arguments;
 mod candidate;
 mod text;
 
-pub use arguments::{Names, arguments, bare, matching, names_in};
+pub use arguments::{Names, arguments, matching, names_in, plain_candidates};
 pub use candidate::Candidate;
-pub use text::{Offer, in_text};
+pub use text::{Offer, complete_in_text};
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::plain_candidates as bare;

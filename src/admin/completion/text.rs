@@ -62,7 +62,7 @@ pub struct Offer {
 }
 
 /// Returns the completions at offset `at` in a text of `crm configure` statements.
-pub fn in_text(cib: &Cib, text: &str, at: usize) -> Offer {
+pub fn complete_in_text(cib: &Cib, text: &str, at: usize) -> Offer {
     let typed = &text[..at];
     let statement = last_statement_start(typed);
     let from = typed.trim_end_matches(|c: char| !c.is_whitespace()).len();
@@ -157,7 +157,7 @@ mod tests {
         let cib = "<cib><configuration><nodes><node id='1' uname='host1'/></nodes><resources><primitive id='vip'/></resources></configuration></cib>";
         let cib = Cib::new(parse(cib, &Limits::CIB).expect("well-formed"));
         let at = text.find('|').expect("text has a cursor marker");
-        let offer = in_text(&cib, &text.replace('|', ""), at);
+        let offer = complete_in_text(&cib, &text.replace('|', ""), at);
         let words = offer.words.into_iter().map(|it| it.text).collect();
         (offer.from, words)
     }

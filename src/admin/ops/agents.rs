@@ -178,7 +178,8 @@ pub fn validate_fence_agent(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let validation = fencer::agent::ask(&search_paths, &device, "validate-all", timeout_ms);
+    let validation =
+        fencer::agent::run_device_action(&search_paths, &device, "validate-all", timeout_ms);
     let (result, output) = runtime.block_on(validation);
     Ok((result.map_err(|why| why.to_string()), output))
 }

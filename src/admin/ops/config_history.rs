@@ -104,7 +104,9 @@ pub fn restore_configuration(
     let current = session.document.configuration().clone();
     let mut whole = session.base.root().clone();
     *whole.child_or_new("configuration") = with_nodes_of(earlier, &current);
-    let earlier = upgrade::recalled(&whole).child("configuration").cloned();
+    let earlier = upgrade::upgrade_from_inferred_schema(&whole)
+        .child("configuration")
+        .cloned();
     let mut earlier = earlier.unwrap_or_else(|| current.clone());
     agent_state::synchronize(&mut earlier, &current, reverted);
     session.document = Document::new(earlier);

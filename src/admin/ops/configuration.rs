@@ -183,7 +183,7 @@ pub(crate) fn edit(
     work(&mut session.document)?;
     let new = session.changed();
     // `ms` creates what the current schema calls a promotable clone.
-    let new = upgrade::todays_words(&new).unwrap_or(new);
+    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     access.apply_patch(session.base.root(), &new)
 }
 

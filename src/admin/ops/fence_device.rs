@@ -31,7 +31,8 @@ pub(super) async fn run(environment: &AgentEnvironment, call: &Invocation) -> Ou
         secrets: environment.secrets.clone(),
         extra_env: Vec::new(),
     };
-    let (result, text) = fencer::agent::ask(&fence_env, &device, action, call.timeout_ms).await;
+    let (result, text) =
+        fencer::agent::run_device_action(&fence_env, &device, action, call.timeout_ms).await;
     let failed = |status, reason| Outcome::failed(status, OcfExit::ERROR, reason);
     match result {
         Ok(0) => Outcome::done(OcfExit::OK.0),

@@ -152,7 +152,7 @@ fn replace_by_xml(
     let old = session.document.configuration();
     secret::unmask(&mut configuration, Some(old)).map_err(|unknown| {
         let why = format!("{name}: {}", secret::unknown(&unknown));
-        Failure::new(CrmExit::CONFIG, why).cure(secret::CURE)
+        Failure::new(CrmExit::CONFIG, why).cure(secret::UNKNOWN_VALUE_HINT)
     })?;
     let mut changed = Document::new(configuration);
     let mut non_members = Vec::new();
@@ -188,7 +188,7 @@ fn keep_cluster_members(changed: &mut Document, old: &Document) -> Vec<String> {
     let has_all_members = nodes_of(old).filter(|node| !is_remote(node)).all(|node| {
         let id = node.id().unwrap_or_default();
         let name = node.get("uname").unwrap_or(id);
-        members::left_out(new.as_ref(), id, name).is_none()
+        members::exclusion_reason(new.as_ref(), id, name).is_none()
     });
     let Some(now) = old
         .configuration()
@@ -198,7 +198,7 @@ fn keep_cluster_members(changed: &mut Document, old: &Document) -> Vec<String> {
         return Vec::new();
     };
     let before = changed.nodes();
-    *configuration.child_or_new("nodes") = members::kept(now, new.as_ref());
+    *configuration.child_or_new("nodes") = members::merge_imported_nodes(now, new.as_ref());
     *changed = Document::new(configuration);
     let after = changed.nodes();
     let is_dropped = |name: &String| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name));
@@ -230,7 +230,7 @@ fn parse_document(source: &str, file: &str) -> Result<Element, Failure> {
             .cure("nothing was changed; correct the file and load it again")
     })?;
     Ok(match root.is("cib") {
-        true => upgrade::understood(&root),
+        true => upgrade::to_current_syntax(&root),
         false => root,
     })
 }

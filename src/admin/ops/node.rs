@@ -4,7 +4,7 @@ use crate::{
     access::{Access, edit},
     failure::Failure,
     fencer,
-    language::meant,
+    language::closest_match,
     ops::{attribute, attribute_manager, cluster::cluster_status},
     rpc::{AdminRequest, ClusterStatus},
     terms::CrmExit,
@@ -21,7 +21,7 @@ pub fn unknown_node_error(root: &Element, name: &str) -> Failure {
         .flat_map(|nodes| nodes.children().filter_map(|node| node.get("uname")))
         .collect();
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no node {name:?}"));
-    match meant(name, names.iter().copied()) {
+    match closest_match(name, names.iter().copied()) {
         Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
         None => failure.cure(format!("the nodes are: {}", names.join(", "))),
     }

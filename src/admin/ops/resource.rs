@@ -12,7 +12,7 @@ use crate::{
     },
     clock,
     failure::Failure,
-    language::meant,
+    language::closest_match,
     node::reports::flatten_transactions,
     ops::{
         facts::{facts_of, require_node, require_resource},
@@ -37,7 +37,7 @@ pub fn unknown_resource_error(root: &Element, id: &str) -> Failure {
         .filter_map(Element::id)
         .collect();
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no resource {id:?}"));
-    match meant(id, names.iter().copied()) {
+    match closest_match(id, names.iter().copied()) {
         Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
         None => failure.cure("crm resource status lists all resources"),
     }
@@ -162,7 +162,7 @@ fn offline_cleanup_commands(
         .iter()
         .map(|state| NodeIdentity::new(&state.id, state.name.as_str()));
     let cleaned = identities.flat_map(|identity| {
-        let resources = cleanup::to_forget(cib, &identity.id, id, refresh).into_iter();
+        let resources = cleanup::resources_to_clean(cib, &identity.id, id, refresh).into_iter();
         resources.map(move |rsc| record::cleaned(&identity, &rsc))
     });
     flatten_transactions(cleaned.collect())
@@ -312,7 +312,7 @@ pub fn clean_up_operation(
     let (mut commands, mut lines) = (Vec::new(), Vec::new());
     for state in &states {
         let identity = NodeIdentity::new(&state.id, state.name.as_str());
-        for rsc in cleanup::to_forget(&cib, &identity.id, id, false) {
+        for rsc in cleanup::resources_to_clean(&cib, &identity.id, id, false) {
             let op = OpKey::new(rsc.clone(), operation, interval_ms);
             let names = [
                 attribute::fail_count_name(&op),
@@ -324,7 +324,7 @@ pub fn clean_up_operation(
             {
                 continue;
             }
-            commands.push(record::forgotten(&identity, &rsc));
+            commands.push(record::delete_resource_history(&identity, &rsc));
             commands.push(attribute::clear_failures(
                 &identity,
                 &rsc,

@@ -122,7 +122,8 @@ pub fn run(
                     RunOutput::default(),
                 ),
                 false => {
-                    executor::driver::run_and_hear(&search_paths, call, None, None, stop).await
+                    executor::driver::run_agent_with_output(&search_paths, call, None, None, stop)
+                        .await
                 }
             }
         };

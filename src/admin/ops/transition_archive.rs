@@ -130,7 +130,7 @@ impl TransitionListing {
 
 fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
     let dir = scheduler_inputs::folder(data);
-    let names = scheduler_inputs::dated(data).map_err(|error| {
+    let names = scheduler_inputs::list_with_times(data).map_err(|error| {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", dir.display());
         Failure::new(failure.exit, text).cure(
@@ -194,7 +194,7 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<Sav
                 if !bytes.is_empty() && (packed.len() as u64) < of {
                     continue;
                 }
-                return scheduler_inputs::unpacked(name, &packed)
+                return scheduler_inputs::parse_compressed(name, &packed)
                     .map_err(|error| unreadable_input_error(name, &error));
             }
             Some(NodeInputsResponse::Failed(why)) => why,

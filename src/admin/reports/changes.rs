@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{
     language::SecretMasker,
     raft::{AffectedObject, HistoryEntry},
-    show::json_fields::moment,
+    show::json_fields::format_rfc3339,
     xml::{Limits, parse, write},
 };
 
@@ -47,7 +47,7 @@ impl From<&HistoryEntry> for ChangeReport {
             number: entry.number,
             index: entry.index,
             time_s: entry.time_s,
-            at: moment(entry.time_s.saturating_mul(1000)),
+            at: format_rfc3339(entry.time_s.saturating_mul(1000)),
             version: entry.version.clone(),
             client: entry.client.clone(),
             user: entry.user.clone(),

@@ -2,7 +2,7 @@
 
 use crate::{
     access::Access,
-    analysis::doctor::{DoctorInput, Finding, checkup_request, examine},
+    analysis::doctor::{DoctorInput, Finding, health_report_request, run_all_checks},
     clock,
     failure::Failure,
     ops::{
@@ -17,12 +17,12 @@ pub fn run_checks(access: &mut dyn Access) -> Result<Vec<Finding>, Failure> {
     let facts = facts_of(&cib);
     let (cluster, nodes) = if access.live() {
         let cluster = cluster_status(access)?;
-        let nodes = fetch_node_reports(access, checkup_request(&facts, &cluster))?;
+        let nodes = fetch_node_reports(access, health_report_request(&facts, &cluster))?;
         (Some(cluster), nodes)
     } else {
         (None, Vec::new())
     };
-    Ok(examine(&DoctorInput {
+    Ok(run_all_checks(&DoctorInput {
         cib: &cib,
         facts: &facts,
         cluster: cluster.as_ref(),

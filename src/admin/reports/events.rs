@@ -25,7 +25,7 @@ use crate::{
     ops::{object, transition_archive},
     rpc::Paths,
     scheduler_inputs,
-    show::json_fields::moment,
+    show::json_fields::format_rfc3339,
     terms::CrmExit,
     xml::Element,
 };
@@ -50,7 +50,7 @@ impl From<&ClusterEventRecord> for EventReport {
     fn from(event: &ClusterEventRecord) -> Self {
         Self {
             time_s: event.time_s,
-            at: moment(event.time_s.saturating_mul(1000)),
+            at: format_rfc3339(event.time_s.saturating_mul(1000)),
             kind: event.kind.as_str(),
             text: event.text.clone(),
             about: event.about.clone(),

@@ -66,7 +66,7 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
         let saved = transition_archive::fetch(&mut *access::daemon(), node, name)?;
         return Ok((evaluate(saved), format!("{node}:{name}")));
     }
-    let Some(name) = scheduler_inputs::meant(data, which) else {
+    let Some(name) = scheduler_inputs::resolve_name(data, which) else {
         return Err(Failure::usage(format!("{which:?} is not a transition"))
             .cure("specify a number from crm history, -1 for the second newest, NODE:NUMBER for a transition on another node, or a file"));
     };

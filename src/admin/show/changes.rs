@@ -3,7 +3,7 @@
 use similar::TextDiff;
 
 use crate::{
-    cib::config::constraint::ENDS,
+    cib::config::constraint::RESOURCE_ATTRIBUTES,
     language::{Document, SecretMasker},
     ops::config_history::format_author,
     raft::HistoryEntry,
@@ -26,7 +26,7 @@ pub fn line(entry: &HistoryEntry) -> String {
 }
 
 /// Formats a change without its time and version.
-pub fn told(entry: &HistoryEntry) -> String {
+pub fn format_summary(entry: &HistoryEntry) -> String {
     format!("{}: {}", entry.number, format_author_and_objects(entry))
 }
 
@@ -68,7 +68,7 @@ pub fn text_about(configuration: &Element, ids: &[&str]) -> String {
 
 /// Whether an element has, contains or references this id.
 pub fn mentions(element: &Element, id: &str) -> bool {
-    let mut names = ENDS.into_iter().chain(["id", "template"]);
+    let mut names = RESOURCE_ATTRIBUTES.into_iter().chain(["id", "template"]);
     names.any(|name| element.get(name) == Some(id))
         || element.children().any(|child| mentions(child, id))
 }
@@ -77,7 +77,7 @@ pub fn mentions(element: &Element, id: &str) -> bool {
 pub const NO_DIFFERENCE: &str = "no difference";
 
 /// Returns a unified diff of two configurations in crm shell syntax.
-pub fn lines_changed(old: &Element, new: &Element) -> String {
+pub fn unified_diff(old: &Element, new: &Element) -> String {
     if old == new {
         return NO_DIFFERENCE.to_owned();
     }
@@ -92,3 +92,7 @@ pub fn lines_changed(old: &Element, new: &Element) -> String {
         text
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::format_summary as told;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use super::options::DisplayOptions;
 use super::page::PageEntry;
-use crate::fencer::{A_HUMAN, Action, Record, State};
+use crate::fencer::{Action, MANUAL_CONFIRMATION_DELEGATE, Record, State};
 use crate::rpc::ClusterStatus;
 use crate::xml::Element;
 
@@ -142,7 +142,7 @@ impl FencingHistoryView {
             .map(|ms| format_timestamp(ms, options.utc_offset_s));
         let later = self.later_success(record).map_or(String::new(), |later| {
             match later.delegate.as_deref() {
-                Some(A_HUMAN) => " (later confirmed manually)".to_owned(),
+                Some(MANUAL_CONFIRMATION_DELEGATE) => " (later confirmed manually)".to_owned(),
                 by => {
                     let by = by.unwrap_or(later.origin.as_str());
                     format!(" (a later attempt from {by} succeeded)")

@@ -20,7 +20,7 @@ const TIMESTAMP_KEYS: [&str; 7] = [
 const STATE_KEYS: [&str; 2] = ["state", "action"];
 
 /// Formats milliseconds since the Unix epoch as `2026-12-24T12:29:03.25Z`.
-pub fn moment(ms: i64) -> String {
+pub fn format_rfc3339(ms: i64) -> String {
     let at = jiff::Timestamp::from_millisecond(ms);
     at.unwrap_or_default().to_string()
 }
@@ -50,7 +50,7 @@ pub struct TimeFields {
 impl TimeFields {
     /// Formats a Unix time in seconds.
     pub fn new(time_s: i64, format: TimeFormat) -> Self {
-        let rfc3339 = moment(time_s.saturating_mul(1000));
+        let rfc3339 = format_rfc3339(time_s.saturating_mul(1000));
         match format {
             TimeFormat::Cli => Self {
                 time: DateTime::from_epoch(time_s).to_string(),
@@ -66,7 +66,7 @@ impl TimeFields {
 
 /// Adds `at` next to `time`, `until_at` next to `until_s`, and `state_word` next to the state of a
 /// peer or fencing operation.
-pub fn beside(value: &mut Value) {
+pub fn add_normalized_fields(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(beside),
         Value::Object(object) => {
@@ -78,7 +78,7 @@ pub fn beside(value: &mut Value) {
                         true => at,
                         false => at.saturating_mul(1000),
                     };
-                    (timestamp_field_name(name), moment(ms).into())
+                    (timestamp_field_name(name), format_rfc3339(ms).into())
                 })
                 .collect();
             object.extend(more);
@@ -87,7 +87,7 @@ pub fn beside(value: &mut Value) {
                 if matches!(name.as_str(), "peers" | "history") {
                     for_each_object(inside, add_state_names);
                 }
-                beside(inside);
+                add_normalized_fields(inside);
             }
         }
         _ => {}
@@ -135,7 +135,7 @@ mod tests {
             "peers": [{"state": {"Alive": {"incarnation": 5}}}, {"state": "Expired"}],
             "fencing": {"history": [{"state": "Done", "action": "Reboot", "completed_ms": 1500}]},
         });
-        beside(&mut value);
+        add_normalized_fields(&mut value);
         let expected = json!({
             "time": 60,
             "at": "1970-01-01T00:01:00Z",

@@ -44,7 +44,7 @@ pub use bans::{ban_elements, ban_list};
 pub use fencing::FencingHistoryView;
 pub use history::{node_history, operations};
 pub use moves::move_list;
-pub use nodes::{StyledNode, mixed_version, node_list, node_name, node_words};
+pub use nodes::{StyledNode, mixed_version, node_list, node_name, styled_nodes};
 #[doc(hidden)]
 pub use operation_list::recorded_operations;
 pub use options::DisplayOptions;
@@ -71,6 +71,8 @@ pub use self::PageEntry as Entry;
 pub use self::StyledNode as NodeWords;
 #[doc(hidden)]
 pub use self::TextPage as Page;
+#[doc(hidden)]
+pub use self::styled_nodes as node_words;
 #[doc(hidden)]
 pub use crate::ops::config_history::Wish;
 #[doc(hidden)]

@@ -69,7 +69,7 @@ pub struct StyledNode {
 }
 
 /// Returns the name and styled state of each selected node, for HTML output. (rules/simulation §16)
-pub fn node_words(facts: &Facts, options: &DisplayOptions) -> Vec<StyledNode> {
+pub fn styled_nodes(facts: &Facts, options: &DisplayOptions) -> Vec<StyledNode> {
     let shown = facts.node_order.iter().copied();
     let shown = shown.filter(|node| options.shows_node(facts, *node));
     shown

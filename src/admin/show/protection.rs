@@ -46,7 +46,7 @@ pub fn protections(cib: &Cib, facts: &Facts) -> Vec<Protection> {
                 let why = "ACLs hide the cluster options";
                 ("unknown", format!("unknown: {why}"))
             } else if facts.options.fencing_enabled {
-                let sbd_disks = state.and_then(coordinator::obeyed);
+                let sbd_disks = state.and_then(coordinator::watched_sbd_disks);
                 let monitors_slot = sbd_disks.is_some_and(|(_, disks)| !disks.is_empty());
                 protection_with_fencing(cib, name, &devices, watchdog_ms, monitors_slot)
             } else if keeps_running {

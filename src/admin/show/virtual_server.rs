@@ -151,7 +151,7 @@ fn describe_down_servers(servers: &[Server], now_s: i64) -> Vec<String> {
     let groups = groups.into_iter();
     groups
         .map(|(why, since_s, all)| {
-            let time = ago(now_s - since_s);
+            let time = format_age(now_s - since_s);
             format!("{} down for {time} ({why})", join_truncated(&all))
         })
         .collect()
@@ -174,11 +174,11 @@ fn drained_text(server: &Server) -> String {
 
 /// Formats a real server's state: `weight 3`, `down for 4m (TCP_CHECK: refused)`,
 /// `drained, 7 connections left`.
-pub fn of_server(server: &Server, now_s: i64) -> String {
+pub fn format_real_server(server: &Server, now_s: i64) -> String {
     match &server.trouble {
         Some(it) => format!(
             "down for {} ({}: {})",
-            ago(now_s - it.since_s),
+            format_age(now_s - it.since_s),
             it.check,
             it.why
         ),
@@ -203,7 +203,7 @@ fn join_truncated(all: &[String]) -> String {
 }
 
 /// Formats an age as `42s`, `4m`, `2h5m` or `3d1h`, with less precision for longer times.
-pub fn ago(seconds: i64) -> String {
+pub fn format_age(seconds: i64) -> String {
     let seconds = u64::try_from(seconds).unwrap_or(0);
     let unit = match seconds {
         0..60 => 1,
@@ -288,7 +288,7 @@ mod tests {
         assert_eq!(join_truncated(&names(1)), "0");
         assert_eq!(join_truncated(&names(3)), "0, 1 and 2");
         assert_eq!(join_truncated(&names(9)), "0, 1, 2 and 6 more");
-        let times = [-5, 59, 299, 7505, 90_000 + 59].map(ago);
+        let times = [-5, 59, 299, 7505, 90_000 + 59].map(format_age);
         assert_eq!(times, ["0s", "59s", "4m", "2h5m", "1d1h"]);
     }
 }

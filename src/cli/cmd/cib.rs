@@ -12,7 +12,7 @@ use crate::{
     reports::changes::ChangeReport,
     rpc::AdminRequest,
     shell::Shell,
-    show::changes::{NO_DIFFERENCE, line, lines_changed, text_of},
+    show::changes::{NO_DIFFERENCE, line, text_of, unified_diff},
     terms::CrmExit,
     xml::{Element, Limits, parse, write},
 };
@@ -120,7 +120,7 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
         ))
     });
     match (configurations, &entry.patch) {
-        (Some((old, new)), _) if !xml => shell.say(&lines_changed(&old, &new)),
+        (Some((old, new)), _) if !xml => shell.say(&unified_diff(&old, &new)),
         (_, Some(patch)) => shell.say(&pretty_xml(patch)),
         (_, None) => {
             shell.say("the diff of this change is not stored: it was too large or is too old")
@@ -153,7 +153,7 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
         return shell.say(NO_DIFFERENCE);
     }
     if !xml {
-        return shell.say(&lines_changed(&old, &new));
+        return shell.say(&unified_diff(&old, &new));
     }
     print_patch(shell, old, new)
 }
@@ -180,7 +180,7 @@ mod tests {
         let configuration = read(
             "<configuration><resources><primitive id='d' class='ocf' provider='systole' type='Dummy'/></resources></configuration>",
         );
-        let diff = lines_changed(&read("<configuration/>"), &configuration);
+        let diff = unified_diff(&read("<configuration/>"), &configuration);
         assert!(diff.contains("+primitive d ocf:systole:Dummy"), "{diff}");
     }
 }

@@ -110,7 +110,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     let status = cluster_status(&mut *shell.access)?;
     if json {
         let mut value = serde_json::to_value(&status).unwrap_or_default();
-        show::json_fields::beside(&mut value);
+        show::json_fields::add_normalized_fields(&mut value);
         return shell.say(&format!("{value:#}"));
     }
     let leader = status

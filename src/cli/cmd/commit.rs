@@ -26,7 +26,7 @@ pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Re
     let session = shell.session()?;
     let (old, new) = (session.base.root().clone(), session.changed());
     // Convert legacy syntax, so that `ms` creates a promotable clone in the current schema.
-    let new = upgrade::todays_words(&new).unwrap_or(new);
+    let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     let result = report_findings(shell, validate::validate_changes(&old, &new), force)
         .and_then(|()| preview_and_write(shell, &old, &new, options));
     match result {

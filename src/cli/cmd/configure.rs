@@ -367,7 +367,7 @@ fn match_selector(
     let names = names_where(&|_, _| true);
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no object {word:?}"));
     Err(
-        match crate::language::meant(word, names.iter().map(String::as_str)) {
+        match crate::language::closest_match(word, names.iter().map(String::as_str)) {
             Some(suggestion) => failure.cure(format!("did you mean {suggestion:?}?")),
             None => failure.cure("crm configure show lists all objects"),
         },
@@ -637,7 +637,7 @@ fn verify(shell: &mut Shell) -> Result<(), Failure> {
     shell.access.deciding().map(drop)?;
     let session = shell.session()?;
     let root = session.changed();
-    let root = cib::upgrade::to_check(&root);
+    let root = cib::upgrade::prepare_for_validation(&root);
     // Line numbers are meaningless for a CIB that came from the daemon.
     let findings = validate::validate_all(&root, !shell.access.live());
     super::commit::report_findings(shell, findings, false)

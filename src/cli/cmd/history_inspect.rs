@@ -17,7 +17,7 @@ use crate::{
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
-    show::{self, changes::lines_changed},
+    show::{self, changes::unified_diff},
     terms::{CrmExit, DateTime},
     xml::Element,
 };
@@ -64,7 +64,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
             let empty = Element::new("configuration");
             let old = from.configuration().unwrap_or(&empty);
             let new = to.configuration().unwrap_or(&empty);
-            shell.say(&lines_changed(old, new))
+            shell.say(&unified_diff(old, new))
         }
         HistoryCommand::Peinputs { inputs } => files(shell, &inputs),
         HistoryCommand::Resource { ids } => history::print_matching_actions(shell, &ids),
@@ -143,7 +143,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
 /// Returns the start time of the transition that follows `input`.
 fn next_transition_time(input: &str) -> Option<i64> {
     let data = &Paths::from_env().data;
-    let name = scheduler_inputs::meant(data, input)?;
+    let name = scheduler_inputs::resolve_name(data, input)?;
     let names = history::saved_input_names().ok()?;
     let at = names.iter().position(|saved| *saved == name)?;
     let next = scheduler_inputs::read(data, *names.get(at + 1)?).ok()?;
@@ -255,7 +255,8 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
     let wanted: Vec<scheduler_inputs::InputName> = inputs
         .iter()
         .map(|input| {
-            let name = scheduler_inputs::meant(data, input).filter(|name| names.contains(name));
+            let name =
+                scheduler_inputs::resolve_name(data, input).filter(|name| names.contains(name));
             name.ok_or_else(|| {
                 Failure::new(
                     CrmExit::NO_SUCH,

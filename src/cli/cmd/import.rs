@@ -178,7 +178,7 @@ fn decode_text(file: &str, bytes: &[u8]) -> Result<blocks::IncludedFile, Failure
 fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>, String> {
     let dir = Path::new(from).parent().unwrap_or(Path::new(""));
     let mut paths: Vec<PathBuf> = Vec::new();
-    for one in blocks::braces(pattern) {
+    for one in blocks::expand_braces(pattern) {
         let found = glob::glob(&dir.join(one).to_string_lossy());
         let found = found.map_err(|error| error.to_string())?;
         paths.extend(found.filter_map(Result::ok).filter(|path| path.is_file()));

@@ -248,7 +248,8 @@ fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
         .unwrap_or_else(|| Element::new("configuration"));
     let document = Document::new(configuration);
     let text = document.show(|_, element| {
-        element.tag().starts_with("rsc_") && constraint::named(element).any(|named| named == id)
+        element.tag().starts_with("rsc_")
+            && constraint::referenced_resources(element).any(|named| named == id)
     });
     shell.say(&text)
 }

@@ -14,7 +14,7 @@ use crate::{
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
-    show::changes::lines_changed,
+    show::changes::unified_diff,
     terms::CrmExit,
     xml::{Element, Limits, write},
 };
@@ -200,7 +200,7 @@ pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     if xml && old != new {
         return super::cib::print_patch(shell, old.clone(), new.clone());
     }
-    shell.say(&lines_changed(old, new))
+    shell.say(&unified_diff(old, new))
 }
 
 fn read(file: &Path) -> Result<Cib, Failure> {

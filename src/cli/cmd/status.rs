@@ -118,7 +118,7 @@ fn monitor_options(status: &StatusArgs) -> Option<MonitorOptions> {
 fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure> {
     if status.json {
         let mut value = to_json(&reports::status::build(&mut *shell.access)?);
-        json_fields::beside(&mut value);
+        json_fields::add_normalized_fields(&mut value);
         return Ok(format!("{value:#}"));
     }
     let (cib, cluster) = shell.access.whole()?;

@@ -11,7 +11,7 @@ use crate::{
     raft::HistoryEntry,
     rpc::AdminRequest,
     shell::Shell,
-    show::changes::told,
+    show::changes::format_summary,
     terms::CrmExit,
 };
 
@@ -43,7 +43,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
             continue;
         }
         if !undo.how.json {
-            shell.say(&format!("Reverts change {}", told(change)))?;
+            shell.say(&format!("Reverts change {}", format_summary(change)))?;
         }
         let reason = shell.comment.as_ref().map(|why| format!(": {why}"));
         let comment = format!(

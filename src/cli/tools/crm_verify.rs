@@ -76,7 +76,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         access::store_atomically(path, &write::pretty(&root))?;
     }
     // Upgrade first, as the cluster would.
-    let root = upgrade::to_check(&root);
+    let root = upgrade::prepare_for_validation(&root);
     chains::check(&root).map_err(|chain| Failure::new(CrmExit::CONFIG, chain.to_string()))?;
     let found = validate::validate_offline(&root, !live, has_status);
     if verbose && !quiet {

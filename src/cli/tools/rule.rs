@@ -4,7 +4,7 @@
 use crate::{
     clock,
     failure::Failure,
-    policy::{DateVerdict, judge_date},
+    policy::{DateVerdict, evaluate_date},
     terms::{CrmExit, DateTime},
     tools::{
         options::{OptionParser, help, version},
@@ -149,7 +149,7 @@ fn evaluate_rule(
             "Rule must either not use date_spec, or use date_spec with years=",
         ));
     }
-    Ok(judge_date(date, now).0)
+    Ok(evaluate_date(date, now).0)
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ impl<'c> ComparisonCase<'c> {
 
     /// Returns the top-level resources that a constraint references.
     pub(super) fn referenced_by(&self, constraint: &Element) -> TopLevelIds {
-        constraint::named(constraint)
+        constraint::referenced_resources(constraint)
             .filter_map(|id| self.top_level_of(id))
             .map(str::to_owned)
             .collect()

@@ -20,7 +20,7 @@ use crate::xml::Element;
 /// - the monitor cancellation for a member of a cloned group that is being stopped anyway: if a
 ///   tentative assignment gives the member no node, its actions are left unchanged
 ///   (rules/placement §13.4 step 4d, §11.4).
-pub fn rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
+pub fn without_version_specific_rows(cib: &Element, rows: Vec<String>) -> Vec<String> {
     let rows = runnable_rows(rows);
     let mut next_member: BTreeMap<&str, &str> = BTreeMap::new();
     let ids_in = |element: &'_ Element| -> Vec<String> {
@@ -247,7 +247,7 @@ mod tests {
 
     fn filtered(cib: &str, given: &[&str]) -> Vec<String> {
         let cib = parse(cib, &Limits::default()).expect("well-formed");
-        rows(&cib, given.iter().map(|row| (*row).to_owned()).collect())
+        without_version_specific_rows(&cib, given.iter().map(|row| (*row).to_owned()).collect())
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::xml::Element;
 /// Returns the CIB with cluster options renamed to their legacy (Pacemaker 2.1) names; `None` if no
 /// option has one.
 #[must_use]
-pub fn in_older_words(cib: &Element) -> Option<Element> {
+pub fn with_legacy_option_names(cib: &Element) -> Option<Element> {
     let mut new = cib.clone();
     let section = new.child_mut("configuration")?.child_mut("crm_config")?;
     let mut found = false;
@@ -41,10 +41,10 @@ mod tests {
             parse(text, &Limits::CIB).expect("well-formed")
         };
         assert_eq!(
-            in_older_words(&cib("fencing-enabled")),
+            with_legacy_option_names(&cib("fencing-enabled")),
             Some(cib("stonith-enabled"))
         );
-        assert_eq!(in_older_words(&cib("no-quorum-policy")), None);
-        assert_eq!(in_older_words(&Element::new("cib")), None);
+        assert_eq!(with_legacy_option_names(&cib("no-quorum-policy")), None);
+        assert_eq!(with_legacy_option_names(&Element::new("cib")), None);
     }
 }

@@ -16,8 +16,8 @@ mod tracker;
 pub use case::ComparisonCase;
 pub(crate) use decision::Difference;
 pub use decision::SchedulerResult;
-pub use graph_rows::rows;
-pub use legacy_options::in_older_words;
+pub use graph_rows::without_version_specific_rows;
+pub use legacy_options::with_legacy_option_names;
 pub(crate) use observed::PlacementObserver;
 pub(crate) use tracker::{DifferenceChanges, DifferenceTracker};
 
@@ -26,3 +26,7 @@ pub(crate) use tracker::{DifferenceChanges, DifferenceTracker};
 pub use self::ComparisonCase as Case;
 #[doc(hidden)]
 pub use self::SchedulerResult as Answer;
+#[doc(hidden)]
+pub use self::with_legacy_option_names as in_older_words;
+#[doc(hidden)]
+pub use self::without_version_specific_rows as rows;

@@ -73,7 +73,7 @@ pub(super) fn recorded_expiry_policy(state: &Element) -> Option<LeaseExpiryPolic
     Some(LeaseExpiryPolicy {
         lets_go: state.get("lets-go")? != "false",
         watchdog_ms: state.get("watchdog-ms")?.parse().ok()?,
-        disks: obeyed(state).map_or(Disks::NONE, |(_, disks)| disks),
+        disks: watched_sbd_disks(state).map_or(Disks::NONE, |(_, disks)| disks),
     })
 }
 
@@ -98,7 +98,7 @@ const SBD_DISKS_ATTRIBUTE: &str = "sbd-disks";
 /// Returns a node's incarnation and the shared disks on which that incarnation watches its SBD
 /// slot. Disks recorded for an earlier incarnation are ignored, because a leader of an older
 /// release does not update the attribute.
-pub fn obeyed(state: &Element) -> Option<(u64, Disks)> {
+pub fn watched_sbd_disks(state: &Element) -> Option<(u64, Disks)> {
     let incarnation = state.get("incarnation")?;
     let (recorded_incarnation, disks) = state
         .get(SBD_DISKS_ATTRIBUTE)
@@ -298,7 +298,7 @@ pub(super) fn node_entry_command(
     let node = Element::new("node")
         .with("id", &id)
         .with("uname", name.as_str());
-    let node = match members::left_out(nodes, &id, name.as_str())? {
+    let node = match members::exclusion_reason(nodes, &id, name.as_str())? {
         ExclusionReason::Missing | ExclusionReason::Renamed(_) => node,
         ExclusionReason::Type(_) => node.with("type", "member"),
         ExclusionReason::Behind(..) | ExclusionReason::Twice(_) => return None,

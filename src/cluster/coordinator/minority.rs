@@ -6,7 +6,7 @@ use crate::terms::NodeId;
 use crate::xml::Element;
 
 /// Returns the CIB as a partitioned node sees it: no quorum, itself as DC, all other nodes offline.
-pub fn alone(cib: &Cib, me: NodeId) -> Cib {
+pub fn isolated_cib(cib: &Cib, me: NodeId) -> Cib {
     let mut root = cib.root().clone();
     root.set("have-quorum", "0");
     root.set("dc-uuid", &me.to_string());
@@ -26,7 +26,7 @@ pub fn alone(cib: &Cib, me: NodeId) -> Cib {
 
 /// Returns the CIB with `stop-all-resources` set, for a node that shuts down without the cluster's
 /// help.
-pub fn stopping(cib: &Cib) -> Cib {
+pub fn with_all_resources_stopped(cib: &Cib) -> Cib {
     let option = Element::new("nvpair")
         .with("id", "leaving-stop-all-resources")
         .with("name", "stop-all-resources")
@@ -42,7 +42,7 @@ pub fn stopping(cib: &Cib) -> Cib {
 }
 
 /// Returns the CIB that the majority would see if this node were lost unexpectedly.
-pub fn without(cib: &Cib, lost: NodeId) -> Cib {
+pub fn with_node_lost(cib: &Cib, lost: NodeId) -> Cib {
     let mut root = cib.root().clone();
     root.set("have-quorum", "1");
     let lost = lost.to_string();
@@ -87,7 +87,7 @@ mod tests {
             <node_state id="1" uname="h1" in_ccm="1700000000" crmd="1700000000" join="member" expected="member"/>
             <node_state id="2" uname="h2" in_ccm="0" crmd="0" join="down" expected="member"/></status></cib>"#;
         let cib = Cib::parse(text, &Limits::default()).expect("a CIB");
-        let states = NodeState::all(&alone(&cib, NodeId(2)));
+        let states = NodeState::all(&isolated_cib(&cib, NodeId(2)));
         let active: Vec<_> = states
             .iter()
             .map(|s| (s.name.as_str(), s.is_active()))

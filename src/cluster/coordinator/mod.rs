@@ -23,13 +23,13 @@ mod walk;
 
 pub use abort::{Abort, Completion};
 pub use driver::{Handle, Planner, spawn};
-pub use join::obeyed;
 #[doc(hidden)]
 pub use join::state_of;
+pub use join::watched_sbd_disks;
 #[doc(hidden)]
 pub use machine::BOOT_ID_ATTRIBUTE;
 pub use machine::{CoordinatorMachine, Settings};
-pub use minority::{alone, stopping, without};
+pub use minority::{isolated_cib, with_all_resources_stopped, with_node_lost};
 pub(crate) use remote::remote_node_names;
 pub use types::{
     ActionCommand, CommandAuthority, CoordinatorStatus, Effect, Event, FencingFailureReason,
@@ -55,3 +55,11 @@ pub use self::NodeLevelAction as Deed;
 pub use self::PeerLiveness as Peer;
 #[doc(hidden)]
 pub use self::TimeWithoutLease as Lapse;
+#[doc(hidden)]
+pub use self::isolated_cib as alone;
+#[doc(hidden)]
+pub use self::watched_sbd_disks as obeyed;
+#[doc(hidden)]
+pub use self::with_all_resources_stopped as stopping;
+#[doc(hidden)]
+pub use self::with_node_lost as without;

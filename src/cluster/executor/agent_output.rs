@@ -13,7 +13,7 @@ use crate::terms::{ExecStatus, OcfExit, RscId};
 
 /// Name of the query used by nodes and tools. It takes a list of resources and returns a list of
 /// [`FailureOutput`].
-pub const SAID: &str = "said";
+pub const FAILURE_OUTPUT_QUERY: &str = "said";
 
 /// Maximum number of lines kept per run.
 const MAX_LINES: usize = 20;

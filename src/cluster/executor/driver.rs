@@ -469,7 +469,7 @@ impl ExecutorDriver {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
                     let labels = (call.agent.to_string(), call.task.to_string());
-                    let run = run_and_hear(
+                    let run = run_agent_with_output(
                         &agent_env,
                         call,
                         run_group,
@@ -534,7 +534,7 @@ impl ExecutorDriver {
     fn kill_remaining_processes(&self, resources: Vec<RscId>) {
         let (base, node) = (self.groups.clone(), self.agent_env.node.clone());
         tokio::task::spawn_blocking(move || {
-            kill_what_is_left(
+            kill_leftover_processes(
                 base.as_ref(),
                 &node,
                 resources.iter().map(RscId::as_str).collect(),
@@ -545,7 +545,11 @@ impl ExecutorDriver {
 
 /// Kills all processes that these resources have left on this node. Blocking. `base` is the parent
 /// of their control groups.
-pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, resource_ids: Vec<&str>) {
+pub fn kill_leftover_processes(
+    base: Option<&ControlGroup>,
+    node: &NodeName,
+    resource_ids: Vec<&str>,
+) {
     for rsc in &resource_ids {
         let group = base.and_then(|base| base.child(rsc));
         if let Some(Err(error)) = group.map(|group| group.kill()) {
@@ -562,7 +566,7 @@ pub fn kill_what_is_left(base: Option<&ControlGroup>, node: &NodeName, resource_
     // there is no fencing.
     let resources = resource_ids.len();
     let killed = process::kill_marked(&process::EnvMarker {
-        all: (ocf::NODE_MARK, node.as_str()),
+        all: (ocf::NODE_MARKER_VARIABLE, node.as_str()),
         each: ("OCF_RESOURCE_INSTANCE", resource_ids),
     });
     tracing::warn!(%node, resources, killed, "killed leftover resource processes");
@@ -666,13 +670,13 @@ pub async fn run_agent(
     registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,
 ) -> Outcome {
-    run_and_hear(agent_env, call, group, registry_dir, stop)
+    run_agent_with_output(agent_env, call, group, registry_dir, stop)
         .await
         .0
 }
 
 /// Like `run_agent`, but also returns the agent's output.
-pub async fn run_and_hear(
+pub async fn run_agent_with_output(
     agent_env: &AgentEnvironment,
     mut call: Invocation,
     group: Option<ControlGroup>,
@@ -707,7 +711,7 @@ pub async fn run_and_hear(
                 error.to_string(),
             ));
         }
-        secrets::leave_out(&mut call.params);
+        secrets::remove_references(&mut call.params);
     }
     let ocf = call.agent.standard() == Standard::Ocf;
     if ocf && matches!(call.task, Verb::Reload | Verb::ReloadAgent) {
@@ -844,6 +848,10 @@ pub use self::ExecutorStatus as Picture;
 pub use self::GuardNotifier as Guard;
 #[doc(hidden)]
 pub use self::PreStartHook as Ready;
+#[doc(hidden)]
+pub use self::kill_leftover_processes as kill_what_is_left;
+#[doc(hidden)]
+pub use self::run_agent_with_output as run_and_hear;
 
 #[cfg(test)]
 mod tests;

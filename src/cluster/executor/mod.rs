@@ -22,7 +22,7 @@ pub mod agent;
 mod call_ids;
 pub mod driver;
 
-pub use agent_output::{AgentOutputStore, FailureOutput, RunOutput, SAID};
+pub use agent_output::{AgentOutputStore, FAILURE_OUTPUT_QUERY, FailureOutput, RunOutput};
 pub use machine::{Machine, Now};
 pub use types::{
     Command, CommandRejection, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata,
@@ -34,6 +34,8 @@ pub use types::{
 pub use self::AgentOutputStore as Said;
 #[doc(hidden)]
 pub use self::CommandRejection as Refusal;
+#[doc(hidden)]
+pub use self::FAILURE_OUTPUT_QUERY as SAID;
 #[doc(hidden)]
 pub use self::FailureOutput as Words;
 #[doc(hidden)]

@@ -191,7 +191,7 @@ const VALIDATE_ACTION: &str = "validate-all";
 const PLACEHOLDER_TARGET: &str = "node1";
 
 /// Runs a device action that does not fence a node.
-pub async fn ask(
+pub async fn run_device_action(
     agent_env: &FenceAgentEnv,
     device: &Device,
     action: &str,
@@ -271,6 +271,8 @@ fn parse_features(output: &str) -> std::result::Result<FenceAgentFeatures, Strin
 // Released library paths.
 #[doc(hidden)]
 pub use self::FenceAgentEnv as Place;
+#[doc(hidden)]
+pub use self::run_device_action as ask;
 
 #[cfg(test)]
 mod tests {

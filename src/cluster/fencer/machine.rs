@@ -10,7 +10,7 @@ use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
 use super::jobs::Jobs;
-use super::operation::{A_HUMAN, Operation, WATCHDOG_DEVICE};
+use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, WATCHDOG_DEVICE};
 use super::step::{Now, StepOutput};
 use super::tool_requests::ToolRequests;
 use super::topology::{self, NodeAttributes};
@@ -311,7 +311,7 @@ impl Machine {
             delay: PriorityDelay::None,
             client,
             allow_self: false,
-            tag: A_HUMAN.to_owned(),
+            tag: MANUAL_CONFIRMATION_DELEGATE.to_owned(),
             tolerance_ms: 0,
         };
         let id = self.allocate_op_id();
@@ -453,8 +453,9 @@ impl Machine {
         }
         // An operator may have confirmed the fencing on another node. A confirmation made before an
         // operation began refers to an earlier loss and does not count.
-        let is_manual_confirmation =
-            record.delegate.as_deref() == Some(A_HUMAN) && record.state == State::Done;
+        let is_manual_confirmation = record.delegate.as_deref()
+            == Some(MANUAL_CONFIRMATION_DELEGATE)
+            && record.state == State::Done;
         for op in self
             .operations
             .iter_mut()

@@ -29,7 +29,7 @@ pub mod agent;
 pub mod driver;
 
 pub use machine::Machine;
-pub use operation::{A_HUMAN, WATCHDOG_AGENT};
+pub use operation::{MANUAL_CONFIRMATION_DELEGATE, WATCHDOG_AGENT};
 pub use sbd_check::AGENT as SBD_AGENT;
 pub use step::Now;
 pub use tool_requests::NAME;
@@ -53,6 +53,8 @@ pub use self::FencerIncarnation as Life;
 pub use self::FencerResponse as Answer;
 #[doc(hidden)]
 pub use self::FencerToolRequest as Question;
+#[doc(hidden)]
+pub use self::MANUAL_CONFIRMATION_DELEGATE as A_HUMAN;
 #[doc(hidden)]
 pub use self::OperationUpdate as Notice;
 #[doc(hidden)]

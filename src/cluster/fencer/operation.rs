@@ -230,7 +230,7 @@ impl Operation {
     /// Completes the operation on an operator's confirmation.
     pub(super) fn on_manual_confirmation(&mut self) {
         self.end = Some(Outcome {
-            delegate: Some(A_HUMAN.to_owned()),
+            delegate: Some(MANUAL_CONFIRMATION_DELEGATE.to_owned()),
             result: Ok(()),
         });
     }
@@ -734,7 +734,7 @@ impl Operation {
 }
 
 /// The delegate of a manually confirmed operation.
-pub const A_HUMAN: &str = "a human";
+pub const MANUAL_CONFIRMATION_DELEGATE: &str = "a human";
 const TOTAL_TIMEOUT_REASON: &str = "Fencing did not complete within a total timeout based on the configured timeout and \
                      retries for any devices attempted";
 const NO_REPLY_REASON: &str = "No capable peers replied to device query within timeout";

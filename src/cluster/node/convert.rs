@@ -62,9 +62,9 @@ pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
 /// Returns the overlay: the local CIB of a node without quorum. The node's resources keep running
 /// only if the leader expects them to (`may_keep`).
 pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
-    let overlay = coordinator::alone(cib, me);
+    let overlay = coordinator::isolated_cib(cib, me);
     if devices::runs_without_quorum(cib) && !may_keep {
-        coordinator::stopping(&overlay)
+        coordinator::with_all_resources_stopped(&overlay)
     } else {
         overlay
     }

@@ -129,7 +129,7 @@ pub(crate) fn sbd_slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
         .filter_map(|state| {
             Some((
                 NodeName::from(state.get("uname")?),
-                coordinator::obeyed(state)?,
+                coordinator::watched_sbd_disks(state)?,
             ))
         })
         .collect()

@@ -410,7 +410,7 @@ impl Machine {
             let may_keep = now.presence.may_keep && has_joined;
             self.cib = convert::no_quorum_overlay(&now.cib, me, may_keep);
             if self.authority_inputs.leaving_without_cluster {
-                self.cib = coordinator::stopping(&self.cib);
+                self.cib = coordinator::with_all_resources_stopped(&self.cib);
             }
             effects.push(Effect::Executor(executor::Event::Alone));
             self.interrupt_starts(now, effects);
@@ -464,7 +464,7 @@ impl Machine {
         // If the cluster becomes reachable again, it must not start anything here.
         effects.push(Effect::TakeOrders(false));
         if self.uses_overlay {
-            let stopping = coordinator::stopping(&self.cib);
+            let stopping = coordinator::with_all_resources_stopped(&self.cib);
             self.on_overlay_changed(now, stopping, effects);
         }
     }

@@ -68,10 +68,10 @@ impl ReportBatch {
                     op, call_id, key, ..
                 } => record::cancelled(identity, op, *call_id, key.as_ref()),
                 Report::Withdrawn { op, key } => record::withdrawn(identity, op, key),
-                Report::Forgotten { rsc, .. } => record::forgotten(identity, rsc),
+                Report::Forgotten { rsc, .. } => record::delete_resource_history(identity, rsc),
                 Report::Known(all) => {
                     let all: Vec<_> = all.iter().map(to_history_record).collect();
-                    record::known(identity, &all)
+                    record::merge_history(identity, &all)
                 }
                 Report::NotDone { .. } => return None,
             })
@@ -91,7 +91,7 @@ impl ReportBatch {
             return None;
         }
         if let Some(incarnation) = incarnation {
-            commands.insert(0, record::in_life(identity, incarnation));
+            commands.insert(0, record::require_incarnation(identity, incarnation));
         }
         Some(Command::transaction(commands))
     }

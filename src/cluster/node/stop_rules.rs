@@ -106,7 +106,7 @@ impl StopRules {
         node: &NodeName,
         protection: NodeProtection,
     ) -> Self {
-        let mut root = upgrade::understood(cib.root());
+        let mut root = upgrade::to_current_syntax(cib.root());
         for state in root.child_or_new("status").children_mut() {
             state.retain_children(|part| !part.is("lrm"));
         }

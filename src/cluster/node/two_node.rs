@@ -31,7 +31,7 @@ pub(crate) fn build_fence_request(
     name: &NodeName,
     (number, peer_was_leader): (u64, bool),
 ) -> fencer::Request {
-    let lost = coordinator::without(cib, peer);
+    let lost = coordinator::with_node_lost(cib, peer);
     let graph = policy::schedule(lost.root(), input).graph;
     let fence_action = graph
         .synapses
@@ -93,7 +93,11 @@ pub fn raft_fencing_result(
         Ok(()) => Ok(delegate.unwrap_or("a fence device").to_owned()),
         Err(reason) => Err(reason.to_string()),
     };
-    Some((number, result, delegate == Some(fencer::A_HUMAN)))
+    Some((
+        number,
+        result,
+        delegate == Some(fencer::MANUAL_CONFIRMATION_DELEGATE),
+    ))
 }
 
 /// Whether a node keeps its resources running without a lease: while it is unknown which of the two

@@ -21,7 +21,7 @@ use super::timing::Timing;
 use super::types::{Effect, Event, LeaseSnapshot};
 use crate::clock::Mono;
 use crate::counts;
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::terms::{NodeId, Term};
 
 /// How long connections made with the previous certificate are used alongside the new ones.
@@ -117,7 +117,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
     for address in settings.listen.borrow().iter() {
         match links::listen(*address) {
             Ok(listener) => opened.push((*address, listener)),
-            Err(e) => failed.push(cannot_listen(*address, &e)),
+            Err(e) => failed.push(describe_bind_error(*address, &e)),
         }
     }
     if opened.is_empty() {
@@ -142,7 +142,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
         .name("presence".into())
         .spawn(move || {
             // The lease must be renewed even under high load.
-            if let Err(e) = crate::process::favour_this_thread() {
+            if let Err(e) = crate::process::set_realtime_priority() {
                 tracing::debug!(
                     error = %e,
                     "the lease thread runs without realtime scheduling: {e}"

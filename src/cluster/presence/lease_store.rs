@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::codec::{decode_voter_config_id, encode_voter_config_id};
 use super::quorum_lease::VoterRecord;
-use crate::files::{self, seal, unseal};
+use crate::files::{self, add_checksum, verify_checksum};
 use crate::wire::lease;
 
 /// The file that holds a voter's persistent state.
@@ -38,7 +38,7 @@ impl VoterRecordStore {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return None,
             Err(e) => return self.handle_unreadable(&e.to_string()),
         };
-        let content = match unseal(&self.owner, &sealed) {
+        let content = match verify_checksum(&self.owner, &sealed) {
             Ok(content) => content,
             Err(why) => return self.handle_unreadable(&why),
         };
@@ -68,7 +68,7 @@ impl VoterRecordStore {
             longest_ms: record.longest_ms,
             settled: record.settled.map(encode_voter_config_id),
         };
-        let sealed = seal(&self.owner, &content.encode_to_vec());
+        let sealed = add_checksum(&self.owner, &content.encode_to_vec());
         files::replace(&self.path, &sealed)
     }
 }

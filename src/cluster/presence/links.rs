@@ -16,7 +16,7 @@ use super::codec::{LeaseRequest, LeaseResponse, read_frame, write_frame};
 use super::datagrams::{self, Client, SessionGuard, SessionSecret};
 use super::driver::Tls;
 use super::types::Event;
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::terms::NodeId;
 
 /// Retry interval for listening on an unavailable address.
@@ -120,7 +120,7 @@ impl LeaseListeners {
                 self.open.insert(address, task.abort_handle());
             }
             Err(e) => {
-                let why = cannot_listen(address, &e);
+                let why = describe_bind_error(address, &e);
                 if self.bind_errors.get(&address) != Some(&why) {
                     tracing::warn!(error = %why, "failed to listen for lease connections: {why}");
                 }

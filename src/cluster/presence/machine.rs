@@ -216,7 +216,7 @@ impl Machine {
                 self.adopt_term(now, term);
                 self.update_leader_state(now);
             }
-            Event::Level(level) if level >= PROMISES => self.switch_to_quorum_leases(now),
+            Event::Level(level) if level >= QUORUM_LEASE_LEVEL => self.switch_to_quorum_leases(now),
             Event::Level(_) => {}
             Event::Roll(voter_config) => self.quorum.set_voter_config(voter_config),
             Event::RollSeen(voter_config) => self.quorum.logged_voter_config = voter_config,
@@ -813,7 +813,7 @@ fn majority_ack_time(
 mod detector;
 mod voter_leases;
 
-pub use voter_leases::PROMISES;
+pub use voter_leases::QUORUM_LEASE_LEVEL;
 use voter_leases::{QuorumLeaseState, announce_quorum_leases};
 
 #[cfg(test)]

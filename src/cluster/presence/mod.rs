@@ -24,7 +24,7 @@ mod types;
 
 pub use driver::{Handle, OVERLAP_MS, Settings, Tls, spawn};
 pub use lease_store::VoterRecordStore;
-pub use machine::{Machine, PROMISES};
+pub use machine::{Machine, QUORUM_LEASE_LEVEL};
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use timing::Timing;
 #[doc(hidden)]
@@ -43,6 +43,8 @@ pub use self::LeaderGrant as Grant;
 pub use self::LeaseRefusal as Refusal;
 #[doc(hidden)]
 pub use self::LeaseSnapshot as View;
+#[doc(hidden)]
+pub use self::QUORUM_LEASE_LEVEL as PROMISES;
 #[doc(hidden)]
 pub use self::QuorumHeartbeat as Question;
 #[doc(hidden)]

@@ -14,7 +14,7 @@ const MAX_NODE_ADDRESSES: usize = 8;
 ///
 /// # Errors
 /// Names the invalid address and the reason.
-pub fn usable(addresses: &[SocketAddr]) -> Result<(), String> {
+pub fn validate_node_addresses(addresses: &[SocketAddr]) -> Result<(), String> {
     if addresses.is_empty() {
         return Err("a node needs at least one address".into());
     }
@@ -45,7 +45,7 @@ pub(super) fn validate_addresses(
     id: NodeId,
     members: &BTreeMap<NodeId, Member>,
 ) -> Result<(), String> {
-    usable(addresses)?;
+    validate_node_addresses(addresses)?;
     for other in members.values().filter(|other| other.id != id) {
         for address in addresses {
             if other.addresses.iter().any(|it| collide(it, address)) {
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn rejects_invalid_addresses_with_a_reason() {
         assert_eq!(
-            usable(&addresses("10.0.0.1:5405 [2001:db8::1]:5405")),
+            validate_node_addresses(&addresses("10.0.0.1:5405 [2001:db8::1]:5405")),
             Ok(())
         );
         for (text, why) in [
@@ -89,7 +89,7 @@ mod tests {
             ("10.0.0.1:5405 10.0.0.1:5405", "in each other's way"),
             ("10.0.0.1:5405 10.0.0.1:5406", "in each other's way"),
         ] {
-            let refused = usable(&addresses(text)).expect_err(text);
+            let refused = validate_node_addresses(&addresses(text)).expect_err(text);
             assert!(refused.contains(why), "{text}: {refused}");
         }
     }

@@ -45,7 +45,7 @@ mod write_order;
 #[cfg(test)]
 mod tests;
 
-pub use addresses::usable;
+pub use addresses::validate_node_addresses;
 pub use changed_objects::{AffectedObject, ObjectChangeKind};
 pub use cluster_level::LevelUpgradeStatus;
 pub use confirmed_commit::UnconfirmedChange;
@@ -62,7 +62,7 @@ pub use types::{
     Level, Member, MemberRole, Outcome, Timing, TokenRecord, Transport, TransportError, WriteBody,
     WriteResponse,
 };
-pub use voter_replacement::{ObservedMember, spare};
+pub use voter_replacement::{ObservedMember, next_voter_replacement};
 
 // Released library paths.
 #[doc(hidden)]
@@ -85,3 +85,7 @@ pub use self::UnconfirmedChange as Trial;
 pub use self::WriteBody as Body;
 #[doc(hidden)]
 pub use self::WriteResponse as Answer;
+#[doc(hidden)]
+pub use self::next_voter_replacement as spare;
+#[doc(hidden)]
+pub use self::validate_node_addresses as usable;

@@ -19,7 +19,7 @@ use super::store::{Contents, Identity, Write, corruption_error, disk_error};
 use super::two_node::TwoNodeRecord;
 use super::type_config::{Entry, LogId, SnapshotMeta, Vote, membership_needs_peers};
 use super::types::Error;
-use crate::files::{seal, unseal};
+use crate::files::{add_checksum, verify_checksum};
 
 const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
@@ -60,11 +60,11 @@ impl Commit<'_> {
             if self.upgrades_encoding {
                 meta.insert(DOWNGRADE_NOTICE_KEY, [].as_slice())?;
                 for (name, content) in reencode_as_protobuf(&meta)? {
-                    meta.insert(name, seal(name, &content).as_slice())?;
+                    meta.insert(name, add_checksum(name, &content).as_slice())?;
                 }
             }
             let mut put = |name: &'static str, content: Vec<u8>| -> Result<(), redb::Error> {
-                meta.insert(name, seal(name, &content).as_slice())?;
+                meta.insert(name, add_checksum(name, &content).as_slice())?;
                 Ok(())
             };
             let encoding = self.encoding;
@@ -81,7 +81,10 @@ impl Commit<'_> {
                     Write::Vote(vote) => put("vote", encoding.encode_value(vote))?,
                     Write::Append(entries) => {
                         for (index, content) in entries {
-                            log.insert(*index, seal(&entry_label(*index), content).as_slice())?;
+                            log.insert(
+                                *index,
+                                add_checksum(&entry_label(*index), content).as_slice(),
+                            )?;
                         }
                     }
                     Write::Truncate(from) => log.retain_in(*from.., |_, _| false)?,
@@ -94,7 +97,10 @@ impl Commit<'_> {
                         table.retain(|_, _| false)?;
                         for (number, chunk) in data.chunks(SNAPSHOT_CHUNK_BYTES).enumerate() {
                             let number = number as u64;
-                            table.insert(number, seal(&chunk_label(number), chunk).as_slice())?;
+                            table.insert(
+                                number,
+                                add_checksum(&chunk_label(number), chunk).as_slice(),
+                            )?;
                         }
                         put(
                             "snapshot",
@@ -110,7 +116,7 @@ impl Commit<'_> {
                         proof,
                     } => {
                         put("vote", encoding.encode_value(vote))?;
-                        log.insert(*index, seal(&entry_label(*index), entry).as_slice())?;
+                        log.insert(*index, add_checksum(&entry_label(*index), entry).as_slice())?;
                         put("peer-dead", encoding.encode_value(proof))?;
                     }
                 }
@@ -145,7 +151,7 @@ fn reencode_as_protobuf(
         let Some(value) = meta.get(name)? else {
             continue;
         };
-        let content = unseal(name, value.value()).and_then(rewrite);
+        let content = verify_checksum(name, value.value()).and_then(rewrite);
         let content = content.map_err(|why| redb::Error::Corrupted(format!("`{name}`: {why}")))?;
         reencoded.push((name, content));
     }
@@ -199,7 +205,7 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
         if name.value() == DOWNGRADE_NOTICE_KEY {
             continue;
         }
-        let content = unseal(name.value(), value.value()).map_err(|detail| {
+        let content = verify_checksum(name.value(), value.value()).map_err(|detail| {
             corruption_error(path, &format!("record `{}`", name.value()), &detail)
         })?;
         meta.insert(name.value().to_owned(), content.to_owned());
@@ -249,7 +255,7 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
         for item in table.iter().map_err(|e| fail(e.into()))? {
             let (key, value) = item.map_err(|e| fail(e.into()))?;
             let name = chunk_label(key.value());
-            let chunk = unseal(&name, value.value())
+            let chunk = verify_checksum(&name, value.value())
                 .map_err(|detail| corruption_error(path, &name, &detail))?;
             data.extend_from_slice(chunk);
         }
@@ -289,7 +295,7 @@ fn read_encoding(path: &Path, db: &Database) -> Result<RecordEncoding, Error> {
     let Some(head) = table.get("head").map_err(|e| fail(e.into()))? else {
         return Ok(RecordEncoding::Json);
     };
-    let content = unseal("head", head.value()).and_then(codec::peek_format_number);
+    let content = verify_checksum("head", head.value()).and_then(codec::peek_format_number);
     let format = content.map_err(|detail| corruption_error(path, "record `head`", &detail))?;
     RecordEncoding::from_format_number(format).ok_or_else(|| {
         let supported = RecordEncoding::Protobuf.format_number();
@@ -315,7 +321,8 @@ fn decode_meta_field<T: DeserializeOwned + Protobuf>(
 /// Decodes a log entry from its record.
 pub(super) fn decode_entry(path: &Path, index: u64, sealed: &[u8]) -> Result<Entry, Error> {
     let name = entry_label(index);
-    let content = unseal(&name, sealed).map_err(|detail| corruption_error(path, &name, &detail))?;
+    let content =
+        verify_checksum(&name, sealed).map_err(|detail| corruption_error(path, &name, &detail))?;
     let entry: Entry =
         codec::decode_any(content).map_err(|why| newer_format_error(path, &name, &why))?;
     if entry.log_id.index != index {
@@ -396,7 +403,7 @@ fn put_for_tests(dir: &Path, name: &'static str, content: &[u8]) {
     let db = Database::open(dir.join("raft.redb")).expect("opened");
     let txn = db.begin_write().expect("transaction started");
     let mut meta = txn.open_table(META_TABLE).expect("present");
-    let sealed = seal(name, content);
+    let sealed = add_checksum(name, content);
     meta.insert(name, sealed.as_slice()).expect("written");
     drop(meta);
     txn.commit().expect("written");

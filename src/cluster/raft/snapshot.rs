@@ -16,7 +16,7 @@ use super::history::History;
 use super::state::State;
 use super::types::{AuthorityRecord, Credential, Level, Member, TokenRecord};
 use crate::cib::Cib;
-use crate::files::{seal, unseal};
+use crate::files::{add_checksum, verify_checksum};
 use crate::terms::{NodeId, Term};
 use crate::xml::{Limits, write::compact};
 
@@ -86,7 +86,7 @@ pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
         true => codec::encode(&saved),
         false => serde_json::to_vec(&saved).expect("our types have only string map keys"),
     };
-    seal("snapshot", &content)
+    add_checksum("snapshot", &content)
 }
 
 /// Checks that this release can read a snapshot, decoding only its header.
@@ -100,7 +100,7 @@ fn verified_content(bytes: &[u8]) -> Result<(&[u8], u32), SnapshotReadError> {
     struct Head {
         format: u32,
     }
-    let content = unseal("snapshot", bytes).map_err(SnapshotReadError::Damaged)?;
+    let content = verify_checksum("snapshot", bytes).map_err(SnapshotReadError::Damaged)?;
     let format = match codec::is_json(content) {
         true => serde_json::from_slice(content)
             .map(|head: Head| head.format)
@@ -171,7 +171,7 @@ mod tests {
         // Field 3 with a number instead of a string.
         message.extend([0x18, 5]);
         for content in [&json[..], &message] {
-            let snapshot = seal("snapshot", content);
+            let snapshot = add_checksum("snapshot", content);
             let checked = check_format(&snapshot).expect_err("newer").to_string();
             let restored = restore(&snapshot).expect_err("newer").to_string();
             assert_eq!(checked, restored);
@@ -181,7 +181,7 @@ mod tests {
                 "{checked}"
             );
         }
-        let mut damaged = seal("snapshot", json);
+        let mut damaged = add_checksum("snapshot", json);
         damaged[20] ^= 1;
         assert!(matches!(
             restore(&damaged),
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn level_1_snapshot_is_readable_by_older_releases() {
         let bytes = save(&State::default(), &Dedup::default());
-        let content = unseal("snapshot", &bytes).expect("intact");
+        let content = verify_checksum("snapshot", &bytes).expect("intact");
         let json: serde_json::Value = serde_json::from_slice(content).expect("JSON");
         assert_eq!(json["format"], 1);
         assert!(

@@ -28,7 +28,7 @@ use super::types::Error;
 use super::write_order::WriteSequencer;
 use crate::clock;
 use crate::counts;
-use crate::files::{SEAL, seal, unseal};
+use crate::files::{CHECKSUM_LEN, add_checksum, verify_checksum};
 use crate::terms::NodeId;
 
 /// Names of the two files.
@@ -510,15 +510,15 @@ fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()
         commit,
     };
     let mut content = serde_json::to_vec(&tail).expect("our types have only string map keys");
-    content.resize(TAIL_BYTES - SEAL, b' ');
-    file.write_all_at(&seal("tail", &content), 0)
+    content.resize(TAIL_BYTES - CHECKSUM_LEN, b' ');
+    file.write_all_at(&add_checksum("tail", &content), 0)
 }
 
 /// Reads the tail file. Returns `None` if it is corrupt, since it is only additional evidence.
 fn read_tail(file: &File) -> Option<Tail> {
     let mut bytes = [0; TAIL_BYTES];
     file.read_exact_at(&mut bytes, 0).ok()?;
-    serde_json::from_slice(unseal("tail", &bytes).ok()?).ok()
+    serde_json::from_slice(verify_checksum("tail", &bytes).ok()?).ok()
 }
 
 fn missing_store_error(path: &Path, expected: Option<&Identity>) -> Error {

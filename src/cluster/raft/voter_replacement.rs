@@ -21,7 +21,10 @@ pub struct ObservedMember {
 
 /// Returns the next role change, if any, to replace a voter that has been unresponsive for longer
 /// than `timeout_ms`.
-pub fn spare(members: &[ObservedMember], timeout_ms: u64) -> Option<(NodeId, MemberRole)> {
+pub fn next_voter_replacement(
+    members: &[ObservedMember],
+    timeout_ms: u64,
+) -> Option<(NodeId, MemberRole)> {
     let voters: Vec<&ObservedMember> = members.iter().filter(|m| m.role.votes()).collect();
     // Two voters are handled by the two-node rules.
     if voters.len() < 3 {
@@ -61,7 +64,7 @@ mod tests {
             }
         };
         let members: Vec<ObservedMember> = text.split_whitespace().map(member).collect();
-        spare(&members, 1_000).map(|(id, role)| (id.0, role))
+        next_voter_replacement(&members, 1_000).map(|(id, role)| (id.0, role))
     }
 
     #[test]

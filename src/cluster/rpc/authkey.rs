@@ -165,7 +165,7 @@ pub fn authkey(signing: &ClusterCa, trusted: &[String]) -> String {
 ///
 /// # Errors
 /// Fails if the file cannot be read or written.
-pub fn keep_authkey(path: &Path, content: &str) -> Result<(), Error> {
+pub fn ensure_authkey(path: &Path, content: &str) -> Result<(), Error> {
     match std::fs::read(path) {
         Ok(existing) if existing == content.as_bytes() => return Ok(()),
         Ok(existing) if !existing.starts_with(GENERATED_FILE_HEADER.as_bytes()) => {
@@ -206,7 +206,7 @@ mod tests {
         let trusted = [tls::to_pem(first.certificate())];
         let text = authkey(&first, &trusted);
         assert_eq!(text, authkey(&elsewhere, &trusted));
-        keep_authkey(&path, &text).expect("writable");
+        ensure_authkey(&path, &text).expect("writable");
         let mode = std::fs::metadata(&path)
             .expect("present")
             .permissions()
@@ -224,7 +224,7 @@ mod tests {
         assert!(Secret::of_people(&path).expect("readable").is_none());
 
         let second = ClusterCa::create(Uuid::nil()).expect("randomness");
-        keep_authkey(&path, &authkey(&second, &trusted)).expect("writable");
+        ensure_authkey(&path, &authkey(&second, &trusted)).expect("writable");
         let read = Authkey::read(&path).expect("ours");
         assert!(!is_same_secret(&read.secret, &Secret::of_authority(&first)));
     }
@@ -234,7 +234,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("authkey");
         std::fs::write(&path, [0xff; 4096]).expect("writable");
-        keep_authkey(
+        ensure_authkey(
             &path,
             &format!("{GENERATED_FILE_HEADER}{SECRET_LINE_PREFIX}x\n"),
         )
@@ -248,7 +248,9 @@ mod tests {
         assert!(read.roots().expect("nothing to read").is_none());
 
         std::fs::write(&path, "secret").expect("writable");
-        let short = keep_authkey(&path, "").expect_err("too short").to_string();
+        let short = ensure_authkey(&path, "")
+            .expect_err("too short")
+            .to_string();
         assert!(short.contains("authkey: 6 bytes are too short"), "{short}");
     }
 

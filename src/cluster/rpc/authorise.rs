@@ -3,16 +3,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::health_report::CHECKUP;
+use super::health_report::HEALTH_REPORT_CALL;
 use super::metrics::METRICS;
 use super::scheduler_inputs::INPUTS;
 use super::types::{AdminRequest, Caller};
-use super::web_auth::GUESTS;
+use super::web_auth::WEB_AUTH_CALL;
 use crate::attributes;
 use crate::cib::acl::Acl;
 use crate::cib::config::options;
 use crate::cib::{Cib, Origin};
-use crate::executor::SAID;
+use crate::executor::FAILURE_OUTPUT_QUERY;
 use crate::xml::Element;
 
 /// The permissions granted to a caller.
@@ -141,9 +141,14 @@ fn is_monitoring_request(request: &AdminRequest) -> bool {
         | AdminRequest::Subscribe
         | AdminRequest::Log { .. }
         | AdminRequest::About { .. } => true,
-        AdminRequest::Call(name, _) => {
-            [METRICS, CHECKUP, SAID, GUESTS, INPUTS].contains(&name.as_str())
-        }
+        AdminRequest::Call(name, _) => [
+            METRICS,
+            HEALTH_REPORT_CALL,
+            FAILURE_OUTPUT_QUERY,
+            WEB_AUTH_CALL,
+            INPUTS,
+        ]
+        .contains(&name.as_str()),
         _ => false,
     }
 }
@@ -172,7 +177,7 @@ impl RequiredPermission {
                 Self::ReadAll
             }
             // Any user with a role may log in to the web UI with that role.
-            AdminRequest::Call(name, _) if name == GUESTS => Self::Role,
+            AdminRequest::Call(name, _) if name == WEB_AUTH_CALL => Self::Role,
             // Scheduler inputs contain the entire CIB.
             AdminRequest::Call(name, _) if name == INPUTS => Self::ReadAll,
             AdminRequest::Cleanup { .. } => Self::WriteStatus,

@@ -7,15 +7,17 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::health_report::{CHECKUP, HealthReportRequest, NodeHealthReport};
+use super::health_report::{HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport};
 use super::metrics::{METRICS, MetricsResponse};
-use super::report_part::{NodeReportPartRequest, PART, ReportPartRequest, ReportPartResponse};
+use super::report_part::{
+    NodeReportPartRequest, REPORT_PART_CALL, ReportPartRequest, ReportPartResponse,
+};
 use super::scheduler_inputs::{
     INPUTS, InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse,
 };
 use super::secrets::{SECRETS, SecretRequest, SecretResponse};
 use super::types::{AdminRequest, PeerRequest};
-use super::web_auth::{GUESTS, RedeemResult, WebAuthRequest, WebAuthResponse};
+use super::web_auth::{RedeemResult, WEB_AUTH_CALL, WebAuthRequest, WebAuthResponse};
 use crate::process::secrets::Secret;
 use crate::{attributes, executor, fencer};
 
@@ -88,11 +90,11 @@ calls! {
     /// A message between attribute managers.
     Attributes(attributes::Message) -> () = attributes::NAME,
     /// Requests the node's health report.
-    Checkup(HealthReportRequest) -> NodeHealthReport = CHECKUP,
+    Checkup(HealthReportRequest) -> NodeHealthReport = HEALTH_REPORT_CALL,
     /// Requests the output of these resources' failed agents.
-    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::SAID,
+    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::FAILURE_OUTPUT_QUERY,
     /// Requests the node's part of a report.
-    Part(NodeReportPartRequest) -> ReportPartResponse = PART,
+    Part(NodeReportPartRequest) -> ReportPartResponse = REPORT_PART_CALL,
     /// Stores or requests resource secrets. The response is empty except for
     /// `SecretRequest::Newer`.
     Secrets(SecretRequest) -> Vec<Secret> = SECRETS,
@@ -112,11 +114,11 @@ calls! {
     /// Transient attributes.
     Attributes(attributes::Request) -> attributes::AttributeResponse = attributes::NAME,
     /// Requests the health reports of all nodes.
-    Checkup(HealthReportRequest) -> Vec<NodeHealthReport> = CHECKUP,
+    Checkup(HealthReportRequest) -> Vec<NodeHealthReport> = HEALTH_REPORT_CALL,
     /// Requests the output of these resources' failed agents from all nodes.
-    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::SAID,
+    Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::FAILURE_OUTPUT_QUERY,
     /// Requests one node's part of a report.
-    Part(ReportPartRequest) -> ReportPartResponse = PART,
+    Part(ReportPartRequest) -> ReportPartResponse = REPORT_PART_CALL,
     /// Manages resource secrets on all members.
     Secrets(SecretRequest) -> Vec<SecretResponse> = SECRETS,
     /// A query or command for the node's fencer.
@@ -124,7 +126,7 @@ calls! {
     /// Requests the node's metrics.
     Metrics(()) -> MetricsResponse = METRICS,
     /// Issues and verifies credentials of web clients.
-    Guests(WebAuthRequest) -> WebAuthResponse = GUESTS,
+    Guests(WebAuthRequest) -> WebAuthResponse = WEB_AUTH_CALL,
     /// Requests saved scheduler inputs from one node or all.
     Inputs(InputsRequest) -> Vec<NodeInputs> = INPUTS,
 }
@@ -337,7 +339,7 @@ mod tests {
     fn unknown_call_is_rejected_by_name() {
         let error = PeerCall::read("weather", Value::Null).expect_err("unknown");
         assert_eq!(error.to_string(), "nothing is called `weather`");
-        let error = PeerCall::read(CHECKUP, Value::Null).expect_err("it has a body");
+        let error = PeerCall::read(HEALTH_REPORT_CALL, Value::Null).expect_err("it has a body");
         assert!(
             error
                 .to_string()

@@ -200,7 +200,7 @@ async fn enroll_container_at(
 ///
 /// # Errors
 /// Fails if a file cannot be read or written, or no address can be bound.
-pub async fn await_name(
+pub async fn wait_for_enrollment(
     paths: &Paths,
     authkey: &Path,
     addresses: &[SocketAddr],
@@ -267,7 +267,7 @@ async fn listen(addresses: &[SocketAddr]) -> Result<TcpListener, Error> {
                 );
                 return Ok(listener);
             }
-            Err(e) => failed.push(crate::process::cannot_listen(*address, &e)),
+            Err(e) => failed.push(crate::process::describe_bind_error(*address, &e)),
         }
     }
     Err(Error::Listen {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::PathStatus;
 
 /// The name of the call that returns a health report, for both peers and tools.
-pub const CHECKUP: &str = "checkup";
+pub const HEALTH_REPORT_CALL: &str = "checkup";
 
 /// Duration of a disk write, in milliseconds, after which the disk is considered hung.
 pub const DISK_HANGS_MS: u64 = 1_000;

@@ -66,7 +66,7 @@ pub fn init_with_history(
     params: BootstrapParams,
     history: &[HistoryEntry],
 ) -> Result<NodeConfig, Error> {
-    refuse_member(paths)?;
+    ensure_not_member(paths)?;
     check_name(&params.name)?;
     create_data_dir(&paths.data)?;
     let (cluster, node) = (Uuid::new_v4(), NodeId(1));
@@ -76,7 +76,7 @@ pub fn init_with_history(
         cluster,
         node,
         generation: 1,
-        until_s: good_until(&Cib::default(), clock::wall_s()),
+        until_s: certificate_expiry(&Cib::default(), clock::wall_s()),
     };
     let certificate = authority.sign(&key.request, spec)?;
     authority.save(&paths.data)?;
@@ -135,7 +135,7 @@ fn write_member_files(
 ///
 /// # Errors
 /// Names the cluster that it belongs to.
-pub fn refuse_member(paths: &Paths) -> Result<(), Error> {
+pub fn ensure_not_member(paths: &Paths) -> Result<(), Error> {
     if !paths.config().exists() {
         return Ok(());
     }
@@ -360,7 +360,7 @@ impl JoinHandler {
             cluster: self.cluster,
             node: id,
             generation: 1,
-            until_s: good_until(&state.cib, clock::wall_s()),
+            until_s: certificate_expiry(&state.cib, clock::wall_s()),
         };
         let certificate = authority.sign(&request, spec)?;
         tracing::info!(node = %id, "node {id} joined as {role}");
@@ -390,13 +390,13 @@ pub(super) async fn propose(raft: &Raft, change: ClusterChange) -> Result<Outcom
 }
 
 /// Returns the expiry of a certificate issued now; `None` for no expiry.
-pub fn good_until(cib: &Cib, now_s: i64) -> Option<i64> {
-    let days = options::integer(cib, LIFETIME);
+pub fn certificate_expiry(cib: &Cib, now_s: i64) -> Option<i64> {
+    let days = options::integer(cib, CERTIFICATE_DAYS_OPTION);
     (days > 0).then(|| now_s.saturating_add(days.saturating_mul(86_400)))
 }
 
 /// The cluster option for certificate validity in days.
-pub const LIFETIME: &str = "certificate-days";
+pub const CERTIFICATE_DAYS_OPTION: &str = "certificate-days";
 
 pub(super) fn decode_csr(base64: &str) -> Result<Vec<u8>, Error> {
     use base64::Engine as _;
@@ -412,7 +412,7 @@ pub(super) fn decode_csr(base64: &str) -> Result<Vec<u8>, Error> {
 /// Fails if the token is invalid or the cluster rejects the request.
 pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error> {
     use base64::Engine as _;
-    refuse_member(paths)?;
+    ensure_not_member(paths)?;
     super::remote_enrollment::reject_if_remote_node(paths)?;
     check_name(&params.name)?;
     let token = &params.token;

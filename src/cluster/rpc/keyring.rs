@@ -234,7 +234,7 @@ impl Keyring {
 ///
 /// # Errors
 /// Fails if a file cannot be read or written, or the CA key is missing.
-pub fn renew_if_ended(
+pub fn renew_if_expired(
     paths: &Paths,
     config: &NodeConfig,
     now_s: i64,

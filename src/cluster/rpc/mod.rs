@@ -39,24 +39,25 @@ mod web_auth;
 mod tests;
 
 pub use admin::{Client, call_all_blocking, call_blocking, serve as serve_tools};
-pub use authkey::{Secret, authkey, keep_authkey};
+pub use authkey::{Secret, authkey, ensure_authkey};
 pub use authorise::{AccessGrant, AuthorizationError, authorise};
 pub use ca::{CertificateSpec, ClusterCa, KeyAndCsr};
 pub use calls::{
     AdminCall, CallDecodeError, PeerCall, PeerCertificateRequest, Question, RedeemLoginCode,
 };
 pub use common::{CommonAdminHandler, make_token};
-pub use container_enrollment::{EnrollmentParams, await_name, introduce};
+pub use container_enrollment::{EnrollmentParams, introduce, wait_for_enrollment};
 pub use health_report::{
-    CHECKUP, DISK_FULL_MIB, DISK_HANGS_MS, HealthReportRequest, NodeHealthReport,
+    DISK_FULL_MIB, DISK_HANGS_MS, HEALTH_REPORT_CALL, HealthReportRequest, NodeHealthReport,
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential};
 #[doc(hidden)]
 pub use join::init_with_history;
 pub use join::{
-    BootstrapParams, JoinHandler, JoinParams, LIFETIME, good_until, init, join, refuse_member,
+    BootstrapParams, CERTIFICATE_DAYS_OPTION, JoinHandler, JoinParams, certificate_expiry,
+    ensure_not_member, init, join,
 };
-pub use keyring::{Keyring, renew_if_ended};
+pub use keyring::{Keyring, renew_if_expired};
 pub use metrics::{METRICS, MetricsResponse};
 pub use node::{
     ADMIN_GROUP, ClusterMetricsExporters, MetricsSettings, NodeConfig, PORT, Paths, Profile,
@@ -69,7 +70,7 @@ pub use remote::{
 };
 pub use remote_enrollment::{RemoteConfig, enrol};
 pub use report_part::{
-    NodeReportPartRequest, PART, ReportPartRequest, ReportPartResponse, ReportPartSpec,
+    NodeReportPartRequest, REPORT_PART_CALL, ReportPartRequest, ReportPartResponse, ReportPartSpec,
 };
 pub use scheduler_inputs::{
     INPUTS, InputsRequest, NodeInputs, NodeInputsRequest, NodeInputsResponse, SavedSchedulerInput,
@@ -77,7 +78,7 @@ pub use scheduler_inputs::{
 pub use secrets::{SECRETS, SecretRequest, SecretResponse, SecretVersionInfo};
 pub use server::{ListenerHandle, serve as serve_peers};
 pub use short_token::{ResolvedToken, ShortToken};
-pub use tls::{CertificateFields, any_node, certificate_of, this_node, to_pem};
+pub use tls::{CertificateFields, any_node, parse_certificate, this_node, to_pem};
 pub use token::JoinToken;
 pub use types::{
     AdminRequest, AdminResponse, AdminService, Caller, CertificateSummary, ChangeNotice,
@@ -85,10 +86,10 @@ pub use types::{
     UnconfirmedChangeInfo,
 };
 pub use web_auth::{
-    AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, GUESTS, LinkedCluster,
-    LoginCodeStore, OWNER, RedeemResult, Scope, TokenLedger, TokenRegistry, TokenSigner, WEB_PORT,
-    WebAuthRequest, WebAuthResponse, WebCa, WebCertificate, WebSettings, is_named, names_in,
-    own_site,
+    AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, LinkedCluster,
+    LoginCodeStore, OWNER, RedeemResult, Scope, TokenLedger, TokenRegistry, TokenSigner,
+    WEB_AUTH_CALL, WEB_PORT, WebAuthRequest, WebAuthResponse, WebCa, WebCertificate, WebSettings,
+    load_custom_certificate, matches_host, names_in,
 };
 
 use crate::terms::{CrmExit, NodeId};
@@ -210,6 +211,8 @@ pub use self::BearerSecret as Hidden;
 #[doc(hidden)]
 pub use self::BootstrapParams as Founding;
 #[doc(hidden)]
+pub use self::CERTIFICATE_DAYS_OPTION as LIFETIME;
+#[doc(hidden)]
 pub use self::CallDecodeError as Unread;
 #[doc(hidden)]
 pub use self::CertificateFields as Facts;
@@ -227,6 +230,8 @@ pub use self::CommandStamp as Stamp;
 pub use self::CommonAdminHandler as Common;
 #[doc(hidden)]
 pub use self::EnrollmentParams as Introduction;
+#[doc(hidden)]
+pub use self::HEALTH_REPORT_CALL as CHECKUP;
 #[doc(hidden)]
 pub use self::HealthReportRequest as CheckupRequest;
 #[doc(hidden)]
@@ -259,6 +264,8 @@ pub use self::NodeReportPartRequest as PartAsk;
 pub use self::PeerCertificateRequest as CertificateQuestion;
 #[doc(hidden)]
 pub use self::PeerResponse as PeerAnswer;
+#[doc(hidden)]
+pub use self::REPORT_PART_CALL as PART;
 #[doc(hidden)]
 pub use self::RedeemLoginCode as NoteAsk;
 #[doc(hidden)]
@@ -294,6 +301,8 @@ pub use self::UnconfirmedChangeInfo as TrialNote;
 #[doc(hidden)]
 pub use self::UserCredential as Pass;
 #[doc(hidden)]
+pub use self::WEB_AUTH_CALL as GUESTS;
+#[doc(hidden)]
 pub use self::WebAuthRequest as GuestAsk;
 #[doc(hidden)]
 pub use self::WebAuthResponse as GuestTold;
@@ -301,3 +310,19 @@ pub use self::WebAuthResponse as GuestTold;
 pub use self::WebCa as SiteAuthority;
 #[doc(hidden)]
 pub use self::WebCertificate as Site;
+#[doc(hidden)]
+pub use self::certificate_expiry as good_until;
+#[doc(hidden)]
+pub use self::ensure_authkey as keep_authkey;
+#[doc(hidden)]
+pub use self::ensure_not_member as refuse_member;
+#[doc(hidden)]
+pub use self::load_custom_certificate as own_site;
+#[doc(hidden)]
+pub use self::matches_host as is_named;
+#[doc(hidden)]
+pub use self::parse_certificate as certificate_of;
+#[doc(hidden)]
+pub use self::renew_if_expired as renew_if_ended;
+#[doc(hidden)]
+pub use self::wait_for_enrollment as await_name;

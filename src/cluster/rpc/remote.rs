@@ -435,7 +435,7 @@ pub async fn serve_remote(
         let listener = TcpListener::bind(address).await;
         let listener = listener.map_err(|e| Error::Listen {
             whom: "the cluster",
-            detail: crate::process::cannot_listen(*address, &e),
+            detail: crate::process::describe_bind_error(*address, &e),
         })?;
         bound.extend(listener.local_addr());
         let keys = keys.clone();

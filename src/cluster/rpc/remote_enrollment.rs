@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::ca::{self, KeyAndCsr};
 use super::join::{
-    self, JoinHandler, JoinRequest, JoinResponse, decode_csr, good_until, send_join_request,
+    self, JoinHandler, JoinRequest, JoinResponse, certificate_expiry, decode_csr, send_join_request,
 };
 use super::node::{Settings, create_data_dir, load_toml, read_text_file, write_private_file};
 use super::{ADMIN_GROUP, Error, JoinToken, Paths, tls};
@@ -135,7 +135,7 @@ impl JoinHandler {
                     .into(),
         })?;
         let (authority, ca) = self.signing_ca(&state)?;
-        let until_s = good_until(&state.cib, clock::wall_s());
+        let until_s = certificate_expiry(&state.cib, clock::wall_s());
         let certificate = authority.sign_remote(&request, self.cluster, &name, until_s)?;
         tracing::info!(node = %name, "a machine has enrolled as remote node {name}");
         Ok(EnrollmentResponse {
@@ -183,7 +183,7 @@ pub(super) fn reject_if_remote_node(paths: &Paths) -> Result<(), Error> {
 /// Fails if the token is invalid or the cluster rejects the request.
 pub async fn enrol(paths: &Paths, token: &JoinToken) -> Result<RemoteConfig, Error> {
     use base64::Engine as _;
-    join::refuse_member(paths)?;
+    join::ensure_not_member(paths)?;
     reject_if_remote_node(paths)?;
     create_data_dir(&paths.data)?;
     let key_path = paths.data.join("remote.key");

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// The name of the call that fetches a node's part of a report, for both peers and tools.
-pub const PART: &str = "report-part";
+pub const REPORT_PART_CALL: &str = "report-part";
 
 /// A tool's request to its daemon.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ use super::wire::peer_server::{Peer, PeerServer};
 use super::{
     Error, Keyring, MAX_MESSAGE_BYTES, PeerRequest, PeerResponse, PeerService, convert, path, tls,
 };
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::raft::Raft;
 use crate::terms::NodeId;
 
@@ -174,7 +174,7 @@ impl PeerListeners {
                     self.open.insert(*address, task.abort_handle());
                 }
                 Err(e) => {
-                    let why = cannot_listen(*address, &e);
+                    let why = describe_bind_error(*address, &e);
                     if self.bind_errors.get(address) != Some(&why) {
                         tracing::warn!(error = %why, "failed to listen for peers: {why}");
                     }

@@ -459,7 +459,7 @@ pub(super) fn parse_pem_certificates(pem: &str) -> Result<Vec<CertificateDer<'st
 ///
 /// # Errors
 /// Fails if the text contains no certificate.
-pub fn certificate_of(pem: &str) -> Result<CertificateDer<'static>, Error> {
+pub fn parse_certificate(pem: &str) -> Result<CertificateDer<'static>, Error> {
     parse_pem_certificate(pem.as_bytes(), "a certificate")
 }
 

@@ -238,7 +238,7 @@ mod tests {
         let prepare = |args: &str| {
             let line = format!("sbd -d {} {args}", disk.display());
             let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            assert_eq!(tool::called_as(&args), Some(0));
+            assert_eq!(tool::run_if_invoked_as_sbd(&args), Some(0));
         };
         prepare("-2 0 -4 0 create");
         prepare("allocate h1");

@@ -83,7 +83,7 @@ struct SbdCli {
 
 /// Runs the tool if invoked as `sbd`, or the agent if invoked as `fence_sbd`, and returns the exit
 /// status.
-pub fn called_as(args: &[String]) -> Option<u8> {
+pub fn run_if_invoked_as_sbd(args: &[String]) -> Option<u8> {
     let (name, rest) = args.split_first()?;
     match name.rsplit('/').next() {
         Some("sbd") => {}
@@ -223,7 +223,7 @@ mod tests {
             .chain(disks)
             .chain(command)
             .collect();
-        called_as(&args).expect("invoked as sbd")
+        run_if_invoked_as_sbd(&args).expect("invoked as sbd")
     }
 
     #[test]
@@ -247,6 +247,6 @@ mod tests {
         assert_eq!(sbd(&[&a, &c], &["message", "h1", "reset"]), 1);
         assert_eq!(sbd(&[&a], &["message", "h2", "reset"]), 1);
         assert_eq!(sbd(&[&a], &["message", "h1", "dance"]), 1);
-        assert_eq!(called_as(&["systole".into()]), None);
+        assert_eq!(run_if_invoked_as_sbd(&["systole".into()]), None);
     }
 }

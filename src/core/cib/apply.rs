@@ -49,7 +49,11 @@ pub fn apply(cib: &Cib, command: &Command) -> Applied {
 }
 
 /// Applies a command with the validation strictness that all cluster members enforce.
-pub fn apply_by(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Applied {
+pub fn apply_with_strictness(
+    cib: &Cib,
+    command: &Command,
+    strictness: SchemaStrictness,
+) -> Applied {
     apply_with_validation(cib, command, ValidationMode::Ours(strictness))
 }
 
@@ -124,7 +128,7 @@ fn compute_change(
     let same = resources(old)
         .zip(resources(&new))
         .is_some_and(|(a, b)| a.ptr_eq(&b));
-    if !same && let Some(converted) = upgrade::todays_words(&new) {
+    if !same && let Some(converted) = upgrade::convert_obsolete_syntax(&new) {
         new = converted;
     }
     let mut patch = patch::diff(old, &new);

@@ -23,7 +23,7 @@ pub mod upgrade;
 use serde::{Deserialize, Serialize};
 
 pub use acl_responses::{is_change, preview};
-pub use apply::{Applied, Preview, apply, apply_by, apply_to_file, query};
+pub use apply::{Applied, Preview, apply, apply_to_file, apply_with_strictness, query};
 pub use command::{Command, Flags, Op, Origin, Target};
 pub use error::{Error, Violation};
 pub use patch::{Change, Patch};
@@ -118,3 +118,7 @@ impl Default for Cib {
         Self::empty()
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::apply_with_strictness as apply_by;

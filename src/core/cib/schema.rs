@@ -69,7 +69,7 @@ pub fn rng(name: &str) -> Option<String> {
 
 /// Returns the oldest schema, newer than the declared one, under which the document is valid. Users
 /// often forget to update `validate-with` when they adopt newer syntax.
-pub fn next_fitting(root: &Element) -> Option<String> {
+pub fn next_valid_schema(root: &Element) -> Option<String> {
     let named = version(root.get("validate-with")?)?;
     let newer = names().filter(|name| version(name) > Some(named));
     newer.into_iter().find(|name| {
@@ -85,7 +85,7 @@ pub fn check(cib: &Cib) -> Vec<Violation> {
 }
 
 /// Returns values that are allowed but unparsable. They are treated as unset.
-pub fn unreadable(cib: &Cib) -> Vec<Violation> {
+pub fn unparsable_values(cib: &Cib) -> Vec<Violation> {
     let expected_type = check(cib);
     let mut found = check_all(cib, true, SchemaStrictness::Exact);
     found.retain(|violation| !expected_type.contains(violation));
@@ -494,6 +494,10 @@ fn is_score(value: &str) -> bool {
 // Released library paths.
 #[doc(hidden)]
 pub use self::SchemaStrictness as Measure;
+#[doc(hidden)]
+pub use self::next_valid_schema as next_fitting;
+#[doc(hidden)]
+pub use self::unparsable_values as unreadable;
 
 #[cfg(test)]
 mod tests;

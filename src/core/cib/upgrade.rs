@@ -5,7 +5,7 @@ mod to_four;
 mod to_three;
 mod to_two;
 
-pub use to_three::option_today;
+pub use to_three::option_replacement;
 
 use super::{Cib, SCHEMA, Violation, schema};
 use crate::xml::{Element, Node};
@@ -54,7 +54,7 @@ pub fn schema_of(root: &Element) -> Option<&str> {
 /// Prepares a document for checking. Missing sections are added, and a document that is valid under
 /// an older schema is upgraded. An invalid one is not upgraded, so that errors point to the
 /// original lines.
-pub fn to_check(root: &Element) -> Element {
+pub fn prepare_for_validation(root: &Element) -> Element {
     let mut complete = root.clone();
     for section in ["configuration", "status"] {
         complete.child_or_new(section);
@@ -63,15 +63,15 @@ pub fn to_check(root: &Element) -> Element {
         complete.set("validate-with", name);
     }
     match schema::check(&Cib::new(complete.clone())).is_empty() {
-        true => understood(&complete),
-        false => todays_words(&complete).unwrap_or(complete),
+        true => to_current_syntax(&complete),
+        false => convert_obsolete_syntax(&complete).unwrap_or(complete),
     }
 }
 
 /// Upgrades a document whose configuration is older than its declared schema, which happens when
 /// the original schema was not recorded. Assumes the newest schema under which the document is
 /// valid.
-pub fn recalled(root: &Element) -> Element {
+pub fn upgrade_from_inferred_schema(root: &Element) -> Element {
     let is_valid = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
     if is_valid(root) {
         return root.clone();
@@ -89,7 +89,7 @@ pub fn recalled(root: &Element) -> Element {
 
 /// Returns the document in current syntax, for scheduling and explanations. The stored document
 /// keeps its declared schema.
-pub fn understood(root: &Element) -> Element {
+pub fn to_current_syntax(root: &Element) -> Element {
     let new = latest(root).unwrap_or_else(|_| root.clone());
     match new.get("validate-with") {
         // Disabling validation is an old workaround for schema problems, so the content may use
@@ -101,7 +101,7 @@ pub fn understood(root: &Element) -> Element {
 
 /// Converts obsolete syntax in a document that declares the latest schema: older shells write
 /// `<master>` for a promotable `<clone>`. Returns `None` if there is nothing to convert.
-pub fn todays_words(root: &Element) -> Option<Element> {
+pub fn convert_obsolete_syntax(root: &Element) -> Option<Element> {
     if root.get("validate-with") != Some(SCHEMA) {
         return None;
     }
@@ -221,6 +221,18 @@ fn comments_of(element: &Element) -> impl Iterator<Item = Node> {
         .filter(|node| node.as_comment().is_some())
         .cloned()
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::convert_obsolete_syntax as todays_words;
+#[doc(hidden)]
+pub use self::option_replacement as option_today;
+#[doc(hidden)]
+pub use self::prepare_for_validation as to_check;
+#[doc(hidden)]
+pub use self::to_current_syntax as understood;
+#[doc(hidden)]
+pub use self::upgrade_from_inferred_schema as recalled;
 
 #[cfg(test)]
 mod tests;

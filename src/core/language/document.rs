@@ -348,7 +348,7 @@ impl Document {
             let former = self.find(object.id()).map(|(_, element)| element.clone());
             secret::unmask(&mut object.element, former.as_ref()).map_err(|name| {
                 let what = format!("{}: {}", object.id(), secret::unknown(&name));
-                SyntaxError::at(object.name_span.clone(), what).cure(secret::CURE)
+                SyntaxError::at(object.name_span.clone(), what).cure(secret::UNKNOWN_VALUE_HINT)
             })?;
         }
         Ok(())
@@ -750,7 +750,7 @@ fn dangling_reference_error(
     known: &BTreeSet<&str>,
 ) -> SyntaxError {
     let error = SyntaxError::at(span.clone(), message);
-    match super::error::meant(name, known.iter().copied()) {
+    match super::error::closest_match(name, known.iter().copied()) {
         Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
         None => error.cure(format!("create {name:?} first, or in the same file")),
     }

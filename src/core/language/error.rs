@@ -35,7 +35,7 @@ impl SyntaxError {
 
 /// Returns the entry of `known` that `word` is probably a typo of: edit distance 1, or 2 for long
 /// words.
-pub fn meant<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest_match<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = match word.len() {
         0..=2 => 0,
         3..=5 => 1,

@@ -16,13 +16,13 @@ pub mod secret;
 
 pub use document::{Document, Mode, RedirectedConstraint};
 pub use equivalence::differences;
-pub use error::{SyntaxError, meant};
+pub use error::{SyntaxError, closest_match};
 pub use lex::{Statement, StatementToken, statements};
 pub use parse::{
     KEYWORDS, Object, ObjectSection, SECTIONS, is_id, parse_all, parse_statement, split_score,
 };
 pub use print::{print_object, value_text};
-pub use secret::{SecretMasker, WORDS as SECRET_WORDS};
+pub use secret::{SECRET_NAME_PATTERN as SECRET_WORDS, SecretMasker};
 
 // Released library paths.
 #[doc(hidden)]
@@ -33,6 +33,8 @@ pub use self::RedirectedConstraint as Followed;
 pub use self::SecretMasker as Secrets;
 #[doc(hidden)]
 pub use self::StatementToken as Word;
+#[doc(hidden)]
+pub use self::closest_match as meant;
 
 #[cfg(test)]
 mod tests;

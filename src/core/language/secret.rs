@@ -12,10 +12,10 @@ use crate::xml::Element;
 pub const MASK: &str = "******";
 
 /// Name fragments whose values are always secret.
-pub const WORDS: &str = "passw|secret|token|community|auth_pass";
+pub const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass";
 
 static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
-    LazyLock::new(|| Regex::new(&format!("(?i){WORDS}")).ok());
+    LazyLock::new(|| Regex::new(&format!("(?i){SECRET_NAME_PATTERN}")).ok());
 
 /// Selects the values to mask: those with a secret name, and those matching additional patterns.
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ pub fn unknown(name: &str) -> String {
 }
 
 /// The hint for the error that [`unknown`] returns.
-pub const CURE: &str =
+pub const UNKNOWN_VALUE_HINT: &str =
     "specify the real value: `crm configure show` masks it, but `crm configure save FILE` does not";
 
 /// Whether any value in the element is masked.
@@ -140,7 +140,11 @@ fn collect_values<'e>(element: &'e Element, name: &str, found: &mut Vec<&'e str>
 
 // Released library paths.
 #[doc(hidden)]
+pub use self::SECRET_NAME_PATTERN as WORDS;
+#[doc(hidden)]
 pub use self::SecretMasker as Secrets;
+#[doc(hidden)]
+pub use self::UNKNOWN_VALUE_HINT as CURE;
 
 #[cfg(test)]
 mod tests {

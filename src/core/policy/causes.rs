@@ -184,7 +184,7 @@ pub enum Cause {
 
 /// The text of the [`Cause::Implied`] for a resource that is reassigned after an earlier attempt
 /// found no node. The original cause was recorded during that attempt.
-pub const NO_PLACE: &str = "no eligible node was left for it";
+pub const NO_ELIGIBLE_NODE: &str = "no eligible node was left for it";
 
 /// One contribution to a resource's node scores.
 #[derive(Debug, Clone, PartialEq)]
@@ -388,3 +388,5 @@ impl ScoreLine {
 pub use self::ActionDescriptor as Whom;
 #[doc(hidden)]
 pub use self::CauseEffect as Effect;
+#[doc(hidden)]
+pub use self::NO_ELIGIBLE_NODE as NO_PLACE;

@@ -26,7 +26,7 @@ pub struct FenceDevice {
 /// anywhere. // rules/cluster §16.1
 #[must_use]
 pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevice> {
-    let Some(cib) = reduce_to_devices(&upgrade::understood(cib)) else {
+    let Some(cib) = reduce_to_devices(&upgrade::to_current_syntax(cib)) else {
         return Vec::new();
     };
     let facts = facts::read(&cib, input);

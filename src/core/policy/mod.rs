@@ -34,14 +34,14 @@ mod sets;
 mod task;
 
 pub use devices::{FenceDevice, fence_devices};
-pub use facts::rules::{DateVerdict, judge_date};
+pub use facts::rules::{DateVerdict, evaluate_date};
 pub use facts::{AUTHKEY, SchedulerCache};
 pub use index::{ColIdx, IdxVec, NodeIdx, RscIdx};
 pub use input::Input;
 pub use nodeset::NodeSet;
 pub use nodetable::{AllowedNode, Discovery, NodeTable};
 pub use nvtable::NvTable;
-pub use schedule::{Outcome, decide, schedule, schedule_again};
+pub use schedule::{Outcome, decide, schedule, schedule_cached};
 pub use sets::SetEvaluator;
 pub use task::{Task, TaskTable};
 
@@ -54,5 +54,9 @@ pub use self::SchedulerCache as Kept;
 pub use self::SetEvaluator as SetsAt;
 #[doc(hidden)]
 pub use self::TaskTable as Tasks;
+#[doc(hidden)]
+pub use self::evaluate_date as judge_date;
+#[doc(hidden)]
+pub use self::schedule_cached as schedule_again;
 #[doc(hidden)]
 pub use causes as report;

@@ -54,14 +54,14 @@ pub fn schedule(cib: &Element, input: &Input) -> Outcome {
 
 /// Like `schedule`, but faster: reuses the previous run's cache for the unchanged parts of the CIB.
 #[must_use]
-pub fn schedule_again(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Outcome {
-    decide(facts::read_again(cib, input, cache), cib, input)
+pub fn schedule_cached(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Outcome {
+    decide(facts::read_cached(cib, input, cache), cib, input)
 }
 
 /// Computes the transition from facts that were read from this CIB with this input.
 #[must_use]
 pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
-    let constraints = constraints::read(&facts, &upgrade::understood(cib));
+    let constraints = constraints::read(&facts, &upgrade::to_current_syntax(cib));
     let placement = assign::assign(&facts, &constraints, input.causes);
     let plan = actions::plan(&facts, &constraints, &placement, input.causes);
     let mut plan = ordering::settle(&facts, &placement, plan);

@@ -104,7 +104,7 @@ impl<'a> NodeMap<'a> {
             }
         }
         if let Some(current) = self.current.child("nodes") {
-            *nodes = members::kept(current, Some(&*nodes));
+            *nodes = members::merge_imported_nodes(current, Some(&*nodes));
         }
         visit(&mut configuration, &mut |element| {
             if let Some(id) = element.get("id-ref").and_then(|id| new_ids.get(id)) {

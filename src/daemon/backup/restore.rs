@@ -154,7 +154,7 @@ fn adapt_configuration(
     current: &Cib,
     args: &RestoreArgs,
 ) -> Result<Element, Failure> {
-    let saved = Cib::new(upgrade::understood(archive.parse_cib()?.root()));
+    let saved = Cib::new(upgrade::to_current_syntax(archive.parse_cib()?.root()));
     let Some((old, new)) = saved.configuration().zip(current.configuration()) else {
         return Err((CrmExit::DATA, "the CIB has no configuration".into()));
     };

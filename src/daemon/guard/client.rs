@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_of};
+use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
 use crate::clock::Mono;
 use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
@@ -43,7 +43,7 @@ impl GuardClient {
     pub(super) fn for_process(pid: i32, dir: &Path) -> Self {
         Self {
             pid,
-            socket: socket_of(dir),
+            socket: socket_path(dir),
             stream: None,
             lease: None,
             resources: BTreeMap::new(),
@@ -224,7 +224,7 @@ pub(crate) struct RenewalSender {
 impl RenewalSender {
     pub(crate) fn new(dir: &Path) -> Self {
         Self {
-            socket: socket_of(dir),
+            socket: socket_path(dir),
             connection: None,
         }
     }

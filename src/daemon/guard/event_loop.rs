@@ -405,7 +405,7 @@ mod tests {
     /// Runs a guard against `daemon` and returns the resources it stopped.
     fn run_guard(daemon: impl FnOnce(&Path)) -> Vec<String> {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         let stopped = Mutex::new(Vec::new());
         std::thread::scope(|scope| {
             let guard = scope.spawn(|| {
@@ -450,7 +450,7 @@ mod tests {
             !guard_client.resource(&"vip".into(), Some(&stop_invocation("vip"))),
             "no guard is running yet"
         );
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         let stopped = Mutex::new(0);
         std::thread::scope(|scope| {
             let guard = scope.spawn(|| {
@@ -474,7 +474,7 @@ mod tests {
     #[test]
     fn skips_unknown_messages_and_responds_to_unknown_requests() {
         let stopped = run_guard(|dir| {
-            let socket = super::super::socket_of(dir);
+            let socket = super::super::socket_path(dir);
             until("the guard", || UnixStream::connect(&socket).is_ok());
             let mut daemon = UnixStream::connect(&socket).expect("the guard is listening");
             let limit = Some(Duration::from_secs(10));
@@ -506,7 +506,7 @@ mod tests {
             timeout_ms: 400,
             ..WatchdogSettings::default()
         };
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         // This guard never exits.
         std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
         let mut guard_client = GuardClient::for_process(0, dir.path());
@@ -540,7 +540,7 @@ mod tests {
     #[test]
     fn unread_socket_does_not_count_as_a_guard() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let _ended = UnixListener::bind(super::super::socket_of(dir.path()))
+        let _ended = UnixListener::bind(super::super::socket_path(dir.path()))
             .expect("the temporary file is writable");
         let mut guard_client = GuardClient::for_process(0, dir.path());
         assert!(!guard_client.connect(), "no guard acknowledged the hello");
@@ -550,7 +550,7 @@ mod tests {
     #[test]
     fn a_second_guard_waits_until_the_first_has_stopped_everything() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         let order = Mutex::new(Vec::new());
         let record = |what: &'static str| order.lock().unwrap().push(what);
         let is_guard_alive = || super::super::is_alive(dir.path());
@@ -614,7 +614,7 @@ mod tests {
     #[test]
     fn watchdog_gets_keepalives_during_the_lease_and_is_disarmed_on_exit() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         let settings = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 1_000,
@@ -650,7 +650,7 @@ mod tests {
     #[test]
     fn watchdog_resets_the_node_if_a_stop_fails() {
         let dir = tempfile::tempdir().expect("temporary directory");
-        let socket = super::super::socket_of(dir.path());
+        let socket = super::super::socket_path(dir.path());
         let settings = WatchdogSettings {
             device: dir.path().join("dog"),
             timeout_ms: 500,

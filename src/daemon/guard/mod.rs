@@ -115,14 +115,14 @@ impl From<&Invocation> for StopCall {
 }
 
 /// Returns the path of the guard's socket in this data directory.
-pub fn socket_of(dir: &Path) -> PathBuf {
+pub fn socket_path(dir: &Path) -> PathBuf {
     dir.join("guard.sock")
 }
 
 /// Whether a guard is alive for this data directory: listening, stopping resources, or waiting for
 /// the machine to be reset.
 pub(super) fn is_alive(dir: &Path) -> bool {
-    let lock = std::fs::File::open(lock_path(&socket_of(dir)));
+    let lock = std::fs::File::open(lock_path(&socket_path(dir)));
     lock.is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared).is_err())
 }
 
@@ -144,3 +144,5 @@ pub use self::SbdSlots as Slots;
 pub use self::WatchdogSettings as Wanted;
 #[doc(hidden)]
 pub use self::WatchdogStatus as Dog;
+#[doc(hidden)]
+pub use self::socket_path as socket_of;

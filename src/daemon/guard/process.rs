@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::event_loop::{self, GuardJob};
 use super::stopping::{self, Progress};
-use super::{GuardClient, SbdSlots, WatchdogSettings, is_alive, socket_of};
+use super::{GuardClient, SbdSlots, WatchdogSettings, is_alive, socket_path};
 use crate::clock::Mono;
 use crate::process::{self, ControlGroup};
 use crate::rpc::{NodeConfig, Paths};
@@ -96,11 +96,11 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
         runtime::agent_registry_path(&paths),
         runtime::guard_dir(&paths),
     );
-    let socket = socket_of(&paths.data);
+    let socket = socket_path(&paths.data);
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let node = config.name.clone();
     let watcher = std::thread::spawn(move || {
-        if let Err(e) = process::favour_this_thread() {
+        if let Err(e) = process::set_realtime_priority() {
             tracing::debug!(error = %e, "the guard runs without real-time scheduling: {e}");
         }
         event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {

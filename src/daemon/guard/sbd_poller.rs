@@ -211,7 +211,7 @@ impl SlotPoller {
 #[cfg(test)]
 mod tests {
     use super::super::watchdog::Watchdog;
-    use super::super::{GuardClient, Lease, WatchdogSettings, run, socket_of};
+    use super::super::{GuardClient, Lease, WatchdogSettings, run, socket_path};
     use super::*;
     use crate::sbd::Header;
 
@@ -253,7 +253,7 @@ mod tests {
     }
 
     fn start(dir: &Path, settings: &WatchdogSettings) -> GuardClient {
-        let (socket, settings) = (socket_of(dir), settings.clone());
+        let (socket, settings) = (socket_path(dir), settings.clone());
         std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
         let mut guard_client = GuardClient::for_process(0, dir);
         until("a connection to the guard", || guard_client.connect());

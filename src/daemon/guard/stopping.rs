@@ -116,7 +116,7 @@ pub(super) fn run_job(
 
 fn kill_leftover_processes(agent_env: &AgentEnvironment, resources: Vec<&str>) {
     let groups = ControlGroup::base(agent_env.node.as_str());
-    executor::driver::kill_what_is_left(groups.as_ref(), &agent_env.node, resources);
+    executor::driver::kill_leftover_processes(groups.as_ref(), &agent_env.node, resources);
 }
 
 struct ResourceStopper<'a> {

@@ -132,7 +132,7 @@ async fn load_identity(options: &RemoteArgs, paths: &Paths) -> Result<RemoteConf
     let contained = options.called_by_container || pid1::is_contained();
     let has_identity = RemoteConfig::is_there(paths) || paths.config().exists();
     if contained && !has_identity && authkey.exists() {
-        return rpc::await_name(paths, authkey, &listen_addresses(options)).await;
+        return rpc::wait_for_enrollment(paths, authkey, &listen_addresses(options)).await;
     }
     RemoteConfig::load(paths)
 }
@@ -379,7 +379,7 @@ impl Driver {
             Effect::Authkey(text) => {
                 // Only log the error: without the file, the container's start fails with an error
                 // that names the file.
-                if let Err(e) = rpc::keep_authkey(Path::new(AUTHKEY), &text) {
+                if let Err(e) = rpc::ensure_authkey(Path::new(AUTHKEY), &text) {
                     tracing::error!(
                         error = %e,
                         "failed to update the authkey for containers: {e}"

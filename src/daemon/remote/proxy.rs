@@ -14,7 +14,9 @@ use crate::cib::{Command, Op};
 use crate::executor;
 use crate::node::reports;
 use crate::route::Router;
-use crate::rpc::{AdminCall, AdminRequest, AdminResponse, AdminService, Caller, GUESTS, ToRemote};
+use crate::rpc::{
+    AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ToRemote, WEB_AUTH_CALL,
+};
 use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
 
@@ -98,7 +100,7 @@ fn is_members_only(request: &AdminRequest) -> bool {
         | AdminRequest::Log { .. }
         | AdminRequest::Show { .. }
         | AdminRequest::About { .. } => false,
-        AdminRequest::Call(name, _) => name == GUESTS,
+        AdminRequest::Call(name, _) => name == WEB_AUTH_CALL,
     }
 }
 

@@ -106,7 +106,7 @@ fn upgrade_schema(command: &mut Command) {
         return; // Input with a wrong digest is rejected later.
     }
     let new = cib::upgrade::latest(input);
-    if let Ok(new) = new.map(|new| cib::upgrade::todays_words(&new).unwrap_or(new))
+    if let Ok(new) = new.map(|new| cib::upgrade::convert_obsolete_syntax(&new).unwrap_or(new))
         && new != *input
     {
         *input = new;
@@ -176,7 +176,7 @@ fn rewrite_for_admission(
     if replaces_node_list(command)
         && let Some(now) = cib.section("nodes")
     {
-        let nodes = members::kept(now, after.section("nodes"));
+        let nodes = members::merge_imported_nodes(now, after.section("nodes"));
         let other = combine_commands(
             command,
             Command::new(Op::Replace, Target::Section("nodes".into()), Some(nodes)),
@@ -202,7 +202,7 @@ fn rewrite_for_admission(
 fn dry_run_cib(cib: &Cib, command: &Command, strictness: SchemaStrictness) -> Option<Cib> {
     let mut command = command.clone();
     command.flags.dry_run = true;
-    let applied = cib::apply_by(cib, &command, strictness);
+    let applied = cib::apply_with_strictness(cib, &command, strictness);
     applied.answer.ok()?;
     applied.preview.map(|preview| preview.cib)
 }
@@ -225,8 +225,8 @@ fn newly_excluded_member(
     };
     running.iter().find_map(|(id, name)| {
         let id = id.to_string();
-        let why = members::left_out(new, &id, name.as_str())?;
-        let was_excluded = members::left_out(old, &id, name.as_str()).is_some();
+        let why = members::exclusion_reason(new, &id, name.as_str())?;
+        let was_excluded = members::exclusion_reason(old, &id, name.as_str()).is_some();
         let may_be_removed = why == ExclusionReason::Missing && has_left(&id);
         (!was_excluded && !may_be_removed).then(|| (name.clone(), why))
     })

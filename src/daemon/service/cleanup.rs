@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Service;
-use crate::cib::status::{cleanup::to_forget, node_state::NodeIdentity, record};
+use crate::cib::status::{cleanup::resources_to_clean, node_state::NodeIdentity, record};
 use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
 use crate::executor;
@@ -44,7 +44,7 @@ impl Service {
                 continue;
             }
             let identity = NodeIdentity::new(id, name.clone());
-            for resource in to_forget(&cib, &identity.id, rsc, refresh) {
+            for resource in resources_to_clean(&cib, &identity.id, rsc, refresh) {
                 cleared += 1;
                 // Clear the node first, so that its state is gone before the resource is probed
                 // again.
@@ -58,7 +58,7 @@ impl Service {
                 continue;
             }
             let identity = remote::status_location(name);
-            for resource in to_forget(&cib, &identity.id, rsc, refresh) {
+            for resource in resources_to_clean(&cib, &identity.id, rsc, refresh) {
                 cleared += 1;
                 if let Some(host) = host {
                     self.clear_remote_history(host, name, term, &resource).await;

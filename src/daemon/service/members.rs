@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Service;
 use crate::addresses::{format_addresses, member_addresses};
 use crate::outcome::{Failure, check_accepted, write_failure};
-use crate::raft::{ClusterChange, Member, usable};
+use crate::raft::{ClusterChange, Member, validate_node_addresses};
 use crate::rpc::{PORT, ReportPartRequest, ReportPartResponse, parse_address};
 use crate::terms::{CrmExit, NodeId};
 
@@ -29,7 +29,7 @@ impl Service {
         let addresses = parsed
             .collect::<Result<Vec<_>, _>>()
             .map_err(|e| (e.exit(), e.to_string()))?;
-        usable(&addresses).map_err(|why| (CrmExit::USAGE, why))?;
+        validate_node_addresses(&addresses).map_err(|why| (CrmExit::USAGE, why))?;
         let name = state.members.get(&id).map(|m: &Member| m.name.to_string());
         let name = name.unwrap_or_else(|| node.to_owned());
         let checked = match id == self.me {

@@ -90,7 +90,7 @@ pub(super) async fn handle_request(
 }
 
 fn list_inputs(data: &Path, last: u64) -> Result<NodeInputsResponse, String> {
-    let mut all = match scheduler_inputs::dated(data) {
+    let mut all = match scheduler_inputs::list_with_times(data) {
         Ok(all) => all,
         // This node has never been the coordinator.
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Vec::new(),

@@ -21,7 +21,7 @@ use crate::rpc::{
     AccessGrant, AccessTokenClaims, ApiTokenInfo, AuthenticatedClient, BearerSecret, Caller, Error,
     LoginCodeStore, Paths, PeerCall, PeerRequest, PeerResponse, RedeemLoginCode, RedeemResult,
     Scope, SecretRequest, TokenLedger, TokenRegistry, TokenSigner, WebAuthRequest, WebAuthResponse,
-    WebCa, WebCertificate, WebSettings, own_site,
+    WebCa, WebCertificate, WebSettings, load_custom_certificate,
 };
 use crate::secrets;
 use crate::terms::{CrmExit, NodeId};
@@ -467,7 +467,7 @@ impl Service {
     /// as it ages or when the node's names change.
     async fn server_certificate(&self) -> Result<WebCertificate, Failure> {
         let settings = self.web_settings()?;
-        if let Some(certificate) = own_site(&settings).map_err(rpc_failure)? {
+        if let Some(certificate) = load_custom_certificate(&settings).map_err(rpc_failure)? {
             return Ok(certificate);
         }
         let ca_pem = self.web_ca_key().await?;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::{Scenario, hunt, run};
+use super::{Scenario, find_detecting_seed, run};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seed};
 
@@ -126,7 +126,7 @@ fn find_seeded_bugs(sim: &SimArgs, only: Option<Bug>) -> ExitCode {
         .filter(|b| only.is_none_or(|o| o == *b))
     {
         let seeds = sim.from..sim.from.saturating_add(sim.seeds);
-        let report = hunt(bug, seeds, sim.minutes.unwrap_or(0));
+        let report = find_detecting_seed(bug, seeds, sim.minutes.unwrap_or(0));
         all += 1;
         found += u64::from(report.is_some());
         let line = match report {

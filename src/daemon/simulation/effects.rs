@@ -166,7 +166,7 @@ impl World {
                 };
                 let begun = self.start_leader_cpu_timer(n);
                 let scheduler_cache = &mut self.nodes[n].scheduler_cache;
-                let outcome = policy::schedule_again(cib.root(), &input, scheduler_cache);
+                let outcome = policy::schedule_cached(cib.root(), &input, scheduler_cache);
                 self.stop_cpu_timer(begun, |work| &mut work.policy_us);
                 self.counters.plans += 1;
                 self.check_graph(&cib, &input, &outcome.graph);

@@ -85,7 +85,11 @@ pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) ->
 
 /// Returns the report of the first seed that detects a seeded bug, if any. Seeds that also fail
 /// without the bug are skipped.
-pub fn hunt(bug: Bug, seeds: impl IntoIterator<Item = u64>, minutes: u64) -> Option<SeedReport> {
+pub fn find_detecting_seed(
+    bug: Bug,
+    seeds: impl IntoIterator<Item = u64>,
+    minutes: u64,
+) -> Option<SeedReport> {
     let scenario = Scenario::for_bug(bug);
     let failing_report = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);
@@ -106,3 +110,5 @@ pub use self::LeaderCpuTime as Work;
 pub use self::SeedReport as Report;
 #[doc(hidden)]
 pub use self::SimArgs as Sim;
+#[doc(hidden)]
+pub use self::find_detecting_seed as hunt;

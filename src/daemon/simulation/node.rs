@@ -273,7 +273,7 @@ impl World {
         let is_raised_later = self.scenario.raised
             && (self.scenario.takeover == Takeover::Off || now < self.raised_at);
         if !is_raised_later {
-            let level = presence::Event::Level(presence::PROMISES);
+            let level = presence::Event::Level(presence::QUORUM_LEASE_LEVEL);
             node.presence.step(mono, level, &mut Vec::new());
         }
         node.coordinator =
@@ -393,7 +393,7 @@ impl World {
             DaemonEvent::BecomeSoleVoter => self.continue_as_sole_voter(n),
             DaemonEvent::Exit(how) => self.stop_and_restart_daemon(n, how),
             DaemonEvent::Level => {
-                self.step_presence(n, presence::Event::Level(presence::PROMISES));
+                self.step_presence(n, presence::Event::Level(presence::QUORUM_LEASE_LEVEL));
                 if self.has_takeover() {
                     self.step_node(n, Event::OwnershipKept);
                 }

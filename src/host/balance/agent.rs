@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use super::check;
 use super::client;
 use super::config::RealServerConfig;
-use super::dataplane::{DataPlane, UNSHARED};
+use super::dataplane::{DataPlane, SYNC_UNSUPPORTED};
 use super::param::{BalancerParams, parse_params};
 use super::protocol::{Action, Reply, Request};
 use super::state_dir::StateDir;
@@ -137,7 +137,7 @@ async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError
         .map(|table| plane.unsupported(&table))
         .unwrap_or_default();
     if config.sync.is_some() && !plane.shares() {
-        unsupported.push(UNSHARED.to_owned());
+        unsupported.push(SYNC_UNSUPPORTED.to_owned());
     }
     if config.strict && !unsupported.is_empty() {
         return Err(OcfError::new(
@@ -150,7 +150,7 @@ async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError
         ));
     }
     for check in config.service.servers.iter().flat_map(|real| &real.checks) {
-        if let Err(reason) = check::is_possible(&check.probe).await {
+        if let Err(reason) = check::check_prerequisites(&check.probe).await {
             return Err(OcfError::new(OcfExit::NOT_INSTALLED, reason));
         }
     }

@@ -158,5 +158,5 @@ fn parse_drained(text: &str, service: &VirtualServerConfig) -> Result<Vec<Socket
 
 fn is_true(params: &Env, name: &str) -> Result<bool, OcfError> {
     let text = params.get(name).map(String::as_str);
-    Ok(ocf::truth(name, text)?.unwrap_or(false))
+    Ok(ocf::parse_bool(name, text)?.unwrap_or(false))
 }

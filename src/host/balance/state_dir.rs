@@ -69,12 +69,12 @@ impl StateDir {
         if self.namespace.is_empty() {
             return Ok(());
         }
-        ocf::enter(&self.namespace)
+        ocf::enter_namespace(&self.namespace)
     }
 
     /// Starts a detached balancer process. It exits by itself if one is already running.
     pub(super) fn start_process(&self) -> Result<(), OcfError> {
-        let mut command = ocf::lasting("VirtualServer", &["serve", &self.namespace]);
+        let mut command = ocf::background_command("VirtualServer", &["serve", &self.namespace]);
         // Remove the resource's variables: the balancer process belongs to no single resource, and
         // must survive when a resource's processes are killed.
         for (name, _) in std::env::vars_os() {

@@ -4,7 +4,7 @@
 const MAX_EXPANSIONS: usize = 1024;
 
 /// Expands braces, preserving order. Unclosed braces are literal.
-pub fn braces(pattern: &str) -> Vec<String> {
+pub fn expand_braces(pattern: &str) -> Vec<String> {
     let mut expanded = Vec::new();
     let mut pending = vec![pattern.to_owned()];
     while let Some(pattern) = pending.pop() {
@@ -53,16 +53,16 @@ fn split_at_braces(pattern: &str) -> Option<(&str, Vec<&str>, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use super::braces;
+    use super::expand_braces;
 
     #[test]
     fn expands_alternatives_in_order() {
-        assert_eq!(braces("a.conf"), ["a.conf"]);
+        assert_eq!(expand_braces("a.conf"), ["a.conf"]);
         assert_eq!(
-            braces("x/{a,b{1,2},}.c"),
+            expand_braces("x/{a,b{1,2},}.c"),
             ["x/a.c", "x/b1.c", "x/b2.c", "x/.c"]
         );
-        assert_eq!(braces("{a,b"), ["{a,b"]);
-        assert!(braces(&"{a,b}".repeat(30)).len() <= 1024 + 30);
+        assert_eq!(expand_braces("{a,b"), ["{a,b"]);
+        assert!(expand_braces(&"{a,b}".repeat(30)).len() <= 1024 + 30);
     }
 }

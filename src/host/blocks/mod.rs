@@ -21,7 +21,7 @@ mod variables;
 
 use std::collections::BTreeMap;
 
-pub use braces::braces;
+pub use braces::expand_braces;
 pub use location::{BlockSyntaxError, SourceLocation};
 use variables::{BuiltinContext, VariableTable, parse_definition};
 
@@ -549,6 +549,8 @@ pub use self::BlockSyntaxError as Broken;
 pub use self::IncludedFile as Text;
 #[doc(hidden)]
 pub use self::SourceLocation as Place;
+#[doc(hidden)]
+pub use self::expand_braces as braces;
 
 #[cfg(test)]
 mod tests {

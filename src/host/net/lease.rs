@@ -5,21 +5,21 @@ use super::link::{LinkError, RouteNetlink, fill_address_message, link_error};
 use super::types::NewAddress;
 
 /// Lifetime of an address without renewal, in seconds.
-pub const LIFE_S: u32 = 2;
+pub const LIFETIME_S: u32 = 2;
 /// Upper bound on the time until the kernel removes an unrenewed address. It checks for expiry once
 /// a second, and later under load.
-pub const GONE_MS: u64 = 1000 * LIFE_S as u64 + 2000;
+pub const MAX_EXPIRY_MS: u64 = 1000 * LIFETIME_S as u64 + 2000;
 /// Renewal interval, which allows three renewals to fail.
 pub const RENEW_MS: u64 = 500;
 
 impl RouteNetlink {
-    /// Adds an address with lifetime [`LIFE_S`], or renews it.
+    /// Adds an address with lifetime [`LIFETIME_S`], or renews it.
     ///
     /// # Errors
     /// Returns the kernel's error.
     pub async fn hold(&self, new: &NewAddress) -> Result<(), LinkError> {
         let new = NewAddress {
-            valid_s: Some(LIFE_S),
+            valid_s: Some(LIFETIME_S),
             ..new.clone()
         };
         let addresses = self.handle.address();
@@ -29,3 +29,9 @@ impl RouteNetlink {
         result.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::LIFETIME_S as LIFE_S;
+#[doc(hidden)]
+pub use self::MAX_EXPIRY_MS as GONE_MS;

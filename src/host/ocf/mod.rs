@@ -129,7 +129,7 @@ pub fn is_probe(env: &Env) -> bool {
 ///
 /// # Errors
 /// Fails if the value is not a boolean.
-pub fn truth(name: &str, text: Option<&str>) -> Result<Option<bool>, OcfError> {
+pub fn parse_bool(name: &str, text: Option<&str>) -> Result<Option<bool>, OcfError> {
     let text = text.unwrap_or_default().trim();
     match text.to_ascii_lowercase().as_str() {
         "" => Ok(None),
@@ -158,7 +158,7 @@ pub fn namespace(name: &str) -> Result<PathBuf, OcfError> {
 ///
 /// # Errors
 /// Fails if the namespace does not exist (so nothing runs there) or cannot be entered.
-pub fn enter(name: &str) -> Result<(), OcfError> {
+pub fn enter_namespace(name: &str) -> Result<(), OcfError> {
     let path = namespace(name)?;
     let file = File::open(&path).map_err(|e| {
         OcfError::new(
@@ -182,8 +182,8 @@ pub fn enter(name: &str) -> Result<(), OcfError> {
 }
 
 /// Builds a command that runs this binary as `agent` in the background, with all standard streams
-/// on `/dev/null`. The child should call [`leave`] immediately so that it survives the action.
-pub fn lasting(agent: &str, args: &[&str]) -> Command {
+/// on `/dev/null`. The child should call [`detach_session`] immediately so that it survives the action.
+pub fn background_command(agent: &str, args: &[&str]) -> Command {
     #[expect(
         clippy::disallowed_methods,
         reason = "process::run waits; this child must outlive us"
@@ -201,7 +201,7 @@ pub fn lasting(agent: &str, args: &[&str]) -> Command {
 }
 
 /// Detaches from the session and process group of the action that started this process.
-pub fn leave() {
+pub fn detach_session() {
     // Fails only if this process is already a group leader.
     let _ = rustix::process::setsid();
 }
@@ -211,3 +211,11 @@ pub fn leave() {
 pub use self::OcfError as Refusal;
 #[doc(hidden)]
 pub use self::OcfMetadata as About;
+#[doc(hidden)]
+pub use self::background_command as lasting;
+#[doc(hidden)]
+pub use self::detach_session as leave;
+#[doc(hidden)]
+pub use self::enter_namespace as enter;
+#[doc(hidden)]
+pub use self::parse_bool as truth;

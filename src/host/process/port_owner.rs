@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Explains a failed bind: the cause, the process responsible if known, and a hint.
-pub fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> String {
+pub fn describe_bind_error(address: SocketAddr, error: &std::io::Error) -> String {
     use std::io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied};
     let port = address.port();
     match error.kind() {
@@ -100,7 +100,7 @@ mod tests {
                 address.set_ip(Ipv4Addr::LOCALHOST.into());
             }
             let error = std::net::TcpListener::bind(address).expect_err("the port is in use");
-            let message = cannot_listen(address, &error);
+            let message = describe_bind_error(address, &error);
             assert!(message.contains(&format!("(process {pid})")), "{message}");
         }
     }
@@ -109,7 +109,7 @@ mod tests {
     fn missing_address_is_distinguished_from_address_in_use() {
         let address: SocketAddr = "192.0.2.1:5405".parse().expect("an address");
         let error = std::net::TcpListener::bind(address).expect_err("the address is not local");
-        let message = cannot_listen(address, &error);
+        let message = describe_bind_error(address, &error);
         assert!(message.contains("no interface"), "{message}");
     }
 }

@@ -14,7 +14,7 @@ use thread_priority::{
 ///
 /// # Errors
 /// Fails if not permitted; the thread's priority is then unchanged.
-pub fn favour_this_thread() -> io::Result<()> {
+pub fn set_realtime_priority() -> io::Result<()> {
     let priority = ThreadPriority::from_posix(ScheduleParams { sched_priority: 10 });
     let policy = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::RoundRobin);
     set_thread_priority_and_policy(thread_native_id(), priority, policy).map_err(|e| match e {

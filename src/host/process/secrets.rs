@@ -153,7 +153,7 @@ pub fn resolve(
 }
 
 /// Removes secret references, so that a stop can proceed without them.
-pub fn leave_out(params: &mut Vec<(String, String)>) {
+pub fn remove_references(params: &mut Vec<(String, String)>) {
     params.retain(|(_, value)| value != REFERENCE);
 }
 
@@ -178,6 +178,8 @@ fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, Stri
 // Released library paths.
 #[doc(hidden)]
 pub use self::SecretError as NoSecret;
+#[doc(hidden)]
+pub use self::remove_references as leave_out;
 
 #[cfg(test)]
 mod tests {
@@ -201,7 +203,7 @@ mod tests {
         let mut signed = params();
         resolve(dir.path(), "db", &mut signed).expect("the digest matches");
         assert_eq!(signed[0].1, "s3cret");
-        leave_out(&mut unsigned);
+        remove_references(&mut unsigned);
         assert_eq!(unsigned.len(), 1);
     }
 

@@ -27,7 +27,7 @@ const DAD_WAIT_MS: u64 = 15_000;
 pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     let param = param::parse_params(env, action == "stop")?;
     if let Some(namespace) = &param.namespace
-        && let Err(error) = ocf::enter(namespace)
+        && let Err(error) = ocf::enter_namespace(namespace)
     {
         // Nothing can run in a namespace that does not exist.
         return match action {

@@ -31,14 +31,14 @@ use crate::ocf::{self, Env};
 /// and `stdin`. The announcer's `stdin` is the packet socket, which is slow to close, so that
 /// `start` need not close it.
 pub(super) fn spawn(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
-    let mut command = ocf::lasting("IPaddr2", &[action]);
+    let mut command = ocf::background_command("IPaddr2", &[action]);
     command.env_clear().envs(env).stdin(stdin);
     command.spawn().map(drop)
 }
 
 /// Main loop of the announcer. `start` has already sent the first announcement.
 pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
-    ocf::leave();
+    ocf::detach_session();
     nix::unistd::dup2_stdin(fs::File::open("/dev/null")?)?;
     let token = OwnershipToken::acquire(token_path(env, param));
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;

@@ -20,9 +20,9 @@ const DEFAULT_STATE_DIR: &str = "/var/lib/systole";
 
 /// Main loop of the holder. It exits when the address is gone or a newer holder has taken over.
 pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
-    ocf::leave();
+    ocf::detach_session();
     // Realtime priority keeps a busy host from losing the address. This is best effort.
-    drop(crate::process::favour_this_thread());
+    drop(crate::process::set_realtime_priority());
     let token = OwnershipToken::acquire(path(env, param));
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
     let mut was_missing = false;

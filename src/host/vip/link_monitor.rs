@@ -116,7 +116,7 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             let params = parse_params(env)?;
             // The watcher inherits the namespace.
             if let Some(namespace) = param(env, "network_namespace") {
-                ocf::enter(namespace)?;
+                ocf::enter_namespace(namespace)?;
             }
             runtime.block_on(start(env, &params, &path))
         }
@@ -152,7 +152,7 @@ async fn start(env: &Env, params: &LinkParams<'_>, path: &Path) -> io::Result<()
     let mut file = options.open(path)?;
     file.lock()?;
     // The watcher holds the lock through its standard input until it exits.
-    let mut command = ocf::lasting(METADATA.name, &["watch"]);
+    let mut command = ocf::background_command(METADATA.name, &["watch"]);
     let watcher = command.stdin(file.try_clone()?).spawn()?.id();
     write!(file, "{watcher}")
 }
@@ -176,7 +176,7 @@ async fn stop(env: &Env, path: &Path) -> io::Result<()> {
 
 /// Main loop of the watcher.
 async fn watch(env: &Env, params: &LinkParams<'_>) -> io::Result<()> {
-    ocf::leave();
+    ocf::detach_session();
     let groups = [
         MulticastGroup::Link,
         MulticastGroup::Ipv4Ifaddr,

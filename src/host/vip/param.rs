@@ -285,7 +285,7 @@ fn parse_number<T: FromStr>(name: &str, text: &str) -> Result<T, OcfError> {
 
 fn is_true(env: &Env, name: &str, default: bool) -> Result<bool, OcfError> {
     let text = env.get(&format!("OCF_RESKEY_{name}"));
-    Ok(ocf::truth(name, text.map(String::as_str))?.unwrap_or(default))
+    Ok(ocf::parse_bool(name, text.map(String::as_str))?.unwrap_or(default))
 }
 
 #[cfg(test)]

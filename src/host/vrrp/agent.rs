@@ -35,13 +35,13 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
             "validate-all" => validate(env).await,
             "speak" => {
                 let param = param::parse_params(env)?;
-                ocf::leave();
+                ocf::detach_session();
                 let result = speaker::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
             recovery::WATCH_ACTION => {
                 let param = param::parse_params(env)?;
-                ocf::leave();
+                ocf::detach_session();
                 let result = recovery::watch(env, &param).await;
                 result.map_err(|e| OcfError::error(format!("failed to watch the link: {e}")))
             }
@@ -103,7 +103,7 @@ fn fault_error(env: &Env, response: SpeakerResponse) -> OcfError {
 
 /// Spawns the speaker, which inherits only the environment.
 fn spawn(env: &Env) -> io::Result<Child> {
-    let mut command = ocf::lasting("vrrp", &["speak"]);
+    let mut command = ocf::background_command("vrrp", &["speak"]);
     command.env_clear().envs(env).stderr(Stdio::piped());
     command.spawn()
 }
@@ -126,7 +126,7 @@ async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
 /// and are not touched.
 async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let deadline = Mono::now().plus(lease::GONE_MS);
+    let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
     loop {
         let snapshot = netlink
             .seen(None)
@@ -223,7 +223,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     let ours = param::addresses_to_remove(env);
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     // An address that outlasts this wait was added permanently by something else.
-    let deadline = Mono::now().plus(lease::GONE_MS);
+    let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
     while Mono::now() < deadline {
         let snapshot = netlink.seen(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;

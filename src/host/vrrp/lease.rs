@@ -4,7 +4,7 @@
 use rtnetlink::Handle;
 
 use super::param::VirtualAddress;
-pub(super) use crate::net::lease::GONE_MS;
+pub(super) use crate::net::lease::MAX_EXPIRY_MS;
 use crate::net::lease::RENEW_MS;
 use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
 use crate::net::{NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};

@@ -433,7 +433,7 @@ impl RawParams<'_> {
     }
 
     fn boolean(&self, name: &str, default: bool) -> Result<bool, OcfError> {
-        Ok(ocf::truth(name, self.text(name))?.unwrap_or(default))
+        Ok(ocf::parse_bool(name, self.text(name))?.unwrap_or(default))
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn spawn_watcher(env: &Env) -> io::Result<()> {
         return Ok(());
     }
     fs::write(state_file(env, "watcher"), "")?;
-    let mut command = ocf::lasting("vrrp", &[WATCH_ACTION]);
+    let mut command = ocf::background_command("vrrp", &[WATCH_ACTION]);
     command.env_clear().envs(env).spawn().map(drop)
 }
 

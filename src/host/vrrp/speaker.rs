@@ -52,7 +52,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     let attribute = attribute::spawn_publisher(env)?;
     let notifier = ScriptNotifier::start(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
-    if let Err(error) = crate::process::favour_this_thread() {
+    if let Err(error) = crate::process::set_realtime_priority() {
         log(env, &format!("running without realtime priority: {error}"));
     }
     lock_memory(env);

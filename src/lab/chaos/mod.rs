@@ -38,7 +38,7 @@ use self::workload::WorkloadClient;
 use super::cluster::{Cluster, Prober};
 use super::error::HarnessError;
 use super::lab::{Job, Lab, LabConfig};
-use super::namespaces::{NamespaceSide, enclose};
+use super::namespaces::{NamespaceSide, enter_namespaces};
 use crate::clock::Mono;
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
@@ -192,7 +192,7 @@ pub(super) fn main(argv: &[&str]) -> u8 {
         drop(io::stdout().write_all(faults::format_fault_list().as_bytes()));
         return 0;
     }
-    let done = match args.on.is_empty().then(enclose) {
+    let done = match args.on.is_empty().then(enter_namespaces) {
         None => machines::run_chaos(&args).map_err(|e| e.to_string()),
         Some(entered) => match entered {
             Ok(NamespaceSide::Outside(code)) => return code,

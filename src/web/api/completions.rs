@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
 use systole_admin::access::Access as _;
-use systole_admin::completion::{Candidate, Offer, in_text};
+use systole_admin::completion::{Candidate, Offer, complete_in_text};
 
 /// A configuration text and a cursor position in it.
 #[derive(Debug, Deserialize)]
@@ -31,7 +31,7 @@ pub(super) struct Completions {
 pub(super) fn list_completions(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let CompletionRequest { text, at } = request.json_body()?;
     let at = at.map_or(text.len(), |at| utf16_to_byte_offset(&text, at));
-    let Offer { from, words } = in_text(&request.access.cib()?, &text, at);
+    let Offer { from, words } = complete_in_text(&request.access.cib()?, &text, at);
     let from = text[..from].encode_utf16().count();
     ApiResponse::json(Completions { from, words })
 }

@@ -15,7 +15,7 @@ use systole_admin::reports::events::{self, EventReport};
 use systole_admin::reports::explain::explain_transition;
 use systole_admin::reports::transitions::{self, TransitionReport};
 use systole_admin::scheduler_inputs::{InputName, SavedInput};
-use systole_admin::show::changes::lines_changed;
+use systole_admin::show::changes::unified_diff;
 use systole_admin::show::json_fields::TimeFormat;
 use systole_cluster::raft::{AffectedObject, ObjectChangeKind};
 
@@ -277,6 +277,6 @@ pub(super) fn get_change(request: &mut ApiRequest) -> Result<ApiResponse, Proble
     let (from, to) = (number(from)?, number(to)?);
     let old = configuration_after(&fetch_entry(&mut request.access, from)?)?;
     let new = configuration_after(&fetch_entry(&mut request.access, to)?)?;
-    let diff = lines_changed(&old, &new);
+    let diff = unified_diff(&old, &new);
     ApiResponse::json(ConfigurationDiff { from, to, diff })
 }

@@ -66,7 +66,7 @@ impl From<StatusReport> for Status {
             more: report.more.map(|mut more| {
                 // Add the RFC 3339 time fields of `crm --json`; API responses of earlier releases
                 // include them too.
-                json_fields::beside(&mut more);
+                json_fields::add_normalized_fields(&mut more);
                 DaemonDetails::from(more)
             }),
             moves: convert_all(report.moves),

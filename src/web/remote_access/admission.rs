@@ -24,7 +24,7 @@ use crate::clock::Mono;
 use crate::i18n::Locale;
 use crate::rpc::{
     AdminCall, AdminResponse, AuthenticatedClient, BearerSecret, Client, MetricsSettings, Paths,
-    Scope, WebAuthRequest, WebAuthResponse, WebSettings, is_named,
+    Scope, WebAuthRequest, WebAuthResponse, WebSettings, matches_host,
 };
 use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
@@ -246,7 +246,7 @@ impl AdmissionControl {
     fn check_host(&self, head: &Parts) -> Result<(), EarlyRejection> {
         let authority = requested_host(head);
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-        if parse::host(authority).is_some_and(|host| is_named(&names, host)) {
+        if parse::host(authority).is_some_and(|host| matches_host(&names, host)) {
             return Ok(());
         }
         let why = format!(
@@ -444,7 +444,7 @@ fn unauthenticated_response(head: &Parts, why: &str) -> Response {
         {
             return login::retry_from_own_origin(Locale::from_headers(&head.headers), to);
         }
-        let to = parse::as_field(to);
+        let to = parse::encode_field(to);
         let to = format!("/login?to={to}");
         return (StatusCode::SEE_OTHER, [(header::LOCATION, to)]).into_response();
     }

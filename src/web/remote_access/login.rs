@@ -84,7 +84,7 @@ pub(super) async fn login(
         }
     };
     let to = parse::field(&form_data, "to").unwrap_or_default();
-    let to = parse::own_place(&to).unwrap_or("/");
+    let to = parse::local_path(&to).unwrap_or("/");
     let code = parse::field(&form_data, "code").filter(|code| !code.trim().is_empty());
     let Some(code) = code else {
         return render_login_form(locale, StatusCode::OK, to, None);
@@ -174,7 +174,7 @@ async fn login_with_token(
 /// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
 /// one.
 pub(super) fn retry_from_own_origin(locale: Locale, to: &str) -> Response {
-    let to = parse::own_place(to).unwrap_or("/");
+    let to = parse::local_path(to).unwrap_or("/");
     let body = html! { p { a href=(to) { (locale.continue_label()) } } };
     let head = html! { meta http-equiv="refresh" content=(format!("0;url={to}")); };
     render_page(
@@ -297,7 +297,7 @@ fn render_login_form(
             }
         }
     };
-    let back = format!("/login?to={}", parse::as_field(to));
+    let back = format!("/login?to={}", parse::encode_field(to));
     render_simple_page(locale, status, locale.log_in(), &back, &body)
 }
 

@@ -64,18 +64,24 @@ pub(crate) fn percent_decode(text: &str) -> Option<String> {
 }
 
 /// Percent-encodes text for a form or query field.
-pub fn as_field(text: &str) -> String {
+pub fn encode_field(text: &str) -> String {
     utf8_percent_encode(text, FIELD_ESCAPES).to_string()
 }
 
 /// Returns `text` if it is a path on this site, and therefore a safe redirect target. Browsers
 /// treat `//host` and `/\host` as other hosts.
-pub fn own_place(text: &str) -> Option<&str> {
+pub fn local_path(text: &str) -> Option<&str> {
     let is_plain = text
         .bytes()
         .all(|it| (b'!'..=b'~').contains(&it) && it != b'\\');
     (text.starts_with('/') && !text.starts_with("//") && is_plain).then_some(text)
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::encode_field as as_field;
+#[doc(hidden)]
+pub use self::local_path as own_place;
 
 #[cfg(test)]
 mod tests {
@@ -112,7 +118,7 @@ mod tests {
     #[test]
     fn form_field_round_trips() {
         let text = "/nodes/a&b=c+d%€ ";
-        let form = format!("x=1&to={}&y", as_field(text));
+        let form = format!("x=1&to={}&y", encode_field(text));
         assert_eq!(field(&form, "to").as_deref(), Some(text));
         assert_eq!(
             field("code=K7QP+2M9X", "code").as_deref(),
@@ -129,18 +135,18 @@ mod tests {
         fn arbitrary_input_is_parsed_or_rejected(text in ".*") {
             if let Some(host) = host(&text) {
                 proptest::prop_assert!(!host.is_empty());
-                let _ = crate::rpc::is_named(&["*.example.org".to_owned()], host);
+                let _ = crate::rpc::matches_host(&["*.example.org".to_owned()], host);
             }
             let token = cookie(&text, "a").or_else(|| bearer(&text)).unwrap_or(&text);
             proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").open(token).is_none());
-            let written = format!("to={}", as_field(&text));
+            let written = format!("to={}", encode_field(&text));
             proptest::prop_assert_eq!(field(&written, "to"), Some(text));
         }
     }
 
     #[test]
     fn rejects_redirects_to_other_hosts() {
-        assert_eq!(own_place("/nodes/h%201"), Some("/nodes/h%201"));
+        assert_eq!(local_path("/nodes/h%201"), Some("/nodes/h%201"));
         for other in [
             "",
             "//evil.example",
@@ -148,7 +154,7 @@ mod tests {
             "https://evil.example",
             "/\n/x",
         ] {
-            assert_eq!(own_place(other), None, "{other}");
+            assert_eq!(local_path(other), None, "{other}");
         }
     }
 }

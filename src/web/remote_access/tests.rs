@@ -440,7 +440,7 @@ async fn over_tls(
     let (config, named) = super::tls::build_server_config(&certificate)?;
     fixture.admission.set_host_names(named);
     let mut roots = rustls::RootCertStore::empty();
-    let ca = crate::rpc::certificate_of(&authority.certificate_pem()).expect("a certificate");
+    let ca = crate::rpc::parse_certificate(&authority.certificate_pem()).expect("a certificate");
     roots.add(ca).expect("a valid CA certificate");
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut client = rustls::ClientConfig::builder_with_provider(provider)

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::admission::{AdmissionControl, AdmissionError, rejection_response};
-use crate::process::cannot_listen;
+use crate::process::describe_bind_error;
 use crate::rpc::{
     Paths, WEB_PORT, WebAuthRequest, WebAuthResponse, WebCertificate, WebSettings, names_in,
 };
@@ -134,7 +134,8 @@ async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), Strin
     {
         bound = TcpListener::bind(all(IpAddr::V4(Ipv4Addr::UNSPECIFIED))).await;
     }
-    let listener = bound.map_err(|e| format!("failed to listen: {}", cannot_listen(wanted, &e)))?;
+    let listener =
+        bound.map_err(|e| format!("failed to listen: {}", describe_bind_error(wanted, &e)))?;
     let at = listener.local_addr().map_err(|e| e.to_string())?;
     Ok((listener, at))
 }

@@ -14,7 +14,7 @@ use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry, format_author,
 };
-use systole_admin::show::changes::{lines_changed, text_of};
+use systole_admin::show::changes::{text_of, unified_diff};
 
 /// Maximum number of objects named in a row.
 const MAX_NAMED_OBJECTS: usize = 4;
@@ -77,7 +77,7 @@ pub(super) fn render_detail(
     let before = before.and_then(|it| configuration_after(&it).ok());
     let after = configuration_after(&it).ok();
     let changed = match (&before, &after) {
-        (Some(before), Some(after)) => render_diff(&lines_changed(before, after)),
+        (Some(before), Some(after)) => render_diff(&unified_diff(before, after)),
         _ => html! { p { (locale.diff_unavailable()) } },
     };
     let sentence = locale.change_made_by(number, &author_name(locale, &it));

@@ -33,7 +33,7 @@ use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry,
 };
 use systole_admin::ops::load::{InputFormat, LoadMode};
-use systole_admin::show::changes::{lines_changed, text_of};
+use systole_admin::show::changes::{text_of, unified_diff};
 
 /// Number of recent changes listed.
 const RECENT_CHANGES: usize = 25;
@@ -211,7 +211,7 @@ fn find_concurrent_changes(
             can_merge: false,
         });
     };
-    let theirs = newest.configuration().map(|it| lines_changed(&base, it));
+    let theirs = newest.configuration().map(|it| unified_diff(&base, it));
     let base = text_of(&base);
     let yours = TextDiff::from_lines(base.as_str(), draft.text.as_str());
     Ok(ConcurrentChanges {

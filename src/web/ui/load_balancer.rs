@@ -9,7 +9,7 @@ use crate::balance::status::Picture;
 use crate::i18n::Locale;
 use crate::vrrp::status::Story;
 use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
-use systole_admin::show::virtual_server::{ago, of_server};
+use systole_admin::show::virtual_server::{format_age, format_real_server};
 
 /// Renders a tile for each virtual server and each VRRP speaker.
 pub(super) fn render_tiles(locale: Locale, states: &LoadBalancerStates) -> Markup {
@@ -47,7 +47,7 @@ fn virtual_server_tile(
                         @for (_, status) in &reporting {
                             td {
                                 @if let Some(server) = status.servers.iter().find(|it| it.at == *at) {
-                                    (crm_message(&of_server(server, now_s)))
+                                    (crm_message(&format_real_server(server, now_s)))
                                 }
                             }
                         }
@@ -72,7 +72,7 @@ fn speaker_tile(locale: Locale, reports: &PerNodeStatus<Story>, now_s: i64) -> M
             (tile("vrrp", "VRRP", &reports.id, &html! {
                 dl.facts {
                     dt { (node_link(on)) }
-                    dd { (locale.vrrp_state(&status.state, &ago(now_s - status.since_s), status.priority)) }
+                    dd { (locale.vrrp_state(&status.state, &format_age(now_s - status.since_s), status.priority)) }
                     @if let Some(master) = status.master {
                         dt { (locale.vrrp_master()) }
                         dd {

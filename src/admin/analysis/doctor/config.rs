@@ -6,9 +6,8 @@ use crate::{
     analysis::{forecast, quorum::VoterAvailability, validate},
     cib::config::moves::Move,
     policy::{
-        DateVerdict,
+        DateVerdict, evaluate_date,
         facts::{NodeKind, ResourceKind, options::QuorumPolicy},
-        judge_date,
     },
     show,
     terms::{DateTime, Score, Verb},
@@ -239,7 +238,7 @@ fn is_rule_expired(part: &Element, now: DateTime) -> bool {
     match part.tag() {
         "date_expression" => {
             let recurs = part.get("operation") == Some("date_spec");
-            !recurs && judge_date(part, now).0 == DateVerdict::Expired
+            !recurs && evaluate_date(part, now).0 == DateVerdict::Expired
         }
         "rule" if part.get("boolean-op") != Some("or") => expired.contains(&true),
         _ => !expired.is_empty() && !expired.contains(&false),

@@ -8,7 +8,7 @@ use crate::{
     balance::config::{self, Check, CheckKind},
     policy::{RscIdx, facts::Facts},
     show::virtual_server::{
-        ago, is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
+        format_age, is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
     },
     terms::span,
     vrrp::status::Story,
@@ -190,7 +190,7 @@ fn check_speaker(id: &str, status: &Story, now_s: i64) -> Vec<Finding> {
             "no-outsiders",
             format!(
                 "{id} has received no advert from another router for {}",
-                ago(silence_s)
+                format_age(silence_s)
             ),
             "Backup routers send no adverts, so this may be normal. If no external router shares \
              the addresses any more, IPaddr2 gives stronger guarantees.",

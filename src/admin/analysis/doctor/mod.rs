@@ -65,7 +65,7 @@ pub struct DoctorInput<'a> {
 }
 
 /// Runs all checks and returns the findings, most severe first.
-pub fn examine(input: &DoctorInput<'_>) -> Vec<Finding> {
+pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = config::findings(input);
     found.extend(watchdog::findings(input));
     found.extend(stop_budgets::findings(input));
@@ -77,7 +77,7 @@ pub fn examine(input: &DoctorInput<'_>) -> Vec<Finding> {
 }
 
 /// Builds the request sent to each node, listing the agents and host names to check.
-pub fn checkup_request(facts: &Facts, cluster: &ClusterStatus) -> HealthReportRequest {
+pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthReportRequest {
     let agents = facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let mut agents: Vec<String> = agents.filter_map(agent_file_name).collect();
     agents.sort();

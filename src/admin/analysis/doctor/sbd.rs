@@ -16,7 +16,7 @@ pub(super) fn unmonitored_sbd_device(input: &DoctorInput<'_>, node: &str) -> Opt
     let mut states = states.flat_map(|status| status.children_named("node_state"));
     let state = states.find(|state| state.get("uname") == Some(node));
     let monitors_slot = state
-        .and_then(coordinator::obeyed)
+        .and_then(coordinator::watched_sbd_disks)
         .is_some_and(|(_, disks)| !disks.is_empty());
     let mut devices = show::fence_devices(input.facts).into_iter();
     let device = devices.find(|it| it.agent == fencer::SBD_AGENT && it.may_fence(node))?;

@@ -37,7 +37,7 @@ fn run_doctor(
     nodes: &[NodeHealthReport],
 ) -> Vec<Finding> {
     let facts = facts_of(cib);
-    examine(&DoctorInput {
+    run_all_checks(&DoctorInput {
         cib,
         facts: &facts,
         cluster,

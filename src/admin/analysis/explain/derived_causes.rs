@@ -22,7 +22,7 @@ pub(super) fn add_derived_causes(outcome: &mut Outcome, root: &Element) {
     if !all.any(|rsc| is_replicated(outcome, rsc)) {
         return;
     }
-    let constraints = constraints::read(&outcome.facts, &upgrade::understood(root));
+    let constraints = constraints::read(&outcome.facts, &upgrade::to_current_syntax(root));
     add_missing_partners(outcome, &constraints);
     let mut found = promotion_locations(outcome, &constraints);
     found.extend(banned_dependents(outcome, &constraints));

@@ -9,7 +9,7 @@ use crate::{
         facts::Facts,
     },
     show::virtual_server::{
-        ago, format_virtual_server_status, is_speaker, is_virtual_server, speaker_statuses,
+        format_age, format_virtual_server_status, is_speaker, is_virtual_server, speaker_statuses,
         virtual_server_statuses,
     },
     terms::{Score, text::boolean},
@@ -90,7 +90,7 @@ fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &Story) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
         |(name, value): &(String, String)| format!("`crm resource param {id} set {name} {value}`");
-    let since = ago(facts.now_s - status.since_s);
+    let since = format_age(facts.now_s - status.since_s);
     let mut sentences = vec![format!("For {since}: {}.", status.text)];
     if let (Some(from), Some(theirs)) = (status.master, status.master_priority) {
         let (why, remedy) = why_not_preempted(facts, rsc, status.priority, theirs);

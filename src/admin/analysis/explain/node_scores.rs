@@ -10,7 +10,7 @@ use crate::{
     ops::glue_plugins,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{Cause, CauseEffect, Contribution, NO_PLACE},
+        causes::{Cause, CauseEffect, Contribution, NO_ELIGIBLE_NODE},
     },
     terms::{AgentName, Score},
 };
@@ -119,7 +119,7 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
         if !lineage.contains(&found.rsc)
             || found.node.is_some_and(|on| on != node)
             || found.score == Score::ZERO
-            || found.cause == Cause::Implied(NO_PLACE)
+            || found.cause == Cause::Implied(NO_ELIGIBLE_NODE)
             || affects_only_promotion(&found.cause)
         {
             continue;

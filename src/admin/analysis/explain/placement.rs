@@ -12,7 +12,7 @@ use crate::{
     analysis::pending_ops,
     policy::{
         NodeIdx, Outcome, RscIdx,
-        causes::{Cause, Contribution, NO_PLACE},
+        causes::{Cause, Contribution, NO_ELIGIBLE_NODE},
     },
     terms::{Role, Score},
 };
@@ -33,7 +33,7 @@ impl RootCauseSearch<'_> {
                 && it.node.is_none()
                 && it.score.is_minus_infinite()
                 && !is_colocation(&it.cause)
-                && it.cause != Cause::Implied(NO_PLACE)
+                && it.cause != Cause::Implied(NO_ELIGIBLE_NODE)
         }) {
             let partner = match &ban.cause {
                 Cause::Partner { constraint, with } => {

@@ -2,7 +2,7 @@
 
 use super::{ExplainContext, cause_text, node_scores};
 use crate::{
-    policy::{DateVerdict, RscIdx, causes::Cause, judge_date},
+    policy::{DateVerdict, RscIdx, causes::Cause, evaluate_date},
     terms::{DateTime, Score, span},
     xml::Element,
 };
@@ -101,7 +101,7 @@ fn describe_date_rules(context: &ExplainContext, rsc: RscIdx) -> Vec<String> {
             .descendants()
             .filter(|it| it.is("date_expression"))
         {
-            let (verdict, next_s) = judge_date(date, now);
+            let (verdict, next_s) = evaluate_date(date, now);
             let next = next_s.map(DateTime::from_epoch);
             let text = match (verdict, next) {
                 (DateVerdict::NotYet, Some(next)) => format!("takes effect at {next}"),

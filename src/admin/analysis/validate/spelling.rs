@@ -1,7 +1,7 @@
 //! Detects misspelt meta attributes, operation names and fencer parameters. Only names close to a
 //! known one are reported, because users, rules and agents may define their own.
 
-use crate::{cib::config::device, language::meant, ops::object::is_resource, xml::Element};
+use crate::{cib::config::device, language::closest_match, ops::object::is_resource, xml::Element};
 
 /// Meta attributes of resources and clones, including legacy names.
 pub(crate) const META_ATTRIBUTES: &[&str] = &[
@@ -146,7 +146,7 @@ fn suggest_operation(name: &str) -> Option<String> {
 fn closest_known_name<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     match known.contains(&name) {
         true => None,
-        false => meant(name, known.iter().copied()),
+        false => closest_match(name, known.iter().copied()),
     }
 }
 
@@ -157,7 +157,7 @@ fn suggest_fencing_parameter(name: &str) -> Option<String> {
     }
     // These suffixes are valid for any agent action.
     let action_suffixes = ["_action", "_timeout", "_retries"];
-    let hint = match meant(name, known) {
+    let hint = match closest_match(name, known) {
         Some(meant) => format!(" (did you mean {meant:?}?)"),
         None if action_suffixes.iter().any(|end| name.ends_with(end)) => return None,
         None => String::new(),

@@ -38,7 +38,7 @@ pub(crate) fn render_page(view: &StatusView<'_>, head: &HtmlHead) -> String {
                 match title.as_str() {
                     "Cluster Summary" => render_summary(&mut text, &entries),
                     "Node List" => {
-                        render_nodes(&mut text, show::node_words(view.facts, view.options))
+                        render_nodes(&mut text, show::styled_nodes(view.facts, view.options))
                     }
                     _ => render_list(&mut text, &entries),
                 }

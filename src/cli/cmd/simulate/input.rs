@@ -133,7 +133,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
     let mut notes = Vec::new();
     let violations = cib::schema::check(&Cib::new(cib.clone()));
     if !violations.is_empty() {
-        let Some(schema) = cib::schema::next_fitting(&cib) else {
+        let Some(schema) = cib::schema::next_valid_schema(&cib) else {
             return Err(Error::Invalid {
                 name: name.to_owned(),
                 violations,

@@ -24,7 +24,7 @@ use crate::{
     terms::CrmExit,
     watch::{
         ComparisonCase, Difference, DifferenceChanges, DifferenceTracker, PlacementObserver,
-        SchedulerResult, in_older_words,
+        SchedulerResult, with_legacy_option_names,
     },
     xml::{self, Element, Limits, write},
 };
@@ -269,7 +269,7 @@ fn check_legacy_option_names(
     before: &SchedulerResult,
 ) -> Result<Option<String>, Failure> {
     let parsed = xml::parse(&snapshot.text, &Limits::STORED).ok();
-    let Some(renamed) = parsed.as_ref().and_then(in_older_words) else {
+    let Some(renamed) = parsed.as_ref().and_then(with_legacy_option_names) else {
         return Ok(None);
     };
     let copy = peer.write_cib_copy(write::pretty(&renamed).as_bytes())?;

@@ -8,7 +8,7 @@ use crate::{
         NodeIdx, NvTable, RscIdx,
         facts::{
             Facts, HistoryOp,
-            digest::{PRIVATE, counts, is_fencer_parameter},
+            digest::{PRIVATE, is_digest_parameter, is_fencer_parameter},
         },
     },
     terms::{CrmExit, OcfExit, Verb},
@@ -51,7 +51,7 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
     for (name, value) in &options.pairs {
         all.set(name.as_str(), value.as_str());
     }
-    all.retain(counts);
+    all.retain(is_digest_parameter);
     let base = all.clone();
     if interval_ms > 0 {
         let timeout = match override_of(TIMEOUT) {

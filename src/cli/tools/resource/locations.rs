@@ -10,7 +10,7 @@ use crate::{
         },
         moves::{build_move_constraint, is_move_constraint},
     },
-    policy::{DateVerdict, NodeIdx, RscIdx, facts::Facts, judge_date},
+    policy::{DateVerdict, NodeIdx, RscIdx, evaluate_date, facts::Facts},
     terms::{CrmExit, DateTime, Duration, Role},
     tools::tool::Tool,
     xml::Element,
@@ -281,5 +281,5 @@ fn has_expired(constraint: &Element, now: DateTime) -> bool {
     let mut dates = constraint
         .descendants()
         .filter(|part| part.is("date_expression"));
-    dates.any(|date| judge_date(date, now).0 == DateVerdict::Expired)
+    dates.any(|date| evaluate_date(date, now).0 == DateVerdict::Expired)
 }

@@ -136,7 +136,7 @@ impl CoordinatorMachine {
                 let entry = (owner.node_id().to_owned(), resource.to_owned());
                 if is_online && !owner.stop_failed() && self.probed_again.insert(entry) {
                     let identity = NodeIdentity::new(owner.node_id(), node);
-                    probes.push(record::forgotten(&identity, &resource.into()));
+                    probes.push(record::delete_resource_history(&identity, &resource.into()));
                     continue;
                 }
                 let remedy = match is_online {

@@ -79,7 +79,10 @@ impl CoordinatorMachine {
             }
             let identity = NodeIdentity::new(id, name.clone());
             for owner in &due {
-                commands.push(record::forgotten(&identity, &owner.resource().into()));
+                commands.push(record::delete_resource_history(
+                    &identity,
+                    &owner.resource().into(),
+                ));
                 self.evicted.insert((id, owner.resource().to_owned()));
             }
         }

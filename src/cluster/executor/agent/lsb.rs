@@ -23,7 +23,7 @@ pub fn spec(agent_env: &AgentEnvironment, program: PathBuf, call: &Invocation) -
         spec = spec.env(name, value);
     }
     spec = spec.env("OCF_RESOURCE_INSTANCE", call.rsc.as_str());
-    spec = spec.env(super::ocf::NODE_MARK, agent_env.node.as_str());
+    spec = spec.env(super::ocf::NODE_MARKER_VARIABLE, agent_env.node.as_str());
     spec.timeout = Some(Duration::from_millis(call.timeout_ms));
     spec.kill = if call.kill_process_only {
         KillScope::Process

@@ -45,7 +45,7 @@ pub fn environment(agent_env: &AgentEnvironment, call: &Invocation) -> Vec<(Stri
         ("OCF_RESOURCE_TYPE", call.agent.kind.clone()),
         ("OCF_RESOURCE_PROVIDER", provider.into()),
         // Marks this node's agents so that their leftover processes can be found and killed.
-        (NODE_MARK, agent_env.node.to_string()),
+        (NODE_MARKER_VARIABLE, agent_env.node.to_string()),
     ];
     let fixed = fixed
         .into_iter()
@@ -61,7 +61,7 @@ pub fn environment(agent_env: &AgentEnvironment, call: &Invocation) -> Vec<(Stri
 }
 
 /// Environment variable that marks the processes of a node.
-pub const NODE_MARK: &str = "SYSTOLE_NODE";
+pub const NODE_MARKER_VARIABLE: &str = "SYSTOLE_NODE";
 
 fn env_var_name(name: &str) -> String {
     match name {
@@ -85,6 +85,10 @@ pub fn exit_reason(stderr: &str) -> Option<String> {
     let line = after.lines().next().unwrap_or_default().trim();
     (!line.is_empty()).then(|| line.to_owned())
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::NODE_MARKER_VARIABLE as NODE_MARK;
 
 #[cfg(test)]
 mod tests {

@@ -183,7 +183,7 @@ impl Machine {
         let mut commands = planner.next_writes(&self.cib, &id);
         if !commands.is_empty() {
             let identity = NodeIdentity::new(self.settings.me, self.settings.name.clone());
-            commands.insert(0, record::in_life(&identity, incarnation));
+            commands.insert(0, record::require_incarnation(&identity, incarnation));
             let mut command = self.with_origin(now, Command::transaction(commands));
             command.origin.client = OWNERSHIP_CLIENT.into();
             effects.push(Effect::Write(STOP_PLAN_WRITE_ID, None, command));

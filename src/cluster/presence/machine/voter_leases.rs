@@ -6,7 +6,7 @@ use super::*;
 use crate::presence::types::{AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, VoterResponse};
 
 /// The cluster level from which quorum leases are used.
-pub const PROMISES: u32 = 2;
+pub const QUORUM_LEASE_LEVEL: u32 = 2;
 
 /// A node's state as lease holder, as voter and, while it leads, as leader.
 #[derive(Debug)]

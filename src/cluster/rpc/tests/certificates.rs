@@ -231,7 +231,7 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
     let first = bootstrapped().await;
     let config = &first.common.config;
     let now_s = clock::wall_s();
-    let renew = |now_s: i64| renew_if_ended(&first.paths, config, now_s, Some(now_s + 864_000));
+    let renew = |now_s: i64| renew_if_expired(&first.paths, config, now_s, Some(now_s + 864_000));
     let generation = || {
         let keys = Keyring::load(&first.paths, config.cluster, config.node).expect("valid keys");
         keys.facts().generation

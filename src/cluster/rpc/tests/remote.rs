@@ -4,7 +4,7 @@ use super::*;
 use crate::executor::Report;
 use crate::rpc::{
     ClusterCa, CommandStamp, EnrollmentParams, FromRemote, RemoteKeys, Secret, ToRemote, authkey,
-    await_name, call_remote, enrol, introduce, serve_remote, to_pem,
+    call_remote, enrol, introduce, serve_remote, to_pem, wait_for_enrollment,
 };
 
 async fn token_for(node: &Node, remote: &str) -> JoinToken {
@@ -150,7 +150,7 @@ async fn start_container(
     std::fs::write(&file, text).expect("writable");
     let address = free_address();
     let enrollment = tokio::spawn(async move {
-        let enrollment = await_name(&paths, &file, &[address]).await;
+        let enrollment = wait_for_enrollment(&paths, &file, &[address]).await;
         enrollment.expect("enrolled")
     });
     // Wait until it accepts connections.

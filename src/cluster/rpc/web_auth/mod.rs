@@ -21,13 +21,14 @@ pub use access_token::{AccessTokenClaims, TokenSigner};
 pub use login_codes::LoginCodeStore;
 pub use token_registry::{ApiTokenInfo, OWNER, TokenLedger, TokenRegistry};
 pub use web_tls::{
-    LinkedCluster, WEB_PORT, WebCa, WebCertificate, WebSettings, is_named, names_in, own_site,
+    LinkedCluster, WEB_PORT, WebCa, WebCertificate, WebSettings, load_custom_certificate,
+    matches_host, names_in,
 };
 
 use super::Caller;
 
 /// The name of the call for web authentication.
-pub const GUESTS: &str = "guests";
+pub const WEB_AUTH_CALL: &str = "guests";
 
 /// A web authentication request from a tool or the web server process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -297,7 +297,7 @@ pub fn names_in(certificate: &[u8]) -> Vec<String> {
 }
 
 /// Whether one of the names matches the host, which must have no port or brackets.
-pub fn is_named(names: &[String], host: &str) -> bool {
+pub fn matches_host(names: &[String], host: &str) -> bool {
     if let Ok(ip) = host.parse::<IpAddr>() {
         let same = |name: &String| name.parse() == Ok(ip);
         return names.iter().any(same);
@@ -317,7 +317,7 @@ pub fn is_named(names: &[String], host: &str) -> bool {
 ///
 /// # Errors
 /// Fails if a setting or file is missing.
-pub fn own_site(settings: &WebSettings) -> Result<Option<WebCertificate>, Error> {
+pub fn load_custom_certificate(settings: &WebSettings) -> Result<Option<WebCertificate>, Error> {
     let (certificate, key) = match (&settings.certificate, &settings.key) {
         (None, None) => return Ok(None),
         (Some(certificate), Some(key)) => (certificate, key),
@@ -380,7 +380,7 @@ mod tests {
             "192.0.2.11",
             "fd00:0::1",
         ] {
-            assert!(is_named(&all, own), "{own}");
+            assert!(matches_host(&all, own), "{own}");
         }
         for other in [
             "",
@@ -391,7 +391,7 @@ mod tests {
             "192.0.2.12",
             "evil.example",
         ] {
-            assert!(!is_named(&all, other), "{other}");
+            assert!(!matches_host(&all, other), "{other}");
         }
     }
 

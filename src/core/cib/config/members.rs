@@ -43,7 +43,7 @@ impl fmt::Display for ExclusionReason {
 }
 
 /// Returns the reason, if any, why these `<nodes>` exclude the given member from scheduling.
-pub fn left_out(nodes: Option<&Element>, id: &str, name: &str) -> Option<ExclusionReason> {
+pub fn exclusion_reason(nodes: Option<&Element>, id: &str, name: &str) -> Option<ExclusionReason> {
     let mut own = None;
     let mut duplicate = None;
     let mut first_unknown = None;
@@ -90,7 +90,7 @@ fn is_known_node_type(kind: &str) -> bool {
 /// configuration, so the nodes come from the current section, `now`. A node with the same name in
 /// the imported section, `new`, supplies the child elements. Remote nodes are part of the
 /// configuration and are also taken from `new`.
-pub fn kept(now: &Element, new: Option<&Element>) -> Element {
+pub fn merge_imported_nodes(now: &Element, new: Option<&Element>) -> Element {
     let imported_nodes = || new.into_iter().flat_map(|it| it.children_named("node"));
     let is_remote = |node: &Element| {
         node.get("type")
@@ -119,6 +119,10 @@ pub fn kept(now: &Element, new: Option<&Element>) -> Element {
 // Released library paths.
 #[doc(hidden)]
 pub use self::ExclusionReason as LeftOut;
+#[doc(hidden)]
+pub use self::exclusion_reason as left_out;
+#[doc(hidden)]
+pub use self::merge_imported_nodes as kept;
 
 #[cfg(test)]
 mod tests {
@@ -131,7 +135,7 @@ mod tests {
 
     #[test]
     fn member_needs_matching_id_name_and_known_type() {
-        let reason_for = |inner: &str| left_out(Some(&nodes(inner)), "2", "b");
+        let reason_for = |inner: &str| exclusion_reason(Some(&nodes(inner)), "2", "b");
         let own = r#"<node id="2" uname="b"/>"#;
         assert_eq!(reason_for(own), None);
         assert_eq!(
@@ -142,7 +146,10 @@ mod tests {
             reason_for(&format!(r#"<node id="r" uname="r" type="remote"/>{own}"#)),
             None
         );
-        assert_eq!(left_out(None, "2", "b"), Some(ExclusionReason::Missing));
+        assert_eq!(
+            exclusion_reason(None, "2", "b"),
+            Some(ExclusionReason::Missing)
+        );
         assert_eq!(
             reason_for(r#"<node id="1084" uname="b"/>"#),
             Some(ExclusionReason::Missing)
@@ -177,14 +184,14 @@ mod tests {
             r#"<node id="1084" uname="b" type="normal"><instance_attributes id="x"/></node>
                <node id="1085" uname="c" type="normal"/><node id="r" uname="r" type="remote"/>"#,
         );
-        let kept = kept(&now, Some(&new));
+        let kept = merge_imported_nodes(&now, Some(&new));
         assert_eq!(
             kept.to_string(),
             r#"<nodes><node id="1" uname="a"><utilization id="u"/></node><node id="2" uname="b"><instance_attributes id="x"/></node><node id="r" uname="r" type="remote"/></nodes>"#
         );
         for (id, name) in [("1", "a"), ("2", "b")] {
-            assert_eq!(left_out(Some(&kept), id, name), None);
+            assert_eq!(exclusion_reason(Some(&kept), id, name), None);
         }
-        assert_eq!(super::kept(&now, None), now);
+        assert_eq!(super::merge_imported_nodes(&now, None), now);
     }
 }

@@ -33,7 +33,7 @@ fn unparsable_values_that_pacemaker_accepts_only_warn() {
         </resources><constraints/></configuration><status/></cib>"#;
     let cib = Cib::parse(text, &Limits::CIB).unwrap();
     assert!(check(&cib).is_empty());
-    let unparsable = unreadable(&cib);
+    let unparsable = unparsable_values(&cib);
     assert_eq!(unparsable.len(), 2, "{unparsable:?}");
     assert!(
         unparsable[0]

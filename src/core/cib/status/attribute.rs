@@ -33,7 +33,7 @@ pub fn set(node: &NodeIdentity, set_id: Option<&str>, name: &str, value: Option<
 }
 
 /// Removes all attributes of a node that has left.
-pub fn forget_all(node: &NodeIdentity) -> Command {
+pub fn delete_all(node: &NodeIdentity) -> Command {
     let xpath = node.xpath("/transient_attributes");
     Command {
         op: Op::DeleteAll,
@@ -125,7 +125,7 @@ pub fn failed(
 }
 
 /// Returns the resources that have a fail count or last-failure attribute in a node's state.
-pub fn counted(state: &Element) -> Vec<String> {
+pub fn resources_with_failures(state: &Element) -> Vec<String> {
     let sets = state.child("transient_attributes").into_iter();
     let pairs = sets.flat_map(Element::children).flat_map(Element::children);
     let mut found: Vec<String> = Vec::new();
@@ -171,6 +171,10 @@ pub fn clear_failures(node: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>
 // Released library paths.
 #[doc(hidden)]
 pub use self::FailCountIncrement as Increment;
+#[doc(hidden)]
+pub use self::delete_all as forget_all;
+#[doc(hidden)]
+pub use self::resources_with_failures as counted;
 /// Replaces each character that an id may not contain with a dot.
 #[doc(hidden)]
 #[deprecated(note = "use `xml::id_of`, which also checks the first character")]

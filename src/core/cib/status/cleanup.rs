@@ -10,7 +10,7 @@ use crate::{
 /// Returns the resources to clean up on a node: those that failed there or, with `all`, every
 /// resource with recorded state. `rsc` limits the result to that resource and its children.
 /// // rules/cluster §18.2
-pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<RscId> {
+pub fn resources_to_clean(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<RscId> {
     let members = rsc.map(|rsc| primitive_ids(cib, rsc));
     let is_wanted = |name: &str| {
         let base = without_instance(name);
@@ -20,7 +20,9 @@ pub fn to_forget(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<
     let state = cib
         .status()
         .and_then(|status| status.child_by_id("node_state", node_id));
-    let with_fail_count: Vec<String> = state.map(attribute::counted).unwrap_or_default();
+    let with_fail_count: Vec<String> = state
+        .map(attribute::resources_with_failures)
+        .unwrap_or_default();
     let has_fail_count = |name: &str| {
         let mut with_fail_count = with_fail_count.iter();
         with_fail_count.any(|it| it == name || it == without_instance(name))
@@ -108,6 +110,10 @@ fn is_failure(entry: &Entry) -> bool {
     }
 }
 
+// Released library paths.
+#[doc(hidden)]
+pub use self::resources_to_clean as to_forget;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,7 +148,7 @@ mod tests {
     }
 
     fn names(rsc: Option<&str>, all: bool) -> Vec<String> {
-        let found = to_forget(&cib(), "1", rsc, all);
+        let found = resources_to_clean(&cib(), "1", rsc, all);
         found.iter().map(RscId::to_string).collect()
     }
 

@@ -191,14 +191,14 @@ pub fn fenced(node: &NodeIdentity, now_s: i64) -> Command {
     }
     Command::transaction(vec![
         Command::modify("status", element).or_create(),
-        forget_history(node),
-        super::attribute::forget_all(node),
+        delete_history(node),
+        super::attribute::delete_all(node),
     ])
     .at(now_s)
 }
 
 /// Deletes the node's operation history.
-pub fn forget_history(node: &NodeIdentity) -> Command {
+pub fn delete_history(node: &NodeIdentity) -> Command {
     Command::delete_xpath(&node.xpath("/lrm"))
 }
 
@@ -212,6 +212,8 @@ pub fn remove(node: &NodeIdentity) -> Command {
 pub use self::MembershipUpdate as Membership;
 #[doc(hidden)]
 pub use self::NodeIdentity as Place;
+#[doc(hidden)]
+pub use self::delete_history as forget_history;
 
 #[cfg(test)]
 mod tests {

@@ -225,7 +225,7 @@ pub fn pending(node: &NodeIdentity, execution: &Execution) -> Command {
 
 /// Returns the write that merges a node's local history into the CIB. Fail counts are unchanged,
 /// because failures were counted when they occurred.
-pub fn known(node: &NodeIdentity, executions: &[Execution]) -> Command {
+pub fn merge_history(node: &NodeIdentity, executions: &[Execution]) -> Command {
     let entries = executions.iter();
     Command::transaction(entries.map(|e| entry_command(node, e)).collect())
 }
@@ -250,7 +250,7 @@ pub fn cancelled(
 
 /// Returns a transaction precondition that fails unless the node's state has this incarnation and
 /// the incarnation was not fenced.
-pub fn in_life(node: &NodeIdentity, incarnation: u64) -> Command {
+pub fn require_incarnation(node: &NodeIdentity, incarnation: u64) -> Command {
     let incarnation_literal = literal(&incarnation.to_string());
     let entry = Target::XPath(node.xpath(&format!(
         "[@incarnation={incarnation_literal} and not(@fenced-incarnation={incarnation_literal})]"
@@ -275,13 +275,13 @@ pub fn withdrawn(node: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Comman
 /// Returns the write that deletes a resource's history and failures on a node.
 pub fn cleaned(node: &NodeIdentity, rsc: &RscId) -> Command {
     Command::transaction(vec![
-        forgotten(node, rsc),
+        delete_resource_history(node, rsc),
         attribute::clear_failures(node, rsc, None),
     ])
 }
 
 /// Returns the write that deletes a resource's history on a node.
-pub fn forgotten(node: &NodeIdentity, rsc: &RscId) -> Command {
+pub fn delete_resource_history(node: &NodeIdentity, rsc: &RscId) -> Command {
     Command::delete_xpath(&node.xpath(&resource_path(rsc)))
 }
 
@@ -430,6 +430,12 @@ fn entry_element(execution: &Execution, id: &str) -> Element {
 // Released library paths.
 #[doc(hidden)]
 pub use self::FailCountOffsets as Counting;
+#[doc(hidden)]
+pub use self::delete_resource_history as forgotten;
+#[doc(hidden)]
+pub use self::merge_history as known;
+#[doc(hidden)]
+pub use self::require_incarnation as in_life;
 
 #[cfg(test)]
 mod tests;

@@ -65,12 +65,12 @@ fn configuration_older_than_its_declared_schema_is_upgraded() {
         parse(&text, &Limits::CIB).unwrap()
     };
     let db = r#"<primitive id="db" class="ocf" provider="heartbeat" type="Dummy"/>"#;
-    let old = recalled(&document(&format!(r#"<master id="m">{db}</master>"#)));
+    let old = upgrade_from_inferred_schema(&document(&format!(r#"<master id="m">{db}</master>"#)));
     assert!(old.to_string().contains(r#"<clone id="m">"#), "{old}");
     assert_eq!(old.get("validate-with"), Some(crate::cib::SCHEMA));
     // Current documents, and those invalid under every schema, are unchanged.
     for same in [document(db), document("<nonsense/>")] {
-        assert_eq!(recalled(&same), same);
+        assert_eq!(upgrade_from_inferred_schema(&same), same);
     }
 }
 
@@ -119,8 +119,8 @@ fn master_under_latest_schema_is_converted() {
     let clone = document(
         r#"<clone id="m"><meta_attributes id="a"><nvpair id="b" name="notify" value="true"/><nvpair id="a-promotable" name="promotable" value="true"/></meta_attributes><primitive id="p" class="ocf" provider="x" type="y"/></clone>"#,
     );
-    assert_eq!(todays_words(&master), Some(clone.clone()));
-    assert_eq!(todays_words(&clone), None);
+    assert_eq!(convert_obsolete_syntax(&master), Some(clone.clone()));
+    assert_eq!(convert_obsolete_syntax(&clone), None);
 }
 
 #[test]

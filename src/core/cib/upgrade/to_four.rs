@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{drop_empty_sets, for_each_matching, is_named, remove_matching, section};
-use crate::cib::config::constraint::ENDS;
+use crate::cib::config::constraint::RESOURCE_ATTRIBUTES;
 use crate::xml::{Element, Node};
 
 pub(super) fn transform(root: &mut Element) {
@@ -226,7 +226,9 @@ fn drop_unsupported_resources(root: &mut Element) {
         return;
     };
     remove_matching(constraints, &|e| {
-        ENDS.iter().any(|name| is_removed(e.get(name)))
+        RESOURCE_ATTRIBUTES
+            .iter()
+            .any(|name| is_removed(e.get(name)))
             || (e.children().any(is_emptied_set)
                 && e.children_named("resource_set").all(is_emptied_set))
     });

@@ -123,7 +123,7 @@ fn replacement_default(
 }
 
 /// Returns the replacement for an obsolete cluster option, in crm shell syntax.
-pub fn option_today(name: &str, value: &str) -> Option<String> {
+pub fn option_replacement(name: &str, value: &str) -> Option<String> {
     let (section, name, value) = replacement_default(&name.replace('_', "-"), value)??;
     Some(format!("{section} {name}={value}"))
 }

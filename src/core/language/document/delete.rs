@@ -6,7 +6,7 @@ use super::{
     Document, ids, index::PositionIndex, is_resource, object_name,
     redirect_constraints::redirect_references, tree::path_to,
 };
-use crate::cib::config::constraint::ENDS;
+use crate::cib::config::constraint::RESOURCE_ATTRIBUTES;
 use crate::language::parse::ObjectSection;
 use crate::terms::text;
 use crate::xml::Element;
@@ -178,7 +178,10 @@ fn depends_on_promotion(constraint: &Element) -> bool {
 
 /// Removes a resource from a constraint. Returns `None` if too few resources remain.
 fn without_reference(constraint: &Element, id: &str) -> Option<Element> {
-    if ENDS.iter().any(|name| constraint.get(name) == Some(id)) {
+    if RESOURCE_ATTRIBUTES
+        .iter()
+        .any(|name| constraint.get(name) == Some(id))
+    {
         return None;
     }
     if constraint.child("resource_set").is_none() {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    cib::config::constraint::{self, ENDS},
+    cib::config::constraint::{self, RESOURCE_ATTRIBUTES},
     xml::Element,
 };
 
@@ -31,7 +31,7 @@ pub(super) fn referenced_resources(
         .children()
         .filter(|constraint| !constraint.id().is_some_and(|id| except.contains(id)));
     others
-        .flat_map(constraint::named)
+        .flat_map(constraint::referenced_resources)
         .map(str::to_owned)
         .collect()
 }
@@ -45,7 +45,7 @@ pub(super) fn redirect_references(
 ) -> Vec<RedirectedConstraint> {
     let is_affected = |constraint: &Element| {
         !constraint.id().is_some_and(|id| except.contains(id))
-            && constraint::named(constraint).any(|id| id == from)
+            && constraint::referenced_resources(constraint).any(|id| id == from)
     };
     if !constraints.children().any(is_affected) {
         return Vec::new();
@@ -76,7 +76,7 @@ pub(super) fn redirect_references(
 /// itself.
 fn with_reference_replaced(constraint: &Element, from: &str, to: &str) -> Option<Element> {
     let mut new = constraint.clone();
-    for end in ENDS {
+    for end in RESOURCE_ATTRIBUTES {
         if new.get(end) == Some(from) {
             new.set(end, to);
         }

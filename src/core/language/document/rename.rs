@@ -1,9 +1,9 @@
 //! Renames an object and updates all references to it.
 
 use super::Document;
-use crate::{cib::config::constraint::ENDS, xml::Element};
+use crate::{cib::config::constraint::RESOURCE_ATTRIBUTES, xml::Element};
 
-/// Attributes that hold the id of an object, in addition to the constraint attributes in `ENDS`.
+/// Attributes that hold the id of an object, in addition to the constraint attributes in `RESOURCE_ATTRIBUTES`.
 const REFERENCE_ATTRIBUTES: [&str; 3] = ["id", "template", "reference"];
 
 impl Document {
@@ -16,7 +16,7 @@ impl Document {
 }
 
 fn rename(element: &mut Element, old: &str, new: &str) {
-    for name in REFERENCE_ATTRIBUTES.into_iter().chain(ENDS) {
+    for name in REFERENCE_ATTRIBUTES.into_iter().chain(RESOURCE_ATTRIBUTES) {
         if element.get(name) == Some(old) {
             element.set(name, new);
         }

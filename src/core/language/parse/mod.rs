@@ -21,7 +21,7 @@ pub use crate::xml::is_id;
 use crate::xml::{self, Element, Limits, Node};
 
 use super::{
-    error::{SyntaxError, meant},
+    error::{SyntaxError, closest_match},
     lex::{Statement, StatementToken, statements},
 };
 
@@ -270,7 +270,7 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
                 keyword.span.clone(),
                 format!("{token:?} is not an object type"),
             );
-            return Err(match meant(token, KEYWORDS.iter().copied()) {
+            return Err(match closest_match(token, KEYWORDS.iter().copied()) {
                 Some(meant) => error.cure(format!("did you mean {meant:?}?")),
                 None => error.cure(format!("one of: {}", KEYWORDS.join(", "))),
             });

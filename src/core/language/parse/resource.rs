@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::{
     language::{
-        error::{SyntaxError, meant},
+        error::{SyntaxError, closest_match},
         lex::StatementToken,
     },
     xml::Element,
@@ -174,7 +174,7 @@ pub(super) fn parse_sets_and_operations(
 fn unexpected_section_error(token: &StatementToken, operations: bool) -> SyntaxError {
     let known = ["params", "meta", "utilization", "operations", "op"];
     let known = &known[..if operations { 5 } else { 3 }];
-    match meant(&token.text, known.iter().copied()) {
+    match closest_match(&token.text, known.iter().copied()) {
         Some(meant) => SyntaxError::at(
             token.span.clone(),
             format!("{:?} is not expected here", token.text),

@@ -133,7 +133,7 @@ pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
         token.span.clone(),
         format!("expected name=value near {:?}", token.text),
     );
-    match super::meant(&token.text, SECTION_KEYWORDS.iter().copied()) {
+    match super::closest_match(&token.text, SECTION_KEYWORDS.iter().copied()) {
         Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
         None => error.cure("write name=value, with quotes around a value that contains spaces"),
     }

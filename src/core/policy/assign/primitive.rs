@@ -1,7 +1,7 @@
 //! Primitive assignment: applies colocations with its primaries, then its dependents' preferences,
 //! then chooses the best remaining node. rules/placement §11
 
-use super::super::causes::{Cause, NO_PLACE, ScoreLine};
+use super::super::causes::{Cause, NO_ELIGIBLE_NODE, ScoreLine};
 use super::super::facts::QuorumPolicy;
 use super::super::facts::options::PlacementStrategy;
 use super::super::{ColIdx, NodeIdx, NodeTable, RscIdx};
@@ -124,7 +124,7 @@ impl Assigner<'_> {
                 name: "target-role",
             },
             Some((.., cause)) if fact.next_role == Role::Stopped => cause.clone(),
-            _ => Cause::Implied(NO_PLACE),
+            _ => Cause::Implied(NO_ELIGIBLE_NODE),
         }
     }
 

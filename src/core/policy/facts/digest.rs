@@ -233,7 +233,7 @@ impl Facts {
             .map(|op| self.op_params(rsc, op, Some(node)))
             .unwrap_or_default();
         all.add_missing(&own);
-        all.retain(counts);
+        all.retain(is_digest_parameter);
         let mut secure_base = all.clone();
         if interval_ms > 0 {
             let meta = self.op_meta(rsc, Some(node), &task, interval_ms);
@@ -255,7 +255,7 @@ impl Facts {
         let secure = wants_secure.then(|| {
             let old = self.hashed_as_of_old(entry);
             let mut base = if old { (*params).clone() } else { secure_base };
-            base.retain(counts);
+            base.retain(is_digest_parameter);
             match entry {
                 None => base.retain(|name, _| !PRIVATE.contains(&name)),
                 Some(entry) => {
@@ -292,7 +292,7 @@ fn operation_digest(table: &NvTable) -> String {
 }
 
 /// Whether a parameter is included in digests.
-pub fn counts(name: &str, _value: &str) -> bool {
+pub fn is_digest_parameter(name: &str, _value: &str) -> bool {
     !name.starts_with("CRM_meta_")
         && !matches!(
             name,
@@ -327,3 +327,5 @@ pub fn is_fencer_parameter(name: &str) -> bool {
 // Released library paths.
 #[doc(hidden)]
 pub use self::DigestComparison as Verdict;
+#[doc(hidden)]
+pub use self::is_digest_parameter as counts;

@@ -312,7 +312,7 @@ pub struct InstanceCounts {
 /// Reads the facts from a CIB. // rules/input §2
 #[must_use]
 pub fn read(cib: &Element, input: &Input) -> Facts {
-    let cib = &upgrade::understood(cib);
+    let cib = &upgrade::to_current_syntax(cib);
     let mut facts = read_configuration(cib, input, None);
     read_status(&mut facts, cib);
     facts
@@ -320,8 +320,8 @@ pub fn read(cib: &Element, input: &Input) -> Facts {
 
 /// Like `read`, but uses and updates the cache from the previous run.
 #[must_use]
-pub fn read_again(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Facts {
-    let cib = &upgrade::understood(cib);
+pub fn read_cached(cib: &Element, input: &Input, cache: &mut SchedulerCache) -> Facts {
+    let cib = &upgrade::to_current_syntax(cib);
     let mut facts = cache.configured_facts(cib, input).unwrap_or_else(|| {
         let mut facts = read_configuration(cib, input, Some(cache));
         cache.store_configured(&mut facts, cib, input);
@@ -559,6 +559,8 @@ fn cached_definition(
 pub use self::ActionRequest as Wish;
 #[doc(hidden)]
 pub use self::BundleSettings as Bundle;
+#[doc(hidden)]
+pub use self::read_cached as read_again;
 #[doc(hidden)]
 pub type Clone = CloneSettings;
 #[doc(hidden)]

@@ -293,7 +293,7 @@ fn evaluate_date_expression(
     input: &RuleInput<'_>,
     recheck: &RecheckTime,
 ) -> bool {
-    let (verdict, next_s) = judge_date(condition, input.now);
+    let (verdict, next_s) = evaluate_date(condition, input.now);
     if let Some(next_s) = next_s {
         recheck.propose(input.now.epoch_s(), next_s);
     }
@@ -302,7 +302,7 @@ fn evaluate_date_expression(
 
 /// Evaluates a `date_expression`. Also returns the time at which the result changes, if known.
 /// // rules/input §5.5
-pub fn judge_date(condition: &Element, now: DateTime) -> (DateVerdict, Option<i64>) {
+pub fn evaluate_date(condition: &Element, now: DateTime) -> (DateVerdict, Option<i64>) {
     use DateVerdict::{Expired, InEffect, NotYet, Unreadable};
     // An expression with an unparsable date never passes.
     let read = |name: &str| -> Result<Option<DateTime>, ()> {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Facts, SchedulerCache, read, read_again};
+use super::{Facts, SchedulerCache, read, read_cached};
 use crate::policy::Input;
 use crate::terms::Verb;
 use crate::xml::{self, Limits};
@@ -388,12 +388,12 @@ fn invalid_group_member_causes_a_warning_on_every_run() {
     let cib = with_a_rule("", group);
     let mut cache = SchedulerCache::default();
     let input = Input::at(NOW_S);
-    let first = read_again(&cib, &input, &mut cache).warnings;
+    let first = read_cached(&cib, &input, &mut cache).warnings;
     assert!(
         first.iter().any(|it| it.text.contains("`b` has no agent")),
         "{first:?}"
     );
-    assert_eq!(read_again(&cib, &input, &mut cache).warnings, first);
+    assert_eq!(read_cached(&cib, &input, &mut cache).warnings, first);
 }
 
 #[test]
@@ -409,7 +409,7 @@ fn defaults_are_reread_when_a_referenced_set_changes() {
         let rsc = facts.rsc_by_id("b").expect("b is configured");
         facts.op_meta(rsc, None, &Verb::Start.into(), 0).timeout_ms
     };
-    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut cache)), 7_000);
+    assert_eq!(timeout_ms(&read_cached(&cib, &input, &mut cache)), 7_000);
     let pair = ["configuration", "resources"]
         .into_iter()
         .try_fold(&mut cib, |at, tag| at.child_mut(tag))
@@ -421,7 +421,7 @@ fn defaults_are_reread_when_a_referenced_set_changes() {
         })
         .expect("the timeout nvpair exists");
     pair.set("value", "9s");
-    assert_eq!(timeout_ms(&read_again(&cib, &input, &mut cache)), 9_000);
+    assert_eq!(timeout_ms(&read_cached(&cib, &input, &mut cache)), 9_000);
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub async fn ask(probe: &CheckKind, scope: CheckScope) -> CheckResult {
 ///
 /// # Errors
 /// Returns what is missing.
-pub async fn is_possible(probe: &CheckKind) -> Result<(), String> {
+pub async fn check_prerequisites(probe: &CheckKind) -> Result<(), String> {
     match probe {
         CheckKind::Http(_, HttpCheck { tls: Some(tls), .. }) => {
             tls::build_client_config(tls).await.map(drop)
@@ -57,6 +57,10 @@ fn to_check_result(adjustment: Result<i64, CheckError>) -> CheckResult {
         Err(reason) => CheckResult::Bad(reason),
     }
 }
+
+// Released library paths.
+#[doc(hidden)]
+pub use self::check_prerequisites as is_possible;
 
 #[cfg(test)]
 mod tests;

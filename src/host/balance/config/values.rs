@@ -6,7 +6,7 @@ use std::str::FromStr;
 use super::super::table::{Checksum, ForwardingMethod, Tunnel};
 use super::{Program, User};
 use crate::blocks::{BlockSyntaxError, Item};
-use crate::language::meant;
+use crate::language::closest_match;
 
 pub(super) type ParseResult<T> = Result<T, BlockSyntaxError>;
 
@@ -23,7 +23,7 @@ pub(super) fn line_error(
 /// Builds the error for an unknown keyword.
 pub(super) fn unknown_keyword(item: &Item, block: &str, keywords: &[&str]) -> BlockSyntaxError {
     let keyword = item.words.first().map_or("", String::as_str);
-    let hint = match meant(keyword, keywords.iter().copied()) {
+    let hint = match closest_match(keyword, keywords.iter().copied()) {
         Some(meant) => format!("did you mean {meant}?"),
         None => format!(
             "remove it or move it to the correct block; {block} accepts {}",

@@ -83,7 +83,7 @@ pub enum DataPlaneError {
 }
 
 /// Message for a [`SyncDaemon`] on a data plane that does not support it.
-pub const UNSHARED: &str = "parameter sync: nftables cannot synchronize connections between directors; use lvs_sched mh with \
+pub const SYNC_UNSUPPORTED: &str = "parameter sync: nftables cannot synchronize connections between directors; use lvs_sched mh with \
      mh-port so that they survive a failover";
 
 /// A data plane available on this host.
@@ -193,7 +193,7 @@ impl DataPlane {
     pub async fn share(&self, sync: &SyncDaemon, roles: SyncRoles) -> Result<(), DataPlaneError> {
         match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.configure_sync(sync, roles).await,
-            PlaneBackend::Nftables(_) => Err(DataPlaneError::Missing(UNSHARED.to_owned())),
+            PlaneBackend::Nftables(_) => Err(DataPlaneError::Missing(SYNC_UNSUPPORTED.to_owned())),
         }
     }
 }
@@ -205,5 +205,7 @@ pub use self::DataPlane as Plane;
 pub use self::DataPlaneChoice as Wanted;
 #[doc(hidden)]
 pub use self::DataPlaneError as PlaneError;
+#[doc(hidden)]
+pub use self::SYNC_UNSUPPORTED as UNSHARED;
 #[doc(hidden)]
 pub use self::SyncRoles as Roles;

@@ -147,7 +147,7 @@ fn without_quorum_only_local_actions_run_and_no_fencing() {
     let mut w = World::new(&[]);
     w.lead();
     w.plan(vec![]);
-    let isolated_cib = crate::coordinator::alone(&w.cib, NodeId(1));
+    let isolated_cib = crate::coordinator::isolated_cib(&w.cib, NodeId(1));
     assert_eq!(isolated_cib.root().get("have-quorum"), Some("0"));
     w.cib = isolated_cib.clone();
     w.step(Event::Authority(

@@ -138,7 +138,8 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
         watchdog_ms: 5_000,
         disks,
     };
-    let watched_disks = |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::obeyed);
+    let watched_disks =
+        |w: &World| join::state_of(&w.cib, NodeId(2)).and_then(join::watched_sbd_disks);
     w.step(Event::Pledged(NodeId(2), expiry_policy(Disks::NONE)));
     assert_eq!(
         w.state("2", "sbd-disks"),
@@ -156,7 +157,7 @@ fn sbd_disks_apply_only_to_reporting_incarnation() {
         .expect("h2 has a node_state")
         .clone();
     state.set("incarnation", "99");
-    assert_eq!(join::obeyed(&state), Some((99, Disks::NONE)));
+    assert_eq!(join::watched_sbd_disks(&state), Some((99, Disks::NONE)));
 }
 
 #[test]

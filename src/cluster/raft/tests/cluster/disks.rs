@@ -1,7 +1,7 @@
 //! Disk failures, rejected snapshots, and store format upgrades.
 
 use super::*;
-use crate::files::seal;
+use crate::files::add_checksum;
 use crate::raft::Level;
 use crate::raft::codec::{RecordEncoding, encode_format_header};
 use crate::raft::network::{Message, Reply, decode, encode};
@@ -54,7 +54,7 @@ async fn rejected_snapshot_changes_nothing() {
     let mut newer = encode_format_header(9);
     newer.extend([0x18, 5]);
     for (snapshot, expected) in [
-        (seal("snapshot", &newer), "upgrade this node"),
+        (add_checksum("snapshot", &newer), "upgrade this node"),
         (b"neither seal nor content".to_vec(), "digest"),
     ] {
         let message = Message::Snapshot(metrics.vote, meta.clone());

@@ -261,7 +261,7 @@ fn local_history_is_merged_over_the_cib() {
     ]);
     let newer = [execution("a_stop_0", ExecStatus::Done, 0, 0)];
     assert_eq!(
-        entries(&apply(&old, &known(&place(), &newer)).cib),
+        entries(&apply(&old, &merge_history(&place(), &newer)).cib),
         "a_last_0 stop 0:0, b_last_0 start 0:0"
     );
 }
