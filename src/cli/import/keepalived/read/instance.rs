@@ -262,7 +262,18 @@ fn read_instance_line(
             instance.vrrp_params.insert("vmac", "true".to_owned());
             note_speaker_parameter(line, host, "vmac", NO_VRRP_REASON, builder);
         }
-        "no_accept" | "strict_mode" if host.is_mixed && (word == "no_accept" || is_on(line)) => {
+        "vmac_xmit_base" if host.is_mixed => {
+            instance.vrrp_params.insert("vmac_xmit_base", "true".to_owned());
+            note_speaker_parameter(line, host, "vmac_xmit_base", NO_VRRP_REASON, builder);
+        }
+        "strict_mode" if host.is_mixed && !is_on(line) => {
+            instance.vrrp_params.insert("strict", "false".to_owned());
+            builder.note_not_needed(&line.at, text, "the VRRP speaker has no strict mode");
+        }
+        "no_accept" | "strict_mode" if host.is_mixed => {
+            if word == "strict_mode" {
+                instance.vrrp_params.insert("strict", "true".to_owned());
+            }
             instance.vrrp_params.insert("accept", "false".to_owned());
             note_speaker_parameter(line, host, "accept", NO_VRRP_REASON, builder);
         }
