@@ -636,10 +636,6 @@ pub fn shadow_file(name: &OsStr) -> PathBuf {
     Path::new(&dir).join(file)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::FileAccess as File;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -125,10 +125,6 @@ impl Write for OutputBuffer {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::OutputWriter as Out;
-
 #[cfg(test)]
 mod tests {
     use super::*;

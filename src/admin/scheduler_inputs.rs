@@ -197,18 +197,6 @@ pub fn list_with_times(data: &Path) -> std::io::Result<Vec<(SystemTime, InputNam
     Ok(found)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::InputName as Name;
-#[doc(hidden)]
-pub use self::SavedInput as Saved;
-#[doc(hidden)]
-pub use self::list_with_times as dated;
-#[doc(hidden)]
-pub use self::parse_compressed as unpacked;
-#[doc(hidden)]
-pub use self::resolve_name as meant;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -33,9 +33,3 @@ pub fn write(dir: &Path) -> Result<usize, SchemaWriteError> {
     }
     Ok(written)
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DEFAULT_DIR as USUAL;
-#[doc(hidden)]
-pub use self::SchemaWriteError as NotWritten;

@@ -147,7 +147,3 @@ pub fn report_usage_error(error: &clap::Error) -> CrmExit {
         _ => CrmExit::USAGE,
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::report_usage_error as wrong_usage;

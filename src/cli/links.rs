@@ -130,12 +130,6 @@ fn back_up(path: &Path) -> std::io::Result<PathBuf> {
     Ok(saved)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::LinkReport as Made;
-#[doc(hidden)]
-pub use self::create as make;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -185,12 +185,6 @@ impl HistoryFilter {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ConfigSession as Session;
-#[doc(hidden)]
-pub use self::HistoryFilter as View;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -54,13 +54,3 @@ pub use guard::process::guard_process;
 pub use log::init as start_log;
 pub use start::{Options, run};
 pub use stop::{StopArgs, stop};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::InitArgs as Init;
-#[doc(hidden)]
-pub use self::JoinArgs as Join;
-#[doc(hidden)]
-pub use self::StopArgs as Stop;
-#[doc(hidden)]
-pub use self::TokenArgs as Token;

@@ -108,7 +108,3 @@ pub fn thread_us() -> u64 {
     let t = clock_gettime(ClockId::ThreadCPUTime);
     t.tv_sec as u64 * 1_000_000 + t.tv_nsec as u64 / 1000
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::set_wall_offset_s as jump_ahead_s;

@@ -32,11 +32,3 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("/"));
     File::open(dir)?.sync_all()
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::CHECKSUM_LEN as SEAL;
-#[doc(hidden)]
-pub use self::add_checksum as seal;
-#[doc(hidden)]
-pub use self::verify_checksum as unseal;

@@ -21,6 +21,8 @@ mod usage;
 pub use control_group::ControlGroup;
 #[doc(hidden)]
 pub use launcher::launch_if_called;
+#[doc(hidden)]
+pub use orphans::kill_marked_now;
 pub use orphans::{EnvMarker, kill_leftovers, kill_marked};
 pub use port_owner::describe_bind_error;
 pub use priority::set_realtime_priority;
@@ -375,30 +377,6 @@ fn spawn_in_own_group(program: &Path, args: &[&OsStr], silent: bool) -> io::Resu
         .spawn(move || child.wait())?;
     Ok(pid)
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::CapturedOutput as Captured;
-#[doc(hidden)]
-pub use self::EnvMarker as Marked;
-#[doc(hidden)]
-pub use self::KillScope as Kill;
-#[doc(hidden)]
-pub use self::ProcessExit as How;
-#[doc(hidden)]
-pub use self::ProcessOutput as Ended;
-#[doc(hidden)]
-pub use self::ProcessSpec as Spec;
-#[doc(hidden)]
-pub use self::describe_bind_error as cannot_listen;
-#[doc(hidden)]
-pub use self::set_realtime_priority as favour_this_thread;
-#[doc(hidden)]
-pub use fifo as pipe;
-#[doc(hidden)]
-pub use nss as names;
-#[doc(hidden)]
-pub use orphans::kill_marked_now;
 
 #[cfg(test)]
 mod tests;

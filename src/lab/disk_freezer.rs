@@ -266,7 +266,3 @@ fn freeze(action: &str, dir: &OwnedFd) -> io::Result<()> {
     let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(io::Error::other(why))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::StallTiming as Stutter;

@@ -213,10 +213,6 @@ async fn forward_frames(entry: Tun, exit: Tun, mut scheduler: FrameScheduler) {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::Impairment as Rough;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -798,11 +798,3 @@ pub(super) fn with_lab_context<T>(what: &str, done: io::Result<T>) -> Result<T, 
         cause,
     })
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AddressHold as Held;
-#[doc(hidden)]
-pub use self::AddressOverlap as Twice;
-#[doc(hidden)]
-pub use self::LabConfig as Plan;

@@ -53,13 +53,3 @@ pub fn dispatch(args: &[String]) -> Option<u8> {
         _ => None,
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::dispatch as called_as;
-#[doc(hidden)]
-pub use disk_freezer as keeper;
-#[doc(hidden)]
-pub use impairment as rough;
-#[doc(hidden)]
-pub use namespaces as enclose;

@@ -135,11 +135,3 @@ fn make_mounts_private() -> io::Result<()> {
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)?;
     Ok(())
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::NamespaceError as Refused;
-#[doc(hidden)]
-pub use self::NamespaceSide as Side;
-#[doc(hidden)]
-pub use self::enter_namespaces as enclose;

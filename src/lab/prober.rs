@@ -275,14 +275,6 @@ fn listen_for_claims(ip: Ipv4Addr, log: &dyn Fn(&str, &str)) {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ProbeLog as Record;
-#[doc(hidden)]
-pub use self::ProbeReply as Heard;
-#[doc(hidden)]
-pub use self::ReplyGap as Silence;
-
 #[cfg(test)]
 mod tests {
     use super::*;

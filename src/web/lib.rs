@@ -123,9 +123,3 @@ fn run_server(web: &WebArgs) -> ExitCode {
 fn to_exit_code(exit: CrmExit) -> ExitCode {
     ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::WebArgs as Web;
-#[doc(hidden)]
-pub use remote_access as outside;

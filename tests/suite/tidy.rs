@@ -163,10 +163,9 @@ impl Source {
         self.name.ends_with("/tests.rs") || self.name.contains("/tests/")
     }
 
-    /// The text up to its tests, or up to its aliases for released paths, which obey no layering.
+    /// The text up to its tests.
     fn code(&self) -> &str {
-        let ends = ["#[cfg(test)]", "// Released library paths."].map(|it| self.text.find(it));
-        let end = ends.into_iter().flatten().min().unwrap_or(self.text.len());
+        let end = self.text.find("#[cfg(test)]").unwrap_or(self.text.len());
         &self.text[..end]
     }
 

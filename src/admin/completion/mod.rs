@@ -12,7 +12,3 @@ mod text;
 pub use arguments::{Names, arguments, matching, names_in, plain_candidates};
 pub use candidate::Candidate;
 pub use text::{Offer, complete_in_text};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::plain_candidates as bare;

@@ -186,7 +186,3 @@ pub(crate) fn edit(
     let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
     access.apply_patch(session.base.root(), &new)
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ConfigSession as Session;

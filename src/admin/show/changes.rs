@@ -92,7 +92,3 @@ pub fn unified_diff(old: &Element, new: &Element) -> String {
         text
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::format_summary as told;

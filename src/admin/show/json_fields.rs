@@ -68,7 +68,7 @@ impl TimeFields {
 /// peer or fencing operation.
 pub fn add_normalized_fields(value: &mut Value) {
     match value {
-        Value::Array(all) => all.iter_mut().for_each(beside),
+        Value::Array(all) => all.iter_mut().for_each(add_normalized_fields),
         Value::Object(object) => {
             let more: Vec<(String, Value)> = TIMESTAMP_KEYS
                 .iter()

@@ -59,21 +59,3 @@ pub use sections::{failed_actions, node_attributes, tickets};
 pub use status::{counts_line, instances, status};
 #[doc(hidden)]
 pub use watchdog::LocalWatchdog;
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DisplayOptions as Wanted;
-#[doc(hidden)]
-pub use self::FencingHistoryView as Fencing;
-#[doc(hidden)]
-pub use self::PageEntry as Entry;
-#[doc(hidden)]
-pub use self::StyledNode as NodeWords;
-#[doc(hidden)]
-pub use self::TextPage as Page;
-#[doc(hidden)]
-pub use self::styled_nodes as node_words;
-#[doc(hidden)]
-pub use crate::ops::config_history::Wish;
-#[doc(hidden)]
-pub use crate::reports::status::move_values;

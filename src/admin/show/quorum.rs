@@ -135,9 +135,3 @@ pub fn result(membership: &MembershipView) -> Result<(), Failure> {
         false => Err(Failure::new(CrmExit(2), "")),
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::MemberListStyle as Style;
-#[doc(hidden)]
-pub use self::MemberSortKey as Order;

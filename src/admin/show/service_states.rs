@@ -114,9 +114,3 @@ fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<Socket
     servers.dedup();
     servers
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::LoadBalancerStates as States;
-#[doc(hidden)]
-pub use self::PerNodeStatus as Said;

@@ -648,7 +648,6 @@ pub fn is_statement(word: &str) -> bool {
     KEYWORDS.contains(&word) || matches!(word, "collocation" | "master")
 }
 
-// Released library paths.
 /// Validates and commits the pending changes without asking for confirmation.
 #[doc(hidden)]
 pub fn commit(shell: &mut Shell, force: bool) -> Result<(), Failure> {

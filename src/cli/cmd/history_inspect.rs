@@ -322,12 +322,6 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
     Ok(())
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::HistoryFilter as View;
-#[doc(hidden)]
-pub use crate::shell::HistoryFilter;
-
 #[cfg(test)]
 mod tests {
     use super::*;

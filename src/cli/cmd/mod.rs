@@ -34,7 +34,3 @@ mod trace;
 pub(crate) mod undo;
 pub(crate) mod unsupported;
 pub mod watch;
-
-// Released library paths.
-#[doc(hidden)]
-pub use history_inspect as past;

@@ -28,13 +28,5 @@ pub mod stonith_admin;
 pub mod ticket;
 pub(crate) mod tool;
 
-// Released library paths.
 #[doc(hidden)]
-pub use attrd_updater as updater;
-#[doc(hidden)]
-pub use crmadmin as admin;
-#[doc(hidden)]
-pub use {
-    crate::dispatch::{called_as, names},
-    tool::Tool,
-};
+pub use tool::Tool;

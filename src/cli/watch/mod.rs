@@ -20,13 +20,3 @@ pub use graph_rows::without_version_specific_rows;
 pub use legacy_options::with_legacy_option_names;
 pub(crate) use observed::PlacementObserver;
 pub(crate) use tracker::{DifferenceChanges, DifferenceTracker};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ComparisonCase as Case;
-#[doc(hidden)]
-pub use self::SchedulerResult as Answer;
-#[doc(hidden)]
-pub use self::with_legacy_option_names as in_older_words;
-#[doc(hidden)]
-pub use self::without_version_specific_rows as rows;

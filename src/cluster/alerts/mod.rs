@@ -17,19 +17,3 @@ pub mod driver;
 pub use config::{AlertFilter, AlertRecipient, receivers};
 pub use machine::AlertDispatcher;
 pub use types::{AlertCall, AlertEvent, AlertKind, Effect, Event, Moment};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AlertCall as Call;
-#[doc(hidden)]
-pub use self::AlertDispatcher as Machine;
-#[doc(hidden)]
-pub use self::AlertEvent as Happened;
-#[doc(hidden)]
-pub use self::AlertFilter as Select;
-#[doc(hidden)]
-pub use self::AlertKind as What;
-#[doc(hidden)]
-pub use self::AlertRecipient as Receiver;
-#[doc(hidden)]
-pub use driver as shell;

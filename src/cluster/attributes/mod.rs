@@ -24,27 +24,3 @@ pub use types::{
 
 /// RPC service name for attribute requests and messages.
 pub const NAME: &str = "attributes";
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AckMode as Wait;
-#[doc(hidden)]
-pub use self::AttributeCell as Cell;
-#[doc(hidden)]
-pub use self::AttributeChange as Changed;
-#[doc(hidden)]
-pub use self::AttributeManager as Machine;
-#[doc(hidden)]
-pub use self::AttributeRejection as Refusal;
-#[doc(hidden)]
-pub use self::AttributeResponse as Answer;
-#[doc(hidden)]
-pub use self::AttributeSelector as Which;
-#[doc(hidden)]
-pub use self::AttributeSettings as Kind;
-#[doc(hidden)]
-pub use self::CurrentTime as Now;
-#[doc(hidden)]
-pub use self::LogicalTimestamp as Stamp;
-#[doc(hidden)]
-pub use driver as shell;

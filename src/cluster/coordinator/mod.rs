@@ -37,29 +37,3 @@ pub use types::{
 };
 #[doc(hidden)]
 pub use types::{Startup, TimeWithoutLease};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ActionCommand as Order;
-#[doc(hidden)]
-pub use self::CommandAuthority as Authority;
-#[doc(hidden)]
-pub use self::CoordinatorMachine as Machine;
-#[doc(hidden)]
-pub use self::CoordinatorStatus as Picture;
-#[doc(hidden)]
-pub use self::FencingFailureReason as Lost;
-#[doc(hidden)]
-pub use self::NodeLevelAction as Deed;
-#[doc(hidden)]
-pub use self::PeerLiveness as Peer;
-#[doc(hidden)]
-pub use self::TimeWithoutLease as Lapse;
-#[doc(hidden)]
-pub use self::isolated_cib as alone;
-#[doc(hidden)]
-pub use self::watched_sbd_disks as obeyed;
-#[doc(hidden)]
-pub use self::with_all_resources_stopped as stopping;
-#[doc(hidden)]
-pub use self::with_node_lost as without;

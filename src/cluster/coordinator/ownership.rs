@@ -270,9 +270,3 @@ pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Comma
     let bound = owners_on(cib, node_id).filter(is_bound);
     bound.map(OwnershipEntry::mark_fulfilled_command).collect()
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ExpiryCommitment as Undertaking;
-#[doc(hidden)]
-pub use self::LeaseExpiryAction as OnLoss;

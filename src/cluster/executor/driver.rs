@@ -839,19 +839,5 @@ fn log_output(call: &Invocation, output: &process::ProcessOutput) {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ExecutorOutput as Out;
-#[doc(hidden)]
-pub use self::ExecutorStatus as Picture;
-#[doc(hidden)]
-pub use self::GuardNotifier as Guard;
-#[doc(hidden)]
-pub use self::PreStartHook as Ready;
-#[doc(hidden)]
-pub use self::kill_leftover_processes as kill_what_is_left;
-#[doc(hidden)]
-pub use self::run_agent_with_output as run_and_hear;
-
 #[cfg(test)]
 mod tests;

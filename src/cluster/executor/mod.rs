@@ -28,21 +28,3 @@ pub use types::{
     Command, CommandRejection, DeviceTask, Digests, Effect, Event, Execution, Invocation, Metadata,
     OperationCommand, Outcome, Parameter, PendingWriteMode, Report, RunId,
 };
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AgentOutputStore as Said;
-#[doc(hidden)]
-pub use self::CommandRejection as Refusal;
-#[doc(hidden)]
-pub use self::FAILURE_OUTPUT_QUERY as SAID;
-#[doc(hidden)]
-pub use self::FailureOutput as Words;
-#[doc(hidden)]
-pub use self::OperationCommand as Order;
-#[doc(hidden)]
-pub use self::PendingWriteMode as Pending;
-#[doc(hidden)]
-pub use self::RunOutput as Heard;
-#[doc(hidden)]
-pub use driver as shell;

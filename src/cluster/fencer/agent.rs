@@ -268,12 +268,6 @@ fn parse_features(output: &str) -> std::result::Result<FenceAgentFeatures, Strin
     })
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::FenceAgentEnv as Place;
-#[doc(hidden)]
-pub use self::run_device_action as ask;
-
 #[cfg(test)]
 mod tests {
     use super::*;

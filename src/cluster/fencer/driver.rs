@@ -320,9 +320,5 @@ async fn sleep(wait: Option<Duration>) {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::FencerOutput as Out;
-
 #[cfg(test)]
 mod tests;

@@ -39,27 +39,3 @@ pub use types::{
     FencerToolRequest, Level, LevelTarget, Message, OpId, OperationUpdate, Outcome, PeerRequestId,
     PriorityDelay, Record, Reply, Request, RunId, State, Target, Ticket,
 };
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DeviceQuery as Query;
-#[doc(hidden)]
-pub use self::DeviceRunRequest as PeerRun;
-#[doc(hidden)]
-pub use self::FenceAgentFeatures as Features;
-#[doc(hidden)]
-pub use self::FencerIncarnation as Life;
-#[doc(hidden)]
-pub use self::FencerResponse as Answer;
-#[doc(hidden)]
-pub use self::FencerToolRequest as Question;
-#[doc(hidden)]
-pub use self::MANUAL_CONFIRMATION_DELEGATE as A_HUMAN;
-#[doc(hidden)]
-pub use self::OperationUpdate as Notice;
-#[doc(hidden)]
-pub use self::PeerRequestId as AskId;
-#[doc(hidden)]
-pub use self::PriorityDelay as Delay;
-#[doc(hidden)]
-pub use driver as shell;

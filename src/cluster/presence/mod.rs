@@ -33,27 +33,3 @@ pub use types::{
     AdvertisedPolicy, Effect, Event, LeaderGrant, LeaseRefusal, LeaseSnapshot, PeerState,
     QuorumHeartbeat, RenewalRequest, VoterResponse,
 };
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AdvertisedPolicy as Word;
-#[doc(hidden)]
-pub use self::LeaderGrant as Grant;
-#[doc(hidden)]
-pub use self::LeaseRefusal as Refusal;
-#[doc(hidden)]
-pub use self::LeaseSnapshot as View;
-#[doc(hidden)]
-pub use self::QUORUM_LEASE_LEVEL as PROMISES;
-#[doc(hidden)]
-pub use self::QuorumHeartbeat as Question;
-#[doc(hidden)]
-pub use self::RenewalRequest as Renewal;
-#[doc(hidden)]
-pub use self::VoterConfigId as Roll;
-#[doc(hidden)]
-pub use self::VoterRecord as Note;
-#[doc(hidden)]
-pub use self::VoterRecordStore as Notebook;
-#[doc(hidden)]
-pub use self::VoterResponse as Answer;

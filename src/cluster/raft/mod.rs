@@ -63,29 +63,3 @@ pub use types::{
     WriteResponse,
 };
 pub use voter_replacement::{ObservedMember, next_voter_replacement};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AffectedObject as Touched;
-#[doc(hidden)]
-pub use self::ChangeStream as Changes;
-#[doc(hidden)]
-pub use self::LevelUpgradeStatus as LevelPicture;
-#[doc(hidden)]
-pub use self::ObjectChangeKind as How;
-#[doc(hidden)]
-pub use self::ObservedMember as Seen;
-#[doc(hidden)]
-pub use self::PeerLoss as Loss;
-#[doc(hidden)]
-pub use self::TwoNodeRequest as Want;
-#[doc(hidden)]
-pub use self::UnconfirmedChange as Trial;
-#[doc(hidden)]
-pub use self::WriteBody as Body;
-#[doc(hidden)]
-pub use self::WriteResponse as Answer;
-#[doc(hidden)]
-pub use self::next_voter_replacement as spare;
-#[doc(hidden)]
-pub use self::validate_node_addresses as usable;

@@ -24,9 +24,3 @@ pub(crate) use parallel::IO_TIMEOUT;
 #[doc(hidden)]
 pub use parallel::read_headers;
 pub use tool::{SbdArgs, run, run_if_invoked_as_sbd};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::SbdArgs as Tool;
-#[doc(hidden)]
-pub use self::run_if_invoked_as_sbd as called_as;

@@ -323,9 +323,5 @@ fn redacted(
     Some(copy)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::AccessLevel as Right;
-
 #[cfg(test)]
 mod tests;

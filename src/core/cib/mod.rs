@@ -118,7 +118,3 @@ impl Default for Cib {
         Self::empty()
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::apply_with_strictness as apply_by;

@@ -491,13 +491,5 @@ fn is_score(value: &str) -> bool {
         || matches!(value, "INFINITY" | "+INFINITY" | "-INFINITY") && Score::parse(value).is_some()
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::SchemaStrictness as Measure;
-#[doc(hidden)]
-pub use self::next_valid_schema as next_fitting;
-#[doc(hidden)]
-pub use self::unparsable_values as unreadable;
-
 #[cfg(test)]
 mod tests;

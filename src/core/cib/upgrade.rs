@@ -222,17 +222,5 @@ fn comments_of(element: &Element) -> impl Iterator<Item = Node> {
         .cloned()
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::convert_obsolete_syntax as todays_words;
-#[doc(hidden)]
-pub use self::option_replacement as option_today;
-#[doc(hidden)]
-pub use self::prepare_for_validation as to_check;
-#[doc(hidden)]
-pub use self::to_current_syntax as understood;
-#[doc(hidden)]
-pub use self::upgrade_from_inferred_schema as recalled;
-
 #[cfg(test)]
 mod tests;

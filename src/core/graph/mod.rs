@@ -20,10 +20,6 @@ pub use svg::svg;
 pub use task::{Point, Task};
 pub use xml::{ReadError, read, write};
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::DotGraph as Drawing;
-
 /// Test access to the recorded cases stored next to the project.
 #[cfg(test)]
 pub(crate) mod tests_support {

@@ -24,17 +24,5 @@ pub use parse::{
 pub use print::{print_object, value_text};
 pub use secret::{SECRET_NAME_PATTERN as SECRET_WORDS, SecretMasker};
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ObjectSection as Place;
-#[doc(hidden)]
-pub use self::RedirectedConstraint as Followed;
-#[doc(hidden)]
-pub use self::SecretMasker as Secrets;
-#[doc(hidden)]
-pub use self::StatementToken as Word;
-#[doc(hidden)]
-pub use self::closest_match as meant;
-
 #[cfg(test)]
 mod tests;

@@ -138,14 +138,6 @@ fn collect_values<'e>(element: &'e Element, name: &str, found: &mut Vec<&'e str>
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::SECRET_NAME_PATTERN as WORDS;
-#[doc(hidden)]
-pub use self::SecretMasker as Secrets;
-#[doc(hidden)]
-pub use self::UNKNOWN_VALUE_HINT as CURE;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -382,11 +382,3 @@ impl ScoreLine {
         }
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ActionDescriptor as Whom;
-#[doc(hidden)]
-pub use self::CauseEffect as Effect;
-#[doc(hidden)]
-pub use self::NO_ELIGIBLE_NODE as NO_PLACE;

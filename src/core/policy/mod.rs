@@ -44,19 +44,3 @@ pub use nvtable::NvTable;
 pub use schedule::{Outcome, decide, schedule, schedule_cached};
 pub use sets::SetEvaluator;
 pub use task::{Task, TaskTable};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AllowedNode as Entry;
-#[doc(hidden)]
-pub use self::SchedulerCache as Kept;
-#[doc(hidden)]
-pub use self::SetEvaluator as SetsAt;
-#[doc(hidden)]
-pub use self::TaskTable as Tasks;
-#[doc(hidden)]
-pub use self::evaluate_date as judge_date;
-#[doc(hidden)]
-pub use self::schedule_cached as schedule_again;
-#[doc(hidden)]
-pub use causes as report;

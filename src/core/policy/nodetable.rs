@@ -134,7 +134,3 @@ impl NodeTable {
         &mut self.slots[at]
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AllowedNode as Entry;

@@ -13,17 +13,3 @@ pub use execution::{ExecutionResult, KnownResources, Step, TransitionEnd, execut
 pub use inject::{Injections, InvalidOpSpec, Modification, OpSpec, inject};
 pub use render::step_text;
 pub use working_cib::{Error, HistoryRecord, WorkingCib};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ExecutionResult as Executed;
-#[doc(hidden)]
-pub use self::HistoryRecord as History;
-#[doc(hidden)]
-pub use self::InvalidOpSpec as BadSpec;
-#[doc(hidden)]
-pub use self::KnownResources as Known;
-#[doc(hidden)]
-pub use self::TransitionEnd as Ending;
-#[doc(hidden)]
-pub use self::WorkingCib as Draft;

@@ -100,12 +100,6 @@ fn declared_encoding(bytes: &[u8]) -> Option<&str> {
     value[1..].split(quote).next()
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::DecodeError as Illegible;
-#[doc(hidden)]
-pub use self::DecodedFile as Written;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -35,7 +35,3 @@ pub(crate) use verb::keywords;
 
 /// The supported feature set (`crm_feature_set`), that of Pacemaker 3.0.
 pub const FEATURE_SET: &str = "3.20.5";
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::LeaseExpiryPolicy as Pledge;

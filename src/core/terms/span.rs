@@ -88,10 +88,6 @@ pub fn readable(ms: u64) -> String {
     out
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::InvalidTimeSpan as InvalidSpan;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -167,10 +167,6 @@ fn compare_digits(a: &[u8], b: &[u8]) -> Ordering {
         .then_with(|| a.len().cmp(&b.len()))
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ScannedInteger as Scanned;
-
 #[cfg(test)]
 mod tests {
     use super::*;

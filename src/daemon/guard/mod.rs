@@ -130,19 +130,3 @@ pub(super) fn is_alive(dir: &Path) -> bool {
 fn lock_path(socket: &Path) -> PathBuf {
     socket.with_extension("lock")
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::CachedWatchdogStatus as Look;
-#[doc(hidden)]
-pub use self::GuardClient as Feeder;
-#[doc(hidden)]
-pub use self::GuardMessage as Word;
-#[doc(hidden)]
-pub use self::SbdSlots as Slots;
-#[doc(hidden)]
-pub use self::WatchdogSettings as Wanted;
-#[doc(hidden)]
-pub use self::WatchdogStatus as Dog;
-#[doc(hidden)]
-pub use self::socket_path as socket_of;

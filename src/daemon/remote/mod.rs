@@ -35,9 +35,3 @@ pub(super) use write::{remote_node_hosts, status_location};
 #[cfg(test)]
 #[path = "../../cluster/node/reports/samples.rs"]
 mod samples;
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::RemoteArgs as Options;
-#[doc(hidden)]
-pub use self::RemoteJoinArgs as Join;

@@ -102,13 +102,3 @@ pub fn find_detecting_seed(
         .filter_map(|seed| failing_report(Some(bug), seed))
         .find(|report| failing_report(None, report.seed).is_none())
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::LeaderCpuTime as Work;
-#[doc(hidden)]
-pub use self::SeedReport as Report;
-#[doc(hidden)]
-pub use self::SimArgs as Sim;
-#[doc(hidden)]
-pub use self::find_detecting_seed as hunt;

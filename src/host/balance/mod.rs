@@ -65,11 +65,3 @@ pub fn main(mode: &InvocationMode) -> u8 {
         },
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::InvocationMode as Call;
-#[doc(hidden)]
-pub use dataplane as plane;
-#[doc(hidden)]
-pub use status as picture;

@@ -112,10 +112,6 @@ impl Picture {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ServerProblem as Trouble;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -160,11 +160,3 @@ pub struct Table {
     /// Current real servers. A server removed from this list loses its connections.
     pub servers: Vec<Server>,
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ForwardingMethod as Method;
-#[doc(hidden)]
-pub use self::Frontend as Front;
-#[doc(hidden)]
-pub use self::SchedulerFlags as Flags;

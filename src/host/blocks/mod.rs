@@ -542,16 +542,6 @@ fn tokenize(
     Ok(found)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::BlockSyntaxError as Broken;
-#[doc(hidden)]
-pub use self::IncludedFile as Text;
-#[doc(hidden)]
-pub use self::SourceLocation as Place;
-#[doc(hidden)]
-pub use self::expand_braces as braces;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -176,16 +176,6 @@ pub fn read() -> Vec<MetricFamily> {
     ]
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::HistogramData as Spread;
-#[doc(hidden)]
-pub use self::LabeledMetric as By;
-#[doc(hidden)]
-pub use self::MetricFamily as Family;
-#[doc(hidden)]
-pub use self::MetricKind as Kind;
-
 #[cfg(test)]
 mod tests {
     use super::*;

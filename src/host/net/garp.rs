@@ -231,12 +231,6 @@ fn parse_arp_sender(frame: &[u8]) -> Option<(Mac, Ipv4Addr)> {
     Some((mac, ip.into()))
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::PacketSocket as Wire;
-#[doc(hidden)]
-pub use self::PacketSocketError as WireError;
-
 #[cfg(test)]
 mod tests {
     use pnet::packet::Packet;

@@ -29,9 +29,3 @@ impl RouteNetlink {
         result.map_err(|e| link_error(format!("set address {}/{}", new.ip, new.prefix), &e))
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::LIFETIME_S as LIFE_S;
-#[doc(hidden)]
-pub use self::MAX_EXPIRY_MS as GONE_MS;

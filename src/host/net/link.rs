@@ -304,7 +304,3 @@ pub(super) fn link_error(what: String, error: &rtnetlink::Error) -> LinkError {
         },
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::RouteNetlink as Kernel;

@@ -15,15 +15,3 @@ mod types;
 
 pub(crate) use types::broadcast_of;
 pub use types::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddress, RouteInfo};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AddressInfo as SeenAddress;
-#[doc(hidden)]
-pub use self::LinkInfo as SeenLink;
-#[doc(hidden)]
-pub use self::NetworkChange as Step;
-#[doc(hidden)]
-pub use self::NetworkSnapshot as Seen;
-#[doc(hidden)]
-pub use self::RouteInfo as SeenRoute;

@@ -205,17 +205,3 @@ pub fn detach_session() {
     // Fails only if this process is already a group leader.
     let _ = rustix::process::setsid();
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::OcfError as Refusal;
-#[doc(hidden)]
-pub use self::OcfMetadata as About;
-#[doc(hidden)]
-pub use self::background_command as lasting;
-#[doc(hidden)]
-pub use self::detach_session as leave;
-#[doc(hidden)]
-pub use self::enter_namespace as enter;
-#[doc(hidden)]
-pub use self::parse_bool as truth;

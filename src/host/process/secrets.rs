@@ -175,12 +175,6 @@ fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, Stri
     Some((value.trim_end_matches('\n').to_owned(), digest))
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::SecretError as NoSecret;
-#[doc(hidden)]
-pub use self::remove_references as leave_out;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -389,7 +389,6 @@ impl From<LinkError> for OcfError {
     }
 }
 
-// Released library paths.
 /// Runs one action of the agent and returns its exit status.
 pub fn main(action: &str, env: &Env) -> i32 {
     ocf::run_action(&super::metadata::AGENT_METADATA, action, env, run).into()

@@ -30,7 +30,3 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("IPaddr2", args)?;
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use agent::main;

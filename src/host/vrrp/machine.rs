@@ -560,11 +560,5 @@ impl Machine {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::PeerMaster as Other;
-#[doc(hidden)]
-pub use self::SyncGroupState as Others;
-
 #[cfg(test)]
 mod tests;

@@ -41,9 +41,3 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use status as story;
-#[doc(hidden)]
-pub use validate as hear;

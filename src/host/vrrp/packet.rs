@@ -428,13 +428,5 @@ fn read_ip(bytes: &[u8]) -> IpAddr {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::AuthHeader as Seal;
-#[doc(hidden)]
-pub use self::Ipv4HeaderFields as Envelope;
-#[doc(hidden)]
-pub use self::MalformedAdvert as Unreadable;
-
 #[cfg(test)]
 mod tests;

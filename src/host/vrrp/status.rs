@@ -167,10 +167,6 @@ impl SpeakerStatusTracker {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::RejectionDetails as Refused;
-
 #[cfg(test)]
 mod tests {
     use super::super::machine::PeerMaster;

@@ -210,18 +210,6 @@ fn format_addresses(ips: &[IpAddr]) -> String {
         .join(", ")
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::AcceptedAdvert as Heard;
-#[doc(hidden)]
-pub use self::AdvertValidator as Ear;
-#[doc(hidden)]
-pub use self::ExpectedAdvert as Expected;
-#[doc(hidden)]
-pub use self::RejectReason as Why;
-#[doc(hidden)]
-pub use self::RejectedAdvert as Dropped;
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;

@@ -11,10 +11,6 @@ pub mod parse;
 mod rate_limit;
 mod tls;
 
-// Released library paths.
-#[doc(hidden)]
-pub use parse as words;
-
 #[cfg(test)]
 mod tests;
 

@@ -77,12 +77,6 @@ pub fn local_path(text: &str) -> Option<&str> {
     (text.starts_with('/') && !text.starts_with("//") && is_plain).then_some(text)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::encode_field as as_field;
-#[doc(hidden)]
-pub use self::local_path as own_place;
-
 #[cfg(test)]
 mod tests {
     use super::*;

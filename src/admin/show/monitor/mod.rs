@@ -12,15 +12,3 @@ mod view;
 pub use html::HtmlHead;
 pub use options::{MonitorFormat, MonitorOptions, RenderedStatus, document, xml};
 pub use sections::{SectionChange, Sections, Selection};
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::HtmlHead as Head;
-#[doc(hidden)]
-pub use self::MonitorFormat as Form;
-#[doc(hidden)]
-pub use self::MonitorOptions as Look;
-#[doc(hidden)]
-pub use self::RenderedStatus as Page;
-#[doc(hidden)]
-pub use self::SectionChange as Change;

@@ -115,7 +115,3 @@ fn is_safe_name(name: &str) -> bool {
         .all(|c| c.is_ascii_alphanumeric() || "-_.@:+".contains(c));
     has_valid_chars && !name.is_empty() && !name.starts_with('.')
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AgentLookupError as NotFound;

@@ -128,7 +128,3 @@ pub(super) fn map_exec_error(number: i32) -> (ExecStatus, OcfExit) {
         _ => (ExecStatus::Error, OcfExit::ERROR),
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::AgentEnvironment as Place;

@@ -86,10 +86,6 @@ pub fn exit_reason(stderr: &str) -> Option<String> {
     (!line.is_empty()).then(|| line.to_owned())
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::NODE_MARKER_VARIABLE as NODE_MARK;
-
 #[cfg(test)]
 mod tests {
     use super::*;

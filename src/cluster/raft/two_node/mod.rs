@@ -21,9 +21,5 @@ pub use types::{
 };
 pub use types::{Phase, TwoNodeStatus};
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::TwoNodeStatus as Picture;
-
 #[cfg(test)]
 mod tests;

@@ -211,10 +211,6 @@ impl<'a> DependencyGraph<'a> {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::OverlongChain as TooLong;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,9 +15,3 @@ pub fn referenced_resources(constraint: &Element) -> impl Iterator<Item = &str> 
         .filter(|part| part.is("resource_ref"));
     ends.chain(in_sets.filter_map(Element::id))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::RESOURCE_ATTRIBUTES as ENDS;
-#[doc(hidden)]
-pub use self::referenced_resources as named;

@@ -116,14 +116,6 @@ pub fn merge_imported_nodes(now: &Element, new: Option<&Element>) -> Element {
     nodes
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ExclusionReason as LeftOut;
-#[doc(hidden)]
-pub use self::exclusion_reason as left_out;
-#[doc(hidden)]
-pub use self::merge_imported_nodes as kept;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -168,13 +168,6 @@ pub fn clear_failures(node: &NodeIdentity, rsc: &RscId, op: Option<(&Verb, u64)>
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::FailCountIncrement as Increment;
-#[doc(hidden)]
-pub use self::delete_all as forget_all;
-#[doc(hidden)]
-pub use self::resources_with_failures as counted;
 /// Replaces each character that an id may not contain with a dot.
 #[doc(hidden)]
 #[deprecated(note = "use `xml::id_of`, which also checks the first character")]

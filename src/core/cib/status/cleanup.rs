@@ -110,10 +110,6 @@ fn is_failure(entry: &Entry) -> bool {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::resources_to_clean as to_forget;
-
 #[cfg(test)]
 mod tests {
     use super::*;

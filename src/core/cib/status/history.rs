@@ -150,7 +150,3 @@ pub fn of_node(cib: &Cib, node_id: &str) -> Vec<Entry> {
     }
     found.into_iter().map(|written| written.entry).collect()
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::WrittenEntry as Written;

@@ -207,14 +207,6 @@ pub fn remove(node: &NodeIdentity) -> Command {
     Command::delete_xpath(&node.xpath(""))
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::MembershipUpdate as Membership;
-#[doc(hidden)]
-pub use self::NodeIdentity as Place;
-#[doc(hidden)]
-pub use self::delete_history as forget_history;
-
 #[cfg(test)]
 mod tests {
     use super::*;

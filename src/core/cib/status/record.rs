@@ -427,15 +427,5 @@ fn entry_element(execution: &Execution, id: &str) -> Element {
         )
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::FailCountOffsets as Counting;
-#[doc(hidden)]
-pub use self::delete_resource_history as forgotten;
-#[doc(hidden)]
-pub use self::merge_history as known;
-#[doc(hidden)]
-pub use self::require_incarnation as in_life;
-
 #[cfg(test)]
 mod tests;

@@ -77,7 +77,3 @@ impl Plan {
         }
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::CauseRecord as Note;

@@ -149,7 +149,3 @@ impl ActionScheduler<'_> {
         request::task_action(&mut self.plan, self.facts, rsc, task, node, optional)
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use causes as why;

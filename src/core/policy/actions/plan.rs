@@ -645,25 +645,3 @@ impl Plan {
         });
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ActionFlags as Flags;
-#[doc(hidden)]
-pub use self::ActionInput as Input;
-#[doc(hidden)]
-pub use self::ActionKey as Key;
-#[doc(hidden)]
-pub use self::ActionOrdering as Order;
-#[doc(hidden)]
-pub use self::EdgeKinds as Kinds;
-#[doc(hidden)]
-pub use self::ExpectedResult as Expected;
-#[doc(hidden)]
-pub use self::FlagChange as Because;
-#[doc(hidden)]
-pub use self::OpRequirement as Needs;
-#[doc(hidden)]
-pub use self::OrderingOrigin as Origin;
-#[doc(hidden)]
-pub use self::OrderingSide as Side;

@@ -165,7 +165,3 @@ impl Assigner<'_> {
         }
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use state as now;

@@ -351,11 +351,3 @@ impl WorkingState {
         }
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::WorkingNode as NodeNow;
-#[doc(hidden)]
-pub use self::WorkingResource as RscNow;
-#[doc(hidden)]
-pub use self::WorkingState as Now;

@@ -140,9 +140,5 @@ impl ConstraintReader<'_> {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::EdgeKinds as Kinds;
-
 #[cfg(test)]
 mod tests;

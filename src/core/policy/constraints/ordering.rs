@@ -551,7 +551,3 @@ fn migration_equivalents(
     }
     out
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::EdgeKinds as Kinds;

@@ -88,7 +88,3 @@ pub enum ActionRequest {
         entry: (usize, usize),
     },
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ActionRequest as Wish;

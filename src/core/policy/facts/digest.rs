@@ -323,9 +323,3 @@ pub fn is_fencer_parameter(name: &str) -> bool {
             .strip_prefix("pcmk_")
             .is_some_and(|rest| SUFFIXES.iter().any(|s| rest.ends_with(s)))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DigestComparison as Verdict;
-#[doc(hidden)]
-pub use self::is_digest_parameter as counts;

@@ -491,7 +491,3 @@ fn active_range(ops: &[HistoryOp]) -> (i32, i32) {
     }
     (start, stop)
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ParsedEntry as Recorded;

@@ -554,37 +554,5 @@ fn cached_definition(
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::ActionRequest as Wish;
-#[doc(hidden)]
-pub use self::BundleSettings as Bundle;
-#[doc(hidden)]
-pub use self::read_cached as read_again;
-#[doc(hidden)]
-pub type Clone = CloneSettings;
-#[doc(hidden)]
-pub use self::ClusterOptions as Options;
-#[doc(hidden)]
-pub use self::DigestComparison as Verdict;
-#[doc(hidden)]
-pub use self::GroupSettings as Group;
-#[doc(hidden)]
-pub use self::InstanceCounts as Counts;
-#[doc(hidden)]
-pub use self::OpRequirement as Needs;
-#[doc(hidden)]
-pub use self::ParsedEntry as Recorded;
-#[doc(hidden)]
-pub use self::PendingAction as Pending;
-#[doc(hidden)]
-pub use self::ResourceFlags as Flags;
-#[doc(hidden)]
-pub use self::ResourceKind as Kind;
-#[doc(hidden)]
-pub use self::SchedulerCache as Kept;
-#[doc(hidden)]
-pub use action_request as wish;
-
 #[cfg(test)]
 mod tests;

@@ -561,7 +561,3 @@ fn parse_timeout_ms(text: Option<&str>) -> u64 {
         .filter(|&ms| ms > 0)
         .map_or(DEFAULT_MS, |ms| ms.min(i32::MAX as u64))
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::OpRequirement as Needs;

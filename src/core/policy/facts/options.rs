@@ -342,7 +342,3 @@ fn read_health_scores(
     let base = lookup.table.get("node-health-base").and_then(Score::parse);
     options.health_base = base.unwrap_or(Score::ZERO);
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::ClusterOptions as Options;

@@ -480,17 +480,3 @@ impl super::Facts {
         active.iter().find(clean).copied().or(first)
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::BundleSettings as Bundle;
-#[doc(hidden)]
-pub type Clone = CloneSettings;
-#[doc(hidden)]
-pub use self::GroupSettings as Group;
-#[doc(hidden)]
-pub use self::PendingAction as Pending;
-#[doc(hidden)]
-pub use self::ResourceFlags as Flags;
-#[doc(hidden)]
-pub use self::ResourceKind as Kind;

@@ -58,9 +58,5 @@ fn to_check_result(adjustment: Result<i64, CheckError>) -> CheckResult {
     }
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::check_prerequisites as is_possible;
-
 #[cfg(test)]
 mod tests;

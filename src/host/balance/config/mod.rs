@@ -356,39 +356,5 @@ pub struct FileCheck {
     pub factor: Option<i64>,
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::BodyPattern as Pattern;
-#[doc(hidden)]
-pub use self::CheckKind as Probe;
-#[doc(hidden)]
-pub use self::CheckSchedule as Times;
-#[doc(hidden)]
-pub use self::CheckTarget as Target;
-#[doc(hidden)]
-pub use self::ClientIdentity as Identity;
-#[doc(hidden)]
-pub use self::DnsCheck as Question;
-#[doc(hidden)]
-pub use self::ExpectedReply as Reply;
-#[doc(hidden)]
-pub use self::FileCheck as Number;
-#[doc(hidden)]
-pub use self::HttpCheck as Pages;
-#[doc(hidden)]
-pub use self::RealServerConfig as Real;
-#[doc(hidden)]
-pub use self::ScriptCheck as Script;
-#[doc(hidden)]
-pub use self::SorryServer as Sorry;
-#[doc(hidden)]
-pub use self::TlsOptions as Tls;
-#[doc(hidden)]
-pub use self::UdpCheck as Datagram;
-#[doc(hidden)]
-pub use self::UrlCheck as Url;
-#[doc(hidden)]
-pub use self::VirtualServerConfig as Service;
-
 #[cfg(test)]
 mod tests;

@@ -197,15 +197,3 @@ impl DataPlane {
         }
     }
 }
-
-// Released library paths.
-#[doc(hidden)]
-pub use self::DataPlane as Plane;
-#[doc(hidden)]
-pub use self::DataPlaneChoice as Wanted;
-#[doc(hidden)]
-pub use self::DataPlaneError as PlaneError;
-#[doc(hidden)]
-pub use self::SYNC_UNSUPPORTED as UNSHARED;
-#[doc(hidden)]
-pub use self::SyncRoles as Roles;

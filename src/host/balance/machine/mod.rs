@@ -418,15 +418,5 @@ fn weight_adjustment_key(server: &SocketAddr, check: &Check) -> String {
     format!("{server} {}", check.probe)
 }
 
-// Released library paths.
-#[doc(hidden)]
-pub use self::CheckResult as Answer;
-#[doc(hidden)]
-pub use self::CheckScope as Part;
-#[doc(hidden)]
-pub use self::LocalAddress as Address;
-#[doc(hidden)]
-pub use self::PersistedState as Known;
-
 #[cfg(test)]
 mod tests;
