@@ -8,7 +8,7 @@ pub use current::*;
 #[cfg(not(doc))]
 pub use released::{
     alerts, attributes, balance, blocks, cib, cli, clock, coordinator, counts, daemon, demo,
-    executor, fencer, files, graph, language, net, ocf, policy, presence, process, raft, rpc, sbd,
+    executor, fencer, files, graph, language, net, policy, presence, process, raft, rpc, sbd,
     simulate, terms, vip, vrrp, web,
 };
 

@@ -181,10 +181,6 @@ pub mod cli {
             pub use systole_cli::shell::HistoryFilter;
         }
     }
-    pub mod completion {
-        pub use self::plain_candidates as bare;
-        pub use systole_admin::completion::*;
-    }
     pub mod entry {
         pub use self::report_usage_error as wrong_usage;
         pub use systole_cli::entry::*;
@@ -192,13 +188,6 @@ pub mod cli {
     pub mod links {
         pub use self::{LinkReport as Made, create as make};
         pub use systole_cli::links::*;
-    }
-    pub mod ops {
-        pub use systole_admin::ops::*;
-        pub mod configuration {
-            pub use self::ConfigSession as Session;
-            pub use systole_admin::ops::configuration::*;
-        }
     }
     pub mod out {
         pub use self::OutputWriter as Out;
@@ -430,14 +419,6 @@ pub mod net {
         pub use self::RouteNetlink as Kernel;
         pub use systole_host::net::link::*;
     }
-}
-
-pub mod ocf {
-    pub use self::{
-        OcfError as Refusal, OcfMetadata as About, background_command as lasting,
-        detach_session as leave, enter_namespace as enter, parse_bool as truth,
-    };
-    pub use systole_host::ocf::*;
 }
 
 pub mod policy {
