@@ -353,7 +353,7 @@ fn dropped_maintenance_and_bans_are_reported() {
         .concat();
     for part in [
         "maintenance-mode off",
-        "maintenance of db",
+        "takes db out of maintenance",
         "ban cli-ban-db-on-n2",
     ] {
         assert!(notes.contains(part), "{notes}");

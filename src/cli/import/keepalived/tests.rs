@@ -417,7 +417,8 @@ fn instances_match_by_name_then_router_id() {
             keepalived_source(Some("a"), "a", &a),
             keepalived_source(Some("b"), "b", &b),
         ]));
-        let found = text.lines().filter(|line| line.starts_with("location"));
+        let is_priority = |line: &&str| line.starts_with("location") && line.contains("-on-");
+        let found = text.lines().filter(is_priority);
         found.map(str::to_owned).collect::<Vec<_>>()
     };
     // IPv4 and IPv6 share a router id, and the other file lists them in reverse order.
