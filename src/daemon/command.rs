@@ -242,8 +242,12 @@ pub fn join(join: &JoinArgs) -> ExitCode {
         let deadline = Mono::now().plus(wait_ms);
         if paths.config().exists() {
             return join.node.check_membership(&paths, |config, members| {
-                Ok(is_issued_by(&token, members)
-                    || retry(deadline, || resolve_token(&token))?.0.cluster == config.cluster)
+                retry(deadline, || match resolve_token(&token) {
+                    Ok((resolved, _)) => Ok(resolved.cluster == config.cluster),
+                    // Only a fallback: a new cluster may have taken over a member's address.
+                    Err(_) if is_issued_by(&token, members) => Ok(true),
+                    Err(failure) => Err(failure),
+                })
             });
         }
         let config = retry(deadline, || join.attempt(&paths, &token))?;

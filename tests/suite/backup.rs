@@ -142,6 +142,21 @@ fn init_and_join_are_repeatable() {
 }
 
 #[test]
+fn join_if_needed_rejects_a_new_cluster_at_a_member_address() {
+    let mut cluster = Cluster::start();
+    let token = cluster.say(1, "token --short");
+    let (address, _) = token.trim().rsplit_once('/').expect("a short token");
+    cluster.say(1, "stop");
+    cluster.daemons[0].wait().expect("the daemon exits");
+    cluster.say(4, &format!("init --name n1 --address {address}"));
+    cluster.daemon(4);
+    cluster.say(4, "crm cluster wait 30");
+    let token = cluster.say(4, "token --short");
+    let join = format!("join --if-needed {}", token.trim());
+    rejected(&cluster, 3, &join, "not the requested cluster");
+}
+
+#[test]
 fn full_shutdown_and_restart_move_nothing() {
     let mut cluster = Cluster::start();
     cluster.say(1, "crm configure property stonith-enabled=false");
