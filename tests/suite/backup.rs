@@ -189,3 +189,22 @@ fn full_shutdown_and_restart_move_nothing() {
     cluster.say(1, "crm cluster wait 30");
     assert_eq!(cluster.say(1, "crm_resource -W -r app -Q"), "n3\n");
 }
+
+#[test]
+fn failed_unmanaged_resource_does_not_prevent_a_full_shutdown() {
+    let cluster = Cluster::start();
+    for line in [
+        "crm configure property stonith-enabled=false",
+        "crm configure primitive app ocf:systole:Dummy",
+        "crm -w configure location app-home app 100: n1",
+        "crm -w resource unmanage app",
+        "crm_resource --fail -r app -N n1",
+    ] {
+        cluster.say(1, line);
+    }
+    cluster.eventually("the failure is recorded", |c| {
+        c.run(1, &["crm", "status"]).1.contains("FAILED n1")
+    });
+    let text = cluster.say(1, "crm cluster stop --all");
+    assert!(text.contains("keep running: app"), "{text}");
+}

@@ -73,8 +73,8 @@ fn await_stopped_resources(shell: &mut Shell) -> Result<Cib, Failure> {
     let (mut stuck, mut unmanaged) = (Vec::new(), Vec::new());
     let active = facts.rscs.iter().filter(|rsc| !rsc.active.is_empty());
     for rsc in active.filter(|rsc| rsc.children.is_empty()) {
-        // A failed stop also makes a resource unmanaged.
-        match rsc.flags.managed || rsc.flags.failed {
+        // A resource that is blocked by a failed stop is also marked as unmanaged.
+        match rsc.flags.managed || (rsc.flags.failed && rsc.flags.blocked) {
             true => stuck.push(rsc.id.to_string()),
             false => unmanaged.push(rsc.id.to_string()),
         }
