@@ -83,7 +83,10 @@ fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
         return false;
     }
     let has_prefix = |all: &[&str]| all.iter().any(|prefix| id.starts_with(prefix));
+    let number = id.rsplit_once("-ip-").map(|(_, number)| number);
+    let is_numbered = number.is_some_and(|number| number.parse::<u32>().is_ok());
     match agent {
+        (_, Some("IPaddr2")) if !is_numbered && !units.contains(&id) => false,
         // Those releases left a removed address behind, outside its group.
         (Some("systole"), Some("IPaddr2" | "Routes" | "vrrp")) => units.iter().any(|unit| {
             let is_part = id.contains("-ip-") || id.ends_with("-routes");
@@ -148,6 +151,8 @@ impl PreviousImport {
                     continue;
                 }
                 let kind = primitive.get("type").unwrap_or_default();
+                // A primitive with a stickiness and a location is also what operators write.
+                let is_lone_unit = units.contains(&id.as_str());
                 previous.primitives.push(ImportedPrimitive {
                     id,
                     top: top.to_owned(),
@@ -156,7 +161,7 @@ impl PreviousImport {
                         _ => Vec::new(),
                     },
                     is_shared: !matches!(kind, "IPaddr2" | "Routes" | "vrrp" | "Dummy"),
-                    is_certain: is_marked || !has_marks,
+                    is_certain: is_marked || !has_marks && !is_lone_unit,
                 });
             }
         }
@@ -204,10 +209,12 @@ impl PreviousImport {
             return Ok(Vec::new());
         }
         let wanted: BTreeSet<&str> = objects.iter().map(Object::id).collect();
+        let is_wanted =
+            |top: &str| wanted.contains(top) || wanted.contains(format!("{top}-group").as_str());
         let primitives: Vec<&ImportedPrimitive> = self
             .primitives
             .iter()
-            .filter(|it| it.is_certain || wanted.contains(it.top.as_str()))
+            .filter(|it| it.is_certain || is_wanted(&it.top))
             .filter(|it| !spared.contains(&it.top))
             .collect();
         let imported: BTreeSet<&str> = primitives

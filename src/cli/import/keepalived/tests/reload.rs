@@ -158,3 +158,24 @@ fn address_of_another_resource_is_refused() {
     assert!(message.contains("own already has the address"), "{message}");
     assert_eq!(show(&document), before);
 }
+
+#[test]
+fn resources_that_resemble_an_earlier_release_stay() {
+    let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
+    let address = |id: &str, n: u8| {
+        format!("primitive {id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}")
+    };
+    let mut document = configured(&format!(
+        "{} meta resource-stickiness=100\nlocation own-on-a own 50: a\n{}\n{}\n\
+         group V V-ip-1 V-extra meta resource-stickiness=0\nlocation V-on-a V 150: a\n",
+        address("own", 9),
+        address("V-ip-1", 1),
+        address("V-extra", 8),
+    ));
+    let superseded = reload(&mut document, &instance("V", &[1]), false);
+    assert_eq!(superseded.removed, Vec::<String>::new());
+    let text = show(&document);
+    for part in ["group V V-ip-1 V-extra", "own 50: a"] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+}
