@@ -189,10 +189,18 @@ impl PreviousImport {
         let has_infix = |all: &[&str]| all.iter().any(|infix| id.contains(infix));
         let is_priority = |host: &String| id.ends_with(&format!("-on-{host}"));
         let mut prefixes = id.match_indices('-').map(|(at, _)| &id[..at]);
+        // Operators choose such ids too, so the content must match as well.
+        let mut attributes = constraint.descendants().filter_map(|it| it.get("attribute"));
+        let is_check_rule = has_infix(&["-if-master-", "-if-no-fault-"])
+            || attributes.any(|name| id.contains(&format!("-if-{name}")));
+        let mut shared = self.primitives.iter().filter(|it| it.is_shared);
+        let has_shared_end = shared.any(|it| ends.contains(&it.top.as_str()));
         !ends.is_empty()
             && ends.iter().all(|end| imported.contains(end))
             && prefixes.any(|prefix| imported.contains(prefix))
-            && (has_infix(&["-if-", "-sees-", "-beside-", "-before-", "-with-master"])
+            && (is_check_rule
+                || has_infix(&["-sees-", "-with-master"])
+                || has_shared_end && has_infix(&["-beside-", "-before-"])
                 || self.hosts.iter().any(is_priority))
     }
 

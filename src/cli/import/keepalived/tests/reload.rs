@@ -179,3 +179,19 @@ fn resources_that_resemble_an_earlier_release_stay() {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
 }
+
+#[test]
+fn constraints_with_ids_like_generated_ones_stay() {
+    let mut document = configured("");
+    let conf = instance("V", &[1]) + &instance("W", &[2]);
+    reload(&mut document, &conf, false);
+    add(
+        &mut document,
+        "order V-before-W Mandatory: V W\ncolocation W-beside-V inf: W V\n\
+         location V-if-daytime V 5: b",
+    );
+    reload(&mut document, &conf, false);
+    for id in ["V-before-W", "W-beside-V", "V-if-daytime"] {
+        assert!(document.find(id).is_some(), "{id} was removed");
+    }
+}
