@@ -20,6 +20,8 @@ use crate::{
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 /// How much of a script is searched for commands that control keepalived.
 const MAX_SCRIPT_SIZE: u64 = 256 << 10;
+/// The cluster level from which all nodes have `linkmonitor`, and `check` with `first=result`.
+const AGENTS_LEVEL: u64 = 3;
 
 /// Runs `crm import`.
 pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> {
@@ -36,11 +38,12 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
     let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let alerts = Paths::from_env().data.join("agents/alert");
-    let (mut existing, mut voters) = (None, 0);
+    let (mut existing, mut voters, mut is_upgrading) = (None, 0, false);
     if applies {
         existing = Some(shell.session()?.document.clone());
         if let (_, Some(cluster)) = shell.access.whole()? {
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
+            is_upgrading = may_have_older_agents(&cluster.more["level"]);
         }
     }
     let context = ImportContext {
@@ -53,6 +56,16 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         has_third_vote: voters > 2,
     };
     let imported = import::import(&sources, &context).map_err(import_failure)?;
+    if is_upgrading && imported.has_keepalived_resources() && !options.dry_run && !shell.force {
+        let message = format!(
+            "cannot import keepalived files below cluster level {AGENTS_LEVEL}: nodes of an \
+             earlier release cannot run the generated checks and link monitors"
+        );
+        return Err(Failure::new(CrmExit::UNSAFE, message).cure(
+            "upgrade all nodes first (see crm cluster status); if only level-limit holds the \
+             level back, use crm --force import",
+        ));
+    }
     if applies {
         return apply(shell, import, imported);
     }
@@ -64,6 +77,13 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     } else {
         shell.say(&format!("{}\n{text}", as_comments(&imported)))
     }
+}
+
+/// Whether a node may run a release below [`AGENTS_LEVEL`], given the `level` of the cluster status.
+fn may_have_older_agents(level: &Value) -> bool {
+    let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < AGENTS_LEVEL);
+    // Without a reason to wait, the level is about to be raised.
+    is_low("ours") || is_low("now") && level["waits"].is_string()
 }
 
 /// Applies the result in the same way as `crm configure load`.
@@ -256,4 +276,20 @@ fn as_json(imported: &ImportResult, text: &str) -> Value {
         "notes": imported.notes.iter().map(note).collect::<Vec<_>>(),
         "steps": imported.steps,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_agents_are_assumed_while_the_level_is_held_back() {
+        let check = |now: u64, ours: u64, waits: Option<&str>| {
+            may_have_older_agents(&json!({"now": now, "ours": ours, "waits": waits}))
+        };
+        assert!(check(2, 2, None));
+        assert!(check(2, 3, Some("upgrade all members")));
+        assert!(!check(2, 3, None));
+        assert!(!check(3, 3, None));
+    }
 }

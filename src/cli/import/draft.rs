@@ -256,6 +256,11 @@ fn is_bare_node(section: Section, element: &Element) -> bool {
 }
 
 impl ImportResult {
+    /// Whether any resource was generated from keepalived files.
+    pub(crate) fn has_keepalived_resources(&self) -> bool {
+        !self.generated.is_empty()
+    }
+
     /// Adds the objects to the configuration that the import was given, in place of an earlier
     /// import of keepalived files. Leaves it unchanged on an error.
     pub(crate) fn apply_to(&self, document: &mut Document) -> Result<Superseded, BlockSyntaxError> {
