@@ -190,7 +190,9 @@ impl PreviousImport {
         let is_priority = |host: &String| id.ends_with(&format!("-on-{host}"));
         let mut prefixes = id.match_indices('-').map(|(at, _)| &id[..at]);
         // Operators choose such ids too, so the content must match as well.
-        let mut attributes = constraint.descendants().filter_map(|it| it.get("attribute"));
+        let mut attributes = constraint
+            .descendants()
+            .filter_map(|it| it.get("attribute"));
         let is_check_rule = has_infix(&["-if-master-", "-if-no-fault-"])
             || attributes.any(|name| id.contains(&format!("-if-{name}")));
         let mut shared = self.primitives.iter().filter(|it| it.is_shared);

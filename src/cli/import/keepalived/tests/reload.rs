@@ -162,9 +162,8 @@ fn address_of_another_resource_is_refused() {
 #[test]
 fn resources_that_resemble_an_earlier_release_stay() {
     let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";
-    let address = |id: &str, n: u8| {
-        format!("primitive {id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}")
-    };
+    let address =
+        |id: &str, n: u8| format!("primitive {id} ocf:systole:IPaddr2 params ip=10.0.0.{n} {ops}");
     let mut document = configured(&format!(
         "{} meta resource-stickiness=100\nlocation own-on-a own 50: a\n{}\n{}\n\
          group V V-ip-1 V-extra meta resource-stickiness=0\nlocation V-on-a V 150: a\n",
