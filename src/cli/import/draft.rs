@@ -9,7 +9,7 @@ use crate::xml::Element;
 
 use super::handover;
 use super::note::{BlockSyntaxError, ConversionResult, Note, SourceLocation};
-use super::reload::{MARK, PreviousImport};
+use super::reload::{FILES_ATTRIBUTE, MARK, PreviousImport};
 
 /// The import result under construction.
 #[derive(Debug, Default)]
@@ -122,8 +122,10 @@ impl ImportBuilder {
     }
 
     /// Runs `generate`, and marks the primitives that it adds so that a later import finds them.
+    /// `files` are the file names to record, if the result will be applied.
     pub(super) fn with_marks(
         &mut self,
+        files: Option<&[&str]>,
         generate: impl FnOnce(&mut Self) -> Result<(), BlockSyntaxError>,
     ) -> Result<(), BlockSyntaxError> {
         let first = self.objects.len();
@@ -133,6 +135,10 @@ impl ImportBuilder {
             let pair = Element::new("nvpair").with("name", MARK.0);
             let meta = object.element.child_or_new("meta_attributes");
             meta.push(pair.with("value", MARK.1));
+            if let Some(files) = files {
+                let pair = Element::new("nvpair").with("name", FILES_ATTRIBUTE);
+                meta.push(pair.with("value", files.join("/")));
+            }
             self.generated.insert(object.id().to_owned());
         }
         Ok(())

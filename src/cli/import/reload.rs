@@ -15,6 +15,20 @@ use super::handover::{self, HeldAddress};
 /// Name and value of the meta attribute on generated primitives.
 pub(super) const MARK: (&str, &str) = ("imported-from", "keepalived");
 
+/// The meta attribute of applied primitives that lists the names of their files, separated by `/`.
+pub(super) const FILES_ATTRIBUTE: &str = "imported-files";
+
+/// What is known about the source of a primitive that looks imported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// A file with the same name as one of this import.
+    SameFile,
+    /// An import that did not record its files.
+    UnknownFile,
+    /// Another file, or possibly an operator.
+    Elsewhere,
+}
+
 /// A primitive that an earlier import generated.
 #[derive(Debug)]
 pub(super) struct ImportedPrimitive {
@@ -25,8 +39,7 @@ pub(super) struct ImportedPrimitive {
     pub(super) addresses: Vec<HeldAddress>,
     /// Whether it is a check, virtual server or FIFO reader, which failover units may share.
     is_shared: bool,
-    /// Whether it certainly comes from an import, and is not a copy made by hand.
-    is_certain: bool,
+    origin: Origin,
 }
 
 /// What earlier imports for the same hosts left in a configuration.
@@ -109,7 +122,8 @@ fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
 
 impl PreviousImport {
     /// Finds the earlier import for `hosts`. Failover units of other hosts are not part of it.
-    pub(super) fn find(document: &Document, hosts: Vec<String>) -> Self {
+    /// `files` are the names of the files being imported.
+    pub(super) fn find(document: &Document, hosts: Vec<String>, files: &[&str]) -> Self {
         let resources = section(document, "resources");
         let constraints = section(document, "constraints");
         let priorities = constraints.iter().filter_map(|location| {
@@ -153,6 +167,13 @@ impl PreviousImport {
                 let kind = primitive.get("type").unwrap_or_default();
                 // A primitive with a stickiness and a location is also what operators write.
                 let is_lone_unit = units.contains(&id.as_str());
+                let origin = match attribute(primitive, "meta_attributes", FILES_ATTRIBUTE) {
+                    Some(names) if names.split('/').any(|it| files.contains(&it)) => {
+                        Origin::SameFile
+                    }
+                    None if is_marked || !has_marks && !is_lone_unit => Origin::UnknownFile,
+                    _ => Origin::Elsewhere,
+                };
                 previous.primitives.push(ImportedPrimitive {
                     id,
                     top: top.to_owned(),
@@ -161,7 +182,7 @@ impl PreviousImport {
                         _ => Vec::new(),
                     },
                     is_shared: !matches!(kind, "IPaddr2" | "Routes" | "vrrp" | "Dummy"),
-                    is_certain: is_marked || !has_marks && !is_lone_unit,
+                    origin,
                 });
             }
         }
@@ -221,10 +242,18 @@ impl PreviousImport {
         let wanted: BTreeSet<&str> = objects.iter().map(Object::id).collect();
         let is_wanted =
             |top: &str| wanted.contains(top) || wanted.contains(format!("{top}-group").as_str());
+        // Without recorded file names, only a common instance shows that this is the same file.
+        let mut all = self.primitives.iter();
+        let has_common_unit = all.any(|it| !it.is_shared && is_wanted(&it.top));
+        let is_replaced = |it: &ImportedPrimitive| match it.origin {
+            Origin::SameFile => true,
+            Origin::UnknownFile => has_common_unit,
+            Origin::Elsewhere => is_wanted(&it.top),
+        };
         let primitives: Vec<&ImportedPrimitive> = self
             .primitives
             .iter()
-            .filter(|it| it.is_certain || is_wanted(&it.top))
+            .filter(|it| is_replaced(it))
             .filter(|it| !spared.contains(&it.top))
             .collect();
         let imported: BTreeSet<&str> = primitives

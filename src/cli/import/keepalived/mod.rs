@@ -98,11 +98,16 @@ pub(super) fn read(
         builder.note_no_equivalent(at, format!("lines with @{id}"), text);
     }
     scripts::inspect(&hosts, context, builder);
+    let paths = assigned.iter().map(|(_, file)| file);
+    let mut files: Vec<&str> = paths.filter_map(|it| it.rsplit('/').next()).collect();
+    files.sort_unstable();
+    files.dedup();
     if let Some(existing) = context.existing {
         let names = hosts.iter().map(|host| host.name.clone()).collect();
-        builder.previous = PreviousImport::find(existing, names);
+        builder.previous = PreviousImport::find(existing, names, &files);
     }
-    builder.with_marks(|builder| write::write(&hosts, context, builder))
+    let recorded = context.existing.map(|_| files.as_slice());
+    builder.with_marks(recorded, |builder| write::write(&hosts, context, builder))
 }
 
 /// A node that a file applies to, and how that was determined.

@@ -97,6 +97,30 @@ fn single_address_keeps_its_id_in_a_new_group() {
 }
 
 #[test]
+fn instances_of_another_file_stay() {
+    let mut document = configured("");
+    for (file, name, address) in [("v.conf", "V", 1), ("w.conf", "W", 2), ("v.conf", "V", 3)] {
+        let context = ImportContext {
+            existing: Some(&document),
+            ..default_context()
+        };
+        let sources = [keepalived_source(None, file, &instance(name, &[address]))];
+        let imported = import(&sources, &context).expect("a valid file");
+        imported.apply_to(&mut document).expect("it applies");
+    }
+    let text = show(&document);
+    for (part, is_expected) in [
+        ("ip=10.0.0.1 ", false),
+        ("ip=10.0.0.2 ", true),
+        ("ip=10.0.0.3 ", true),
+        ("location W-on-a", true),
+        ("location W-if-carrier-eth0", true),
+    ] {
+        assert_eq!(text.contains(part), is_expected, "{part}: {text}");
+    }
+}
+
+#[test]
 fn what_left_the_file_is_removed() {
     let mut document = configured("");
     reload(&mut document, BOTH, false);
