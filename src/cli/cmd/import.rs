@@ -43,7 +43,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         existing = Some(shell.session()?.document.clone());
         if let (_, Some(cluster)) = shell.access.whole()? {
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
-            is_upgrading = may_have_older_agents(&cluster.more["level"]);
+            is_upgrading = may_have_older_agents(&cluster.more["level"]) && stays_held_back(shell)?;
         }
     }
     let context = ImportContext {
@@ -77,6 +77,19 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     } else {
         shell.say(&format!("{}\n{text}", as_comments(&imported)))
     }
+}
+
+/// Waits up to three seconds for the cluster level to rise: in a new cluster, it is held back until
+/// the nodes that have just joined report their release.
+fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
+    for _ in 0..30 {
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        let (_, cluster) = shell.access.whole()?;
+        if !cluster.is_some_and(|it| may_have_older_agents(&it.more["level"])) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Whether a node may run a release below [`AGENTS_LEVEL`], given the `level` of the cluster status.
