@@ -146,8 +146,8 @@ struct HostState {
 }
 
 impl Lab {
-    /// Creates the switch and the client, and boots all hosts. [`super::namespaces::enclose`] must
-    /// have been called.
+    /// Creates the switch and the client, and boots all hosts.
+    /// [`super::namespaces::enter_namespaces`] must have been called.
     pub fn build(config: LabConfig) -> Result<Self, LabError> {
         let dir = PathBuf::from("/run/systole-lab");
         with_lab_context("create the lab directory", fs::create_dir_all(&dir))?;
