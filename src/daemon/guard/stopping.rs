@@ -14,7 +14,7 @@ use crate::clock::Mono;
 use crate::executor::agent::{AgentEnvironment, systemd};
 use crate::executor::{self, Invocation};
 use crate::process::{self, ControlGroup};
-use crate::terms::{OcfExit, RscId, Verb};
+use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 
 /// Timeout for removing an address. The watchdog gets no keepalives meanwhile.
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
@@ -215,7 +215,13 @@ impl ResourceStopper<'_> {
         };
         let outcome =
             executor::driver::run_agent(self.agent_env, invocation, None, None, end).await;
-        let (rsc, result) = (&call.rsc, outcome.rc.text());
+        // An agent that was interrupted has no exit status; `rc` is then OK.
+        let is_cancelled = outcome.status == ExecStatus::Cancelled;
+        let result = match is_cancelled {
+            true => "interrupted at its deadline",
+            false => outcome.rc.text(),
+        };
+        let rsc = &call.rsc;
         match verb {
             Verb::Stop => tracing::warn!(resource = %rsc, "{rsc}: stopped by the guard: {result}"),
             verb => tracing::warn!(
@@ -224,7 +230,7 @@ impl ResourceStopper<'_> {
                 "{rsc}: {verb} by the guard: {result}"
             ),
         }
-        outcome.rc == OcfExit::OK
+        !is_cancelled && outcome.rc == OcfExit::OK
     }
 }
 
@@ -367,6 +373,25 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             node.stop(vec![db, app]),
             ["stop app", "demote db", "stop db"]
         );
+    }
+
+    #[test]
+    fn an_interrupted_stop_is_not_a_success() {
+        let node = Node::new();
+        let task = node.started("stuck", &[("hang", "1")]);
+        let (progress, _reports) = std::sync::mpsc::channel();
+        let stopper = ResourceStopper {
+            agent_env: &node.agent_env,
+            ended: watch::Sender::default(),
+            progress: &progress,
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let stop = stopper.run_agent_until(&task, Verb::Stop, 60_000, std::future::ready(()));
+        let has_stopped = runtime.expect("a runtime").block_on(stop);
+        kill_leftover_processes(&node.agent_env, vec!["stuck"]);
+        assert!(!has_stopped);
     }
 
     #[test]
