@@ -149,7 +149,7 @@ fn every_view_is_translated_into_every_language() {
     );
     let (_, page) = get(web.at, "/nodes", &shown).expect("the server responds");
     assert!(
-        page.contains("<html lang=\"de\"") && page.contains("Alle Knoten sind da."),
+        page.contains("<html lang=\"de\"") && page.contains("Alle Knoten sind online."),
         "{page}"
     );
 }

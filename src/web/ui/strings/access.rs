@@ -7,7 +7,7 @@ use crate::i18n::texts;
 texts! {
     token_is_read_only {
         en "This token is read-only."
-        de "Dieses Token ist zum Ansehen: Es ändert nichts."
+        de "Dieses Token hat nur Leserechte."
         zh "此令牌仅供查看，不能进行更改。"
     }
     token_cannot_fence {
@@ -17,99 +17,105 @@ texts! {
     }
     permission_denied {
         en "Nothing was done: permission denied."
-        de "Nichts wurde getan: Das Recht dazu fehlt."
+        de "Keine Aktion ausgeführt: Berechtigung fehlt."
         zh "未执行任何操作：没有此权限。"
     }
 
     restricted_view_notice {
         en "ACLs restrict your view of this cluster. Plans, explanations and forecasts depend on \
              the whole configuration, so they are not shown."
-        de "Zugriffslisten zeigen hier einen Teil dieses Clusters. Pläne, Gründe und Vorhersagen folgen aus dem Ganzen und fehlen deshalb."
+        de "ACLs schränken Ihre Sicht auf diesen Cluster ein. Pläne, Erklärungen und Prognosen \
+             hängen von der gesamten Konfiguration ab und werden daher nicht angezeigt."
         zh "访问列表只允许您查看此集群的一部分。计划、原因和预测取决于整个集群，因此不显示。"
     }
     nothing_shown_is_down {
         en "None of the resources visible to you is down."
-        de "Nichts, was hier zu sehen ist, ist ausgefallen."
+        de "Keine der für Sie sichtbaren Ressourcen ist ausgefallen."
         zh "您可以查看的内容均未中断。"
     }
-    hidden_by_acls { en "hidden by ACLs" de "nicht einsehbar" zh "无权查看" }
+    hidden_by_acls { en "hidden by ACLs" de "durch ACLs verborgen" zh "无权查看" }
     needs_whole_configuration {
         en "This view depends on the whole configuration, and ACLs hide part of it from you."
-        de "Das folgt aus der ganzen Konfiguration, und Zugriffslisten verbergen hier einen Teil davon."
+        de "Diese Ansicht hängt von der gesamten Konfiguration ab, und ACLs verbergen einen Teil \
+             davon vor Ihnen."
         zh "这取决于整个配置，而访问列表对您隐藏了其中一部分。"
     }
     full_read_role_required {
         en "It requires a role with `read xpath:/cib`."
-        de "Eine Rolle mit `read xpath:/cib` zeigt es."
+        de "Sie erfordert eine Rolle mit `read xpath:/cib`."
         zh "带有 `read xpath:/cib` 的角色可以查看。"
     }
     readable_configuration {
         en "This is the part of the configuration that you may read."
-        de "So viel von der Konfiguration ist hier einsehbar."
+        de "Dies ist der Teil der Konfiguration, den Sie lesen dürfen."
         zh "这是您有权查看的配置。"
     }
     use_crm_configure {
         en "Use `crm configure` to make the changes that your ACLs allow."
-        de "`crm configure` ändert sie, soweit Zugriffslisten es erlauben."
+        de "Verwenden Sie `crm configure` für Änderungen, die Ihre ACLs erlauben."
         zh "在访问列表允许的范围内，可用 `crm configure` 更改。"
     }
 
     same_page_on(links: &Markup) -> Markup {
         en "Open this page on {links}"
-        de "Dieselbe Seite auf {links}"
+        de "Diese Seite auf {links} öffnen"
         zh "其他节点上的同一页面：{links}"
     }
     page_on_another_node(line: &Markup) -> Markup {
         en "This page is also available on another node: {line}"
-        de "Ein anderer Knoten zeigt diese Seite ebenfalls: {line}"
+        de "Diese Seite ist auch auf einem anderen Knoten verfügbar: {line}"
         zh "另一个节点也提供此页面：{line}"
     }
     or_a_token {
         en "You can also enter an API token, for example for a wall display."
-        de "Ein Token geht auch, für einen Bildschirm an der Wand."
+        de "Sie können auch ein API-Token eingeben, etwa für einen Wandmonitor."
         zh "也可以使用令牌，例如用于墙上的屏幕。"
     }
 
     nothing_changed_daemon_down {
         en "Nothing was changed: the daemon on this node is not responding."
-        de "Nichts wurde geändert: Der Daemon auf dieser Maschine antwortet nicht."
+        de "Nichts wurde geändert: Der Daemon auf diesem Knoten antwortet nicht."
         zh "未做任何更改：本机的守护进程没有响应。"
     }
     text_is_below {
         en "Your text is below. Start the daemon with `systemctl start systole` and resubmit, or \
              copy the text to another node's web UI."
-        de "Der Text steht unten. Den Daemon starten, `systemctl start systole`, und noch einmal senden; oder in die Seite eines anderen Knotens kopieren."
+        de "Ihr Text steht unten. Starten Sie den Daemon mit `systemctl start systole` und senden \
+             Sie den Text erneut, oder kopieren Sie ihn in die Weboberfläche eines anderen \
+             Knotens."
         zh "您编写的内容在下方。启动守护进程 `systemctl start systole` 后重新发送，或将其复制到另一个节点的页面。"
     }
-    resubmit { en "Resubmit" de "Noch einmal senden" zh "重新发送" }
+    resubmit { en "Resubmit" de "Erneut senden" zh "重新发送" }
     plan_comes_first {
         en "A preview is shown first."
-        de "Zuerst erscheint, was es bewirken würde."
+        de "Zuerst wird eine Vorschau angezeigt."
         zh "会先显示其影响。"
     }
     /// Shown by the script when a submission gets no response.
     no_response_to_submit {
         en "The server did not respond, so it is unknown whether anything changed. Your text is \
              still here: resubmit it when the page has reconnected."
-        de "Niemand antwortet; ob etwas geändert wurde, ist nicht bekannt. Der Text steht noch hier: noch einmal senden, sobald die Seite aktuell ist."
+        de "Der Server hat nicht geantwortet; ob etwas geändert wurde, ist daher unbekannt. Ihr \
+             Text bleibt erhalten: Senden Sie ihn erneut, sobald die Seite wieder verbunden ist."
         zh "没有响应，尚不清楚是否已更改。您编写的内容仍在这里：页面恢复实时更新后请重新发送。"
     }
     session_expired {
         en "Your session has expired. Log in again in another tab, then resubmit: your text is \
              still here."
-        de "Die Anmeldung ist abgelaufen. Neben dieser Seite neu anmelden und noch einmal senden: Der Text steht noch hier."
+        de "Ihre Sitzung ist abgelaufen. Melden Sie sich in einem anderen Tab neu an und senden \
+             Sie den Text erneut: Er bleibt hier erhalten."
         zh "登录已过期。请在另一个页面重新登录，然后重新发送：您编写的内容仍在这里。"
     }
-    completions { en "Completions" de "Passende Wörter" zh "可用的词" }
+    completions { en "Completions" de "Vorschläge" zh "可用的词" }
     tab_completes {
         en "Press Tab to complete a word. To leave the field, press Escape and then Tab."
-        de "Tab ergänzt; Escape, dann Tab verlässt das Feld."
+        de "Tab vervollständigt ein Wort. Zum Verlassen des Felds drücken Sie Esc und dann Tab."
         zh "Tab 键补全；先按 Esc 再按 Tab 离开输入框。"
     }
 
     incident_as_text { en "As text" de "Als Text" zh "文本格式" }
     incident_as_json { en "As JSON" de "Als JSON" zh "JSON 格式" }
-    events { en "Events" de "Was geschah" zh "事件" }
+    events { en "Events" de "Ereignisse" zh "事件" }
     cluster_seen_from(cluster: &str, node: &str) {
         en "Cluster {cluster}, seen from {node}"
         de "Cluster {cluster}, aus Sicht von {node}"

@@ -25,18 +25,18 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
-            UiActionKind::Ban => "Von einem Knoten fernhalten",
-            UiActionKind::Clear => "Verschiebungen beenden",
+            UiActionKind::Ban => "Sperren",
+            UiActionKind::Clear => "Verschiebungen/Sperren aufheben",
             UiActionKind::Start => "Starten",
             UiActionKind::Stop => "Stoppen",
             UiActionKind::Restart => "Neu starten",
-            UiActionKind::Cleanup => "Fehler vergessen",
-            UiActionKind::Maintenance => "In Wartung nehmen",
+            UiActionKind::Cleanup => "Bereinigen",
+            UiActionKind::Maintenance => "Wartung",
             UiActionKind::EndMaintenance => "Wartung beenden",
-            UiActionKind::Standby => "Leeren",
-            UiActionKind::Online => "Wieder verwenden",
+            UiActionKind::Standby => "Standby",
+            UiActionKind::Online => "Online schalten",
             UiActionKind::Fence => "Fencing auslösen",
-            UiActionKind::Rollback => "Dahin zurückkehren",
+            UiActionKind::Rollback => "Zurückrollen",
         }
         zh { kind:
             UiActionKind::Move => "移动",
@@ -73,18 +73,18 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
-            UiActionKind::Ban => "Fernhalten",
-            UiActionKind::Clear => "Beenden",
+            UiActionKind::Ban => "Sperren",
+            UiActionKind::Clear => "Aufheben",
             UiActionKind::Start => "Starten",
             UiActionKind::Stop => "Stoppen",
             UiActionKind::Restart => "Neu starten",
-            UiActionKind::Cleanup => "Vergessen",
-            UiActionKind::Maintenance => "In Wartung nehmen",
+            UiActionKind::Cleanup => "Bereinigen",
+            UiActionKind::Maintenance => "Wartung starten",
             UiActionKind::EndMaintenance => "Wartung beenden",
-            UiActionKind::Standby => "Leeren",
-            UiActionKind::Online => "Wieder verwenden",
+            UiActionKind::Standby => "In Standby setzen",
+            UiActionKind::Online => "Online schalten",
             UiActionKind::Fence => "Fencing auslösen",
-            UiActionKind::Rollback => "Zurückkehren",
+            UiActionKind::Rollback => "Zurückrollen",
         }
         zh { kind:
             UiActionKind::Move => "移动",
@@ -121,18 +121,18 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Das Verschieben von {target}",
-            UiActionKind::Ban => "Das Fernhalten von {target}",
-            UiActionKind::Clear => "Das Ende der Verschiebungen von {target}",
-            UiActionKind::Start => "Der Start von {target}",
-            UiActionKind::Stop => "Der Stopp von {target}",
+            UiActionKind::Ban => "Das Sperren von {target}",
+            UiActionKind::Clear => "Das Aufheben der Verschiebungen und Sperren von {target}",
+            UiActionKind::Start => "Das Starten von {target}",
+            UiActionKind::Stop => "Das Stoppen von {target}",
             UiActionKind::Restart => "Der Neustart von {target}",
-            UiActionKind::Cleanup => "Das Vergessen der Fehler von {target}",
-            UiActionKind::Maintenance => "Die Wartung von {target}",
-            UiActionKind::EndMaintenance => "Das Ende der Wartung von {target}",
-            UiActionKind::Standby => "Das Leeren von {target}",
-            UiActionKind::Online => "Die Verwendung von {target}",
+            UiActionKind::Cleanup => "Das Bereinigen von {target}",
+            UiActionKind::Maintenance => "Das Starten der Wartung von {target}",
+            UiActionKind::EndMaintenance => "Das Beenden der Wartung von {target}",
+            UiActionKind::Standby => "Der Wechsel von {target} in den Standby",
+            UiActionKind::Online => "Das Onlineschalten von {target}",
             UiActionKind::Fence => "Das Fencing von {target}",
-            UiActionKind::Rollback => "Die Rückkehr zur Konfiguration nach Änderung {target}",
+            UiActionKind::Rollback => "Der Rollback auf die Konfiguration nach Änderung {target}",
         }
         zh { kind:
             UiActionKind::Move => "移动 {target} ",
@@ -157,41 +157,44 @@ texts! {
     }
     banning_from(target: &Markup, node: &Markup) -> Markup {
         en "Banning {target} from {node}"
-        de "Das Fernhalten der Ressource {target} von {node}"
+        de "Das Sperren von {target} auf {node}"
         zh "禁止 {target} 在 {node} 运行"
     }
 
     fencing_help {
         en "The node is power-cycled. Its resources start on other nodes as soon as it is off."
-        de "Der Knoten wird aus- und wieder eingeschaltet. Was dort läuft, startet anderswo, sobald er aus ist."
+        de "Der Knoten wird aus- und wieder eingeschaltet. Seine Ressourcen starten auf anderen \
+             Knoten, sobald er ausgeschaltet ist."
         zh "该节点将被关闭并重新启动。一旦关闭，其上的服务会在其他节点启动。"
     }
     standby_help {
         en "The node runs no resources until it is brought online again, so it can be powered \
              off safely."
-        de "Dort läuft nichts mehr, bis der Knoten wieder freigegeben wird; die Maschine lässt sich dann ausschalten."
+        de "Der Knoten führt keine Ressourcen aus, bis er wieder online geschaltet wird, und kann \
+             daher gefahrlos ausgeschaltet werden."
         zh "在重新启用之前，该节点不再运行任何服务；之后可以安全关机。"
     }
     node_maintenance_help {
         en "The node's resources keep running, but are not monitored or managed."
-        de "Was dort läuft, läuft weiter, und niemand überwacht es."
+        de "Die Ressourcen des Knotens laufen weiter, werden aber weder überwacht noch verwaltet."
         zh "其上的服务继续运行，但不再受监控和管理。"
     }
     maintenance_help {
         en "The resource stays as it is, and is not monitored or managed."
-        de "Alles bleibt, wie es ist, und niemand überwacht es."
+        de "Die Ressource bleibt in ihrem Zustand und wird weder überwacht noch verwaltet."
         zh "保持现状，但不再受监控和管理。"
     }
     cleanup_help {
         en "Its failures are cleared, so it can be tried again on the nodes where it failed."
-        de "Wo es fehlschlug, darf es erneut versucht werden."
+        de "Die Fehler der Ressource werden zurückgesetzt, sodass auf den betroffenen Knoten ein \
+             neuer Startversuch möglich ist."
         zh "可以在曾经失败的节点上重新尝试。"
     }
 
     move_to { en "Move to" de "Verschieben auf" zh "移动到" }
-    ban_from { en "Ban from" de "Fernhalten von" zh "禁止在以下节点运行" }
-    current_node { en "current node" de "läuft dort" zh "当前所在节点" }
-    lifetime { en "Duration" de "Wie lange" zh "持续时间" }
+    ban_from { en "Ban from" de "Sperren auf" zh "禁止在以下节点运行" }
+    current_node { en "current node" de "aktueller Knoten" zh "当前所在节点" }
+    lifetime { en "Duration" de "Dauer" zh "持续时间" }
     minutes(count: u32) {
         en { count: 1 => "1 minute", _ => "{count} minutes" }
         de { count: 1 => "1 Minute", _ => "{count} Minuten" }
@@ -204,31 +207,32 @@ texts! {
     }
     lifetime_forever {
         en "until cleared"
-        de "dauerhaft, bis es jemand beendet"
+        de "bis zur Aufhebung"
         zh "永久，直到有人取消"
     }
     type_node_name {
         en "Type the node name to confirm"
-        de "Zur Bestätigung den Namen des Knotens eingeben"
+        de "Zur Bestätigung den Knotennamen eingeben"
         zh "请输入节点名称以确认"
     }
-    comment { en "Comment" de "Wozu dient es?" zh "更改原因" }
+    comment { en "Comment" de "Kommentar" zh "更改原因" }
     roll_back_automatically(minutes: u64) {
         en "Roll back automatically unless confirmed within {minutes} minutes"
-        de "Von selbst zurücknehmen, wenn es niemand innerhalb von {minutes} Minuten behält"
+        de "Automatisch zurückrollen, falls nicht innerhalb von {minutes} Minuten bestätigt"
         zh "如果 {minutes} 分钟内无人确认保留，则自动撤销"
     }
-    update_preview { en "Update preview" de "Plan neu berechnen" zh "重新计算计划" }
-    cancel { en "Cancel" de "So lassen" zh "保持不变" }
+    update_preview { en "Update preview" de "Vorschau aktualisieren" zh "重新计算计划" }
+    cancel { en "Cancel" de "Abbrechen" zh "保持不变" }
 
     name_not_typed(node: &str) {
         en "{node} was not fenced: type its name to confirm."
-        de "{node} wurde nicht ausgeschaltet: Dafür muss der Name eingegeben werden."
+        de "Fencing von {node} nicht ausgeführt: Geben Sie zur Bestätigung den Knotennamen ein."
         zh "未隔离 {node}：必须先输入其名称。"
     }
     plan_changed {
         en "Nothing was done: the plan has changed since it was shown. Review the new plan."
-        de "Nichts wurde getan: Jetzt würde dies folgen und nicht, was vorher zu sehen war."
+        de "Keine Aktion ausgeführt: Der Plan hat sich seit der Anzeige geändert. Prüfen Sie den \
+             neuen Plan."
         zh "未执行任何操作：现在的结果如下，与之前显示的不同。"
     }
 }

@@ -7,8 +7,8 @@ use crate::i18n::texts;
 texts! {
     clusters { en "Clusters" de "Cluster" zh "集群列表" }
     cluster { en "Cluster" de "Cluster" zh "集群" }
-    cluster_status { en "Status" de "Kurz gesagt" zh "概况" }
-    checking { en "checking" de "wird gefragt" zh "正在查询" }
+    cluster_status { en "Status" de "Status" zh "概况" }
+    checking { en "checking" de "wird geprüft" zh "正在查询" }
     not_responding_since(time: &Markup) -> Markup {
         en "not responding since {time}"
         de "antwortet nicht seit {time}"
@@ -16,42 +16,43 @@ texts! {
     }
     no_clusters {
         en "No other clusters are configured."
-        de "In den Einstellungen stehen keine anderen Cluster."
+        de "Es sind keine weiteren Cluster konfiguriert."
         zh "设置中没有指定其他集群。"
     }
     no_cluster_down(all: usize) {
         en { all: 1 => "The cluster is not down.", _ => "None of the {all} clusters is down." }
-        de { all: 1 => "Der eine Cluster ist nicht ausgefallen.", _ => "Keiner von {all} Clustern ist ausgefallen." }
+        de { all: 1 => "Der Cluster ist nicht ausgefallen.", _ => "Keiner der {all} Cluster ist ausgefallen." }
         zh "{all} 个集群均未中断。"
     }
     clusters_are_down(down: usize, all: usize) {
         en { down: 1 => "1 of {all} clusters needs immediate attention.", _ => "{down} of {all} clusters need immediate attention." }
-        de { down: 1 => "Von {all} Clustern braucht 1 sofort Hilfe.", _ => "Von {all} Clustern brauchen {down} sofort Hilfe." }
+        de { down: 1 => "1 von {all} Clustern erfordert sofortiges Eingreifen.", _ => "{down} von {all} Clustern erfordern sofortiges Eingreifen." }
         zh "{all} 个集群中有 {down} 个需要立即处理。"
     }
     the_cluster_is_down {
         en "The cluster needs immediate attention."
-        de "Der eine Cluster braucht sofort Hilfe."
+        de "Der Cluster erfordert sofortiges Eingreifen."
         zh "该集群需要立即处理。"
     }
     cluster_not_responding {
         en "The cluster is not responding."
-        de "Der eine Cluster ist nicht zu hören."
+        de "Der Cluster antwortet nicht."
         zh "该集群没有响应。"
     }
     clusters_not_responding(unreachable: usize, all: usize) {
         en { unreachable: 1 => "1 of {all} clusters is not responding.", _ => "{unreachable} of {all} clusters are not responding." }
-        de { unreachable: 1 => "Von {all} Clustern ist 1 nicht zu hören.", _ => "Von {all} Clustern sind {unreachable} nicht zu hören." }
+        de { unreachable: 1 => "1 von {all} Clustern antwortet nicht.", _ => "{unreachable} von {all} Clustern antworten nicht." }
         zh "{all} 个集群中有 {unreachable} 个没有响应。"
     }
     create_read_only_token {
         en "On a node of that cluster, create a read-only token:"
-        de "Auf einer Maschine jenes Clusters ein Token zum Lesen erzeugen:"
+        de "Erstellen Sie auf einem Knoten des anderen Clusters ein Token mit Leserechten:"
         zh "在该集群的一台机器上创建只读令牌："
     }
     add_cluster_to_settings {
         en "Copy the file to this host, and add the cluster to /etc/systole/systole.toml:"
-        de "Die Datei hierher kopieren und in /etc/systole/systole.toml nennen:"
+        de "Kopieren Sie die Datei auf diesen Host und tragen Sie den Cluster in \
+             /etc/systole/systole.toml ein:"
         zh "将文件复制到本机，并在 /etc/systole/systole.toml 中指定："
     }
 }

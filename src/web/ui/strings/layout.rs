@@ -8,23 +8,24 @@ texts! {
     overview { en "Overview" de "Übersicht" zh "概览" }
     resources { en "Resources" de "Ressourcen" zh "资源" }
     nodes { en "Nodes" de "Knoten" zh "节点" }
-    timeline { en "Timeline" de "Verlauf" zh "时间线" }
+    timeline { en "Timeline" de "Zeitleiste" zh "时间线" }
     configuration { en "Configuration" de "Konfiguration" zh "配置" }
     what_if { en "What if" de "Was wäre, wenn" zh "故障推演" }
     views { en "Views" de "Ansichten" zh "视图" }
     menu { en "Menu" de "Menü" zh "菜单" }
-    skip_to_content { en "Skip to content" de "Zur Antwort springen" zh "跳到结论" }
-    this_machine { en "this machine" de "diese Maschine" zh "本机" }
+    skip_to_content { en "Skip to content" de "Zum Inhalt springen" zh "跳到结论" }
+    this_machine { en "this machine" de "dieser Rechner" zh "本机" }
 
     stale_since(node: &Markup, time: &Markup) -> Markup {
         en "This page is out of date: {node} last responded {time} ago. Resources may have moved \
              since."
-        de "Das ist veraltet: {node} hat sich zuletzt vor {time} gemeldet. Seither kann sich manches verschoben haben."
+        de "Diese Seite ist veraltet: {node} hat zuletzt vor {time} geantwortet. Ressourcen \
+             können seitdem verschoben worden sein."
         zh "内容已过时：最后一次收到 {node} 的消息是在 {time}前。此后服务可能已转移。"
     }
     page_on_other_nodes {
         en "This page is also available on the other cluster nodes."
-        de "Andere Knoten des Clusters zeigen diese Seite ebenfalls."
+        de "Diese Seite ist auch auf den anderen Clusterknoten verfügbar."
         zh "集群中的其他节点也提供此页面。"
     }
     seen_from(node: &Markup) -> Markup {
@@ -35,21 +36,21 @@ texts! {
     times_are_utc { en "Times are UTC." de "Alle Zeiten in UTC." zh "时间均为 UTC。" }
     times_are_local {
         en "Times are in your local time zone; hover over one for UTC."
-        de "Zeiten wie auf diesem Gerät; UTC erscheint beim Zeigen darauf."
+        de "Alle Zeiten in Ihrer lokalen Zeitzone; der Tooltip zeigt UTC."
         zh "时间按本设备时区显示；将指针停在时间上可查看 UTC。"
     }
-    metrics { en "Metrics" de "Metriken für Programme" zh "供程序使用的指标" }
+    metrics { en "Metrics" de "Metriken" zh "供程序使用的指标" }
     language { en "Language" de "Sprache" zh "语言" }
 
     // In these strings, the script replaces `{}` with a time.
-    live { en "live" de "aktuell" zh "实时" }
-    late { en "updated {} ago" de "zuletzt vor {} gehört" zh "{}前收到消息" }
+    live { en "live" de "live" zh "实时" }
+    late { en "updated {} ago" de "vor {} aktualisiert" zh "{}前收到消息" }
     stale { en "stale: {}" de "veraltet: {}" zh "已过时：{}" }
     left { en "in {}" de "in {}" zh "{} 后" }
-    live_again { en "The page is live again." de "Die Seite ist wieder aktuell." zh "页面已恢复实时更新。" }
+    live_again { en "The page is live again." de "Die Seite wird wieder live aktualisiert." zh "页面已恢复实时更新。" }
     node_not_responding(node: &str) {
         en "This page is out of date: {node} is not responding."
-        de "Diese Seite ist veraltet: {node} meldet sich nicht."
+        de "Diese Seite ist veraltet: {node} antwortet nicht."
         zh "此页面已过时：收不到 {node} 的消息。"
     }
     as_of { en "as of" de "Stand" zh "截至" }
@@ -59,61 +60,65 @@ texts! {
         de "Angemeldet als {user}."
         zh "当前用户：{user}。"
     }
-    theme { en "Theme" de "Farben" zh "颜色" }
-    system_theme { en "System" de "Wie das Gerät" zh "跟随设备" }
+    theme { en "Theme" de "Design" zh "颜色" }
+    system_theme { en "System" de "System" zh "跟随设备" }
     light { en "Light" de "Hell" zh "浅色" }
     dark { en "Dark" de "Dunkel" zh "深色" }
     log_out { en "Log out" de "Abmelden" zh "退出登录" }
 
-    unconfirmed_change { en "Unconfirmed change" de "Änderung auf Probe" zh "试行中的更改" }
+    unconfirmed_change { en "Unconfirmed change" de "Unbestätigte Änderung" zh "试行中的更改" }
     rollback_countdown(change: u64, user: &Markup, when: &Markup) -> Markup {
         en "<strong>Change {change} by {user} rolls back {when}</strong> unless it is confirmed."
-        de "<strong>Änderung {change} von {user} wird {when} zurückgenommen</strong>, wenn niemand sie behält."
+        de "<strong>Änderung {change} von {user} wird {when} zurückgerollt</strong>, falls sie \
+             nicht bestätigt wird."
         zh "<strong>{user} 的更改 {change} 将在 {when}撤销</strong>，除非有人确认保留。"
     }
-    confirm { en "Confirm" de "Behalten" zh "保留" }
-    roll_back_now { en "Roll back now" de "Jetzt zurücknehmen" zh "立即撤销" }
+    confirm { en "Confirm" de "Bestätigen" zh "保留" }
+    roll_back_now { en "Roll back now" de "Jetzt zurückrollen" zh "立即撤销" }
     other_change_pending {
         en "Nothing was done: a different change is now awaiting confirmation."
-        de "Nichts wurde getan: Jetzt ist eine andere Änderung auf Probe."
+        de "Keine Aktion ausgeführt: Inzwischen wartet eine andere Änderung auf Bestätigung."
         zh "未执行任何操作：目前试行的是另一项更改。"
     }
-    confirm_or_roll_back { en "Choose whether to confirm or roll back the change." de "Behalten oder zurücknehmen?" zh "保留还是撤销？" }
+    confirm_or_roll_back { en "Choose whether to confirm or roll back the change." de "Wählen Sie, ob die Änderung bestätigt oder zurückgerollt werden soll." zh "保留还是撤销？" }
 
-    no_such_page { en "Page not found." de "Diese Seite gibt es nicht." zh "没有此页面。" }
-    choose_a_view { en "Choose a view from the navigation at the top." de "Die Ansichten stehen oben." zh "各视图的链接在页面顶部。" }
+    no_such_page { en "Page not found." de "Seite nicht gefunden." zh "没有此页面。" }
+    choose_a_view { en "Choose a view from the navigation at the top." de "Wählen Sie oben in der Navigation eine Ansicht." zh "各视图的链接在页面顶部。" }
     view_denied {
         en "You do not have permission to view this cluster."
-        de "Kein Zugriff auf diesen Cluster."
+        de "Sie haben keine Berechtigung, diesen Cluster anzuzeigen."
         zh "无权查看此集群。"
     }
     changes_need_quorum {
         en "This node has no quorum: changes are disabled until it reaches a majority of the \
              voters."
-        de "Hier fehlt die Mehrheit: Ändern lässt sich erst wieder etwas, wenn diese Maschine genug andere hört."
+        de "Dieser Knoten hat kein Quorum: Änderungen sind erst wieder möglich, wenn er die \
+             Mehrheit der stimmberechtigten Knoten erreicht."
         zh "此处没有多数节点：在本机重新联系到足够多的节点之前，无法进行任何更改。"
     }
     no_write_role(user: &str) {
         en "{user} has no role with write permission."
-        de "Keine Rolle erlaubt {user}, etwas zu ändern."
+        de "{user} hat keine Rolle mit Schreibrechten."
         zh "没有任何角色允许 {user} 进行更改。"
     }
 
     daemon_down {
         en "The daemon on this node is not responding."
-        de "Der Daemon auf dieser Maschine antwortet nicht."
+        de "Der Daemon auf diesem Knoten antwortet nicht."
         zh "本机的守护进程没有响应。"
     }
     daemon_down_help {
         en "The state of the resources is unknown. If the daemon was running, the guard process \
              watches the resources that the daemon started, and other nodes take over when this \
              node's run lease expires."
-        de "Was läuft, ist hier nicht bekannt. Lief er, so überwacht sein Wächter, was er gestartet hat, und die anderen Knoten übernehmen, sobald seine Lease abgelaufen ist."
+        de "Der Zustand der Ressourcen ist unbekannt. Falls der Daemon lief, überwacht der \
+             Guard-Prozess die von ihm gestarteten Ressourcen, und andere Knoten übernehmen, \
+             sobald die Run-Lease dieses Knotens abläuft."
         zh "此处不知道正在运行什么。如果它之前在运行，其看护进程会看管它启动的服务；租约到期后，其他节点将接管。"
     }
     how_to_start_daemon {
         en "Start it: `systemctl start systole` Read its log: `journalctl -u systole -e`"
-        de "Starten: `systemctl start systole` Letzte Meldungen: `journalctl -u systole -e`"
+        de "Starten: `systemctl start systole` Log anzeigen: `journalctl -u systole -e`"
         zh "启动：`systemctl start systole` 最近的日志：`journalctl -u systole -e`"
     }
 }

@@ -5,13 +5,13 @@ use maud::Markup;
 use crate::i18n::texts;
 
 texts! {
-    real_servers { en "Real servers" de "Echte Server" zh "真实服务器" }
+    real_servers { en "Real servers" de "Real-Server" zh "真实服务器" }
     server { en "Server" de "Server" zh "服务器" }
     seen_from_node(node: &Markup) -> Markup { en "From {node}" de "Von {node} aus" zh "来自 {node}" }
     server_quorum { en "Quorum" de "Quorum" zh "法定数量" }
     has_quorum { en "yes" de "ja" zh "有" }
     no_quorum_of_servers { en "no" de "nein" zh "无" }
-    using_sorry_server(at: &str) { en "no, using sorry server {at}" de "nein, {at} antwortet" zh "无，由 {at} 应答" }
+    using_sorry_server(at: &str) { en "no, using sorry server {at}" de "nein, Sorry-Server {at} aktiv" zh "无，由 {at} 应答" }
     vrrp_state(state: &str, time: &str, priority: u8) {
         en "{state} for {time}, priority {priority}"
         de "{state} seit {time}, Priorität {priority}"

@@ -3,16 +3,16 @@
 use crate::i18n::texts;
 
 texts! {
-    all_nodes_online { en "All nodes are online." de "Alle Knoten sind da." zh "所有节点均在线。" }
+    all_nodes_online { en "All nodes are online." de "Alle Knoten sind online." zh "所有节点均在线。" }
     nodes_need_attention(nodes: &str, count: usize) {
         en { count: 1 => "{nodes} needs attention.", _ => "{nodes} need attention." }
-        de { count: 1 => "{nodes} braucht Hilfe.", _ => "{nodes} brauchen Hilfe." }
+        de { count: 1 => "{nodes} erfordert Eingreifen.", _ => "{nodes} erfordern Eingreifen." }
         zh { count: _ => "{nodes} 需要处理。" }
     }
-    full_list { en "Full list:" de "Alle:" zh "全部：" }
+    full_list { en "Full list:" de "Vollständige Liste:" zh "全部：" }
     runs_here { en "Running here" de "Läuft hier" zh "在此运行" }
     runs_elsewhere { en "Not running here" de "Läuft nicht hier" zh "未在此运行" }
-    node_events { en "Events" de "Was hier geschah" zh "此节点的事件" }
-    node_details { en "Details" de "Was darüber bekannt ist" zh "节点信息" }
+    node_events { en "Events" de "Ereignisse" zh "此节点的事件" }
+    node_details { en "Details" de "Details" zh "节点信息" }
     path_from(node: &str) { en "Path from {node}" de "Pfad von {node}" zh "来自 {node} 的路径" }
 }

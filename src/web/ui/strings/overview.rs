@@ -19,13 +19,14 @@ pub(crate) enum StoppedServices<'s> {
 texts! {
     no_quorum_headline(node: &str) {
         en "No quorum: {node} cannot reach a majority of the voters."
-        de "Nichts kann entschieden werden: {node} hört zu wenige der anderen Knoten."
+        de "Kein Quorum: {node} erreicht keine Mehrheit der stimmberechtigten Knoten."
         zh "无法做出任何决定：{node} 能联系到的其他节点太少。"
     }
     votes_reachable(online: usize, all: usize, node: &str) {
         en "{online} of {all} votes are reachable. The state of the other nodes is unknown; if \
              their web UI responds, only {node} is partitioned."
-        de "{online} von {all} Stimmen sind hier. Was andere ausführen, ist nicht bekannt; antwortet deren Seite, ist nur {node} abgeschnitten."
+        de "{online} von {all} Stimmen erreichbar. Der Zustand der anderen Knoten ist unbekannt; \
+             wenn ihre Weboberfläche antwortet, ist nur {node} vom Cluster getrennt."
         zh "此处有 {online}/{all} 票。不知道其他节点在运行什么；如果它们的页面有响应，则只有 {node} 被隔断。"
     }
     one_down(service: &str) { en "{service} is not running." de "{service} läuft nicht." zh "{service} 未运行。" }
@@ -39,10 +40,10 @@ texts! {
     the_others_run { en "The other services are running." de "Die anderen Dienste laufen." zh "其他服务运行正常。" }
     cluster_is_new {
         en "This cluster is new: no resources are configured yet."
-        de "Dieser Cluster ist neu: Noch läuft nichts."
+        de "Dieser Cluster ist neu: Es sind noch keine Ressourcen konfiguriert."
         zh "这是一个新集群：还没有运行任何服务。"
     }
-    no_services_enabled { en "No services are set to run." de "Es soll nichts laufen." zh "没有需要运行的服务。" }
+    no_services_enabled { en "No services are set to run." de "Es sind keine Dienste aktiviert." zh "没有需要运行的服务。" }
     one_runs(service: &str) { en "{service} is running." de "{service} läuft." zh "{service} 运行中。" }
     all_run(count: usize) {
         en "All {count} services are running."
@@ -53,7 +54,7 @@ texts! {
     service_with_state(service: &str, state: &str) { en "{service} {state}." de "{service} {state}." zh "{service} {state}。" }
     computing_failure_forecast {
         en "Computing the node failure forecast."
-        de "Was der nächste Ausfall bewirken würde, wird gerade berechnet."
+        de "Die Prognose für Knotenausfälle wird berechnet."
         zh "正在推演下一次故障的影响。"
     }
 
@@ -73,10 +74,10 @@ texts! {
             StoppedServices::All => "If {node} fails, they all stop.",
         }
         de { stopped:
-            StoppedServices::One(service) => "Wenn {node} ausfällt, steht {service} still.",
-            StoppedServices::Some(services) => "Wenn {node} ausfällt, stehen {services} still.",
-            StoppedServices::Many(count) => "Wenn {node} ausfällt, stehen {count} davon still.",
-            StoppedServices::All => "Wenn {node} ausfällt, stehen alle still.",
+            StoppedServices::One(service) => "Wenn {node} ausfällt, stoppt {service}.",
+            StoppedServices::Some(services) => "Wenn {node} ausfällt, stoppen {services}.",
+            StoppedServices::Many(count) => "Wenn {node} ausfällt, stoppen {count} davon.",
+            StoppedServices::All => "Wenn {node} ausfällt, stoppen alle.",
         }
         zh { stopped:
             StoppedServices::One(service) => "如果{node}发生故障，{service} 将停止。",
@@ -87,29 +88,29 @@ texts! {
     }
     tolerates_one_failure {
         en "The cluster tolerates any single node failure."
-        de "Ein beliebiger Knoten darf ausfallen."
+        de "Der Cluster toleriert den Ausfall eines beliebigen Knotens."
         zh "任意一个节点发生故障都不会影响服务。"
     }
     longest_outage(service: &str, time: &str) {
         en "The longest outage would be about {time}, for {service}."
-        de "Am längsten stünde dann {service} still, etwa {time}."
+        de "Die längste Unterbrechung beträfe {service} und würde etwa {time} dauern."
         zh "届时中断最久的是 {service}，约 {time}。"
     }
     one_needs_attention(what: &str) {
         en "{what} needs attention."
-        de "Aber {what} braucht Hilfe."
+        de "{what} erfordert Eingreifen."
         zh "但 {what} 需要处理。"
     }
     problems_need_attention(count: usize) {
         en "{count} problems need attention."
-        de "Aber {count} Dinge sind zu tun."
+        de "{count} Probleme erfordern Eingreifen."
         zh "但有 {count} 项需要处理。"
     }
-    what_if_one_fails { en "What if a node fails?" de "Was, wenn einer ausfällt?" zh "如果有节点故障会怎样？" }
+    what_if_one_fails { en "What if a node fails?" de "Was, wenn ein Knoten ausfällt?" zh "如果有节点故障会怎样？" }
 
-    needs_attention { en "Needs attention" de "Zu tun" zh "需要处理" }
+    needs_attention { en "Needs attention" de "Eingreifen erforderlich" zh "需要处理" }
     the_cluster { en "The cluster" de "Der Cluster" zh "集群" }
-    details_prefix { en "Details:" de "Mehr dazu:" zh "进一步查看：" }
+    details_prefix { en "Details:" de "Details:" zh "进一步查看：" }
 
     services { en "Services" de "Dienste" zh "服务" }
     service { en "Service" de "Dienst" zh "服务" }
@@ -119,64 +120,65 @@ texts! {
         de { count: 1 => "1 ausgefallen", _ => "{count} ausgefallen" }
         zh "{count} 个中断"
     }
-    count_stopped(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich aus" zh "{count} 个按计划停止" }
+    count_stopped(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich gestoppt" zh "{count} 个按计划停止" }
     more_services(count: usize) {
         en "And {count} more:"
-        de { count: 1 => "Und eine weitere:", _ => "Und {count} weitere:" }
+        de { count: 1 => "Und ein weiterer:", _ => "Und {count} weitere:" }
         zh "另有 {count} 个："
     }
     all_resources { en "all resources" de "alle Ressourcen" zh "全部资源" }
 
-    recent_events { en "Recent events" de "Zuletzt" zh "最近事件" }
-    all_events { en "All events" de "Alles, was geschah" zh "全部事件" }
+    recent_events { en "Recent events" de "Letzte Ereignisse" zh "最近事件" }
+    all_events { en "All events" de "Alle Ereignisse" zh "全部事件" }
 
     protection {
         en "Protection"
-        de "Bevor andere übernehmen"
+        de "Schutz"
         zh "其他节点接管之前"
     }
     proof_of_loss(proof: &Markup) -> Markup {
         en "proof of loss: {proof}"
-        de "Beleg für den Ausfall: {proof}"
+        de "Ausfallnachweis: {proof}"
         zh "失联证据：{proof}"
     }
     votes_online(online: usize, all: usize) {
         en "Votes: {online} of {all} online."
-        de "Stimmen: {online} von {all} sind da."
+        de "Stimmen: {online} von {all} online."
         zh "投票：{online}/{all} 在线。"
     }
-    nodes_online(online: usize, all: usize) { en "{online} of {all} online" de "{online} von {all} da" zh "{online}/{all} 在线" }
+    nodes_online(online: usize, all: usize) { en "{online} of {all} online" de "{online} von {all} online" zh "{online}/{all} 在线" }
 
     getting_started { en "Getting started" de "Erste Schritte" zh "开始使用" }
     add_two_nodes {
         en "Add two more nodes"
-        de "Zwei weitere Maschinen aufnehmen"
+        de "Zwei weitere Knoten hinzufügen"
         zh "加入另外两台机器"
     }
     three_nodes_help {
         en "A cluster of three tolerates the loss of any one node. Each new node needs its own \
              token:"
-        de "Von dreien darf eine beliebige ausfallen. Jede braucht ein eigenes Token:"
+        de "Ein Cluster aus drei Knoten toleriert den Ausfall eines beliebigen Knotens. Jeder \
+             neue Knoten benötigt ein eigenes Token:"
         zh "有三台机器时，任意一台都可以失效。每台机器需要各自的令牌："
     }
     run_on_new_node {
         en "On the new node, use the printed token:"
-        de "Auf der neuen Maschine, mit dem, was ausgegeben wurde:"
+        de "Verwenden Sie auf dem neuen Knoten das ausgegebene Token:"
         zh "在新机器上，使用刚才输出的令牌："
     }
     configure_fencing {
         en "Configure fencing"
-        de "Festlegen, was eine verlorene Maschine ausschaltet"
+        de "Fencing konfigurieren"
         zh "指定如何关闭失联的机器"
     }
     or_disable_fencing {
         en "Or, if no data is shared, disable fencing:"
-        de "Oder, wo keine Daten geteilt werden, dass nichts es tut:"
+        de "Oder deaktivieren Sie Fencing, wenn keine Daten gemeinsam genutzt werden:"
         zh "如果没有共享数据，也可以不关闭："
     }
     add_virtual_ip {
         en "Add a virtual IP address"
-        de "Mit einer Adresse beginnen"
+        de "Virtuelle IP-Adresse hinzufügen"
         zh "从一个 IP 地址开始"
     }
 }

@@ -11,7 +11,7 @@ texts! {
     changes_nothing(subject: &Markup) -> Markup { en "{subject} changes nothing." de "{subject} ändert nichts." zh "{subject}不会改变任何内容。" }
     interrupts_nothing(subject: &Markup) -> Markup {
         en "{subject} causes no downtime."
-        de "{subject} unterbricht nichts."
+        de "{subject} verursacht keine Unterbrechung."
         zh "{subject}不会中断任何服务。"
     }
     stops(subject: &Markup, services: &str) -> Markup {
@@ -34,21 +34,23 @@ texts! {
     for_more_than(time: &str) { en "for more than {time}" de "für mehr als {time}" zh "超过 {time}" }
     for_unknown_time {
         en "for an unknown time"
-        de "für noch unbekannte Zeit"
+        de "für unbekannte Dauer"
         zh "时长尚不清楚"
     }
 
-    warnings { en "Warnings" de "Vorher bedenken" zh "请先确认" }
-    planned_actions { en "Planned actions" de "Was getan wird" zh "将执行的操作" }
-    nothing_done { en "None." de "Nichts." zh "无。" }
+    warnings { en "Warnings" de "Warnungen" zh "请先确认" }
+    planned_actions { en "Planned actions" de "Geplante Aktionen" zh "将执行的操作" }
+    nothing_done { en "None." de "Keine." zh "无。" }
     only_monitors {
         en "Nothing is started, stopped or moved; some monitors change."
-        de "Nichts wird gestartet, gestoppt oder verschoben; einige Überwachungen ändern sich."
+        de "Nichts wird gestartet, gestoppt oder verschoben; einige Monitor-Operationen ändern \
+             sich."
         zh "不会启动、停止或移动任何资源；仅部分监控操作会变化。"
     }
     actions_already_due {
         en "The cluster is busy: some of these actions will happen regardless of this change."
-        de "Der Cluster arbeitet gerade: Einiges davon geschieht ohnehin."
+        de "Der Cluster ist beschäftigt: Einige dieser Aktionen werden unabhängig von dieser \
+             Änderung ausgeführt."
         zh "集群正忙：其中一部分操作无论如何都会执行。"
     }
     interrupted { en "Interrupted" de "Unterbrochen" zh "受影响的资源" }
@@ -56,24 +58,24 @@ texts! {
     at_most { en "At most" de "Höchstens" zh "最长" }
     until_started { en "until it is started" de "bis zum Start" zh "直到重新启动" }
     over(time: &str) { en "over {time}" de "über {time}" zh "超过 {time}" }
-    not_known_yet { en "unknown" de "noch unbekannt" zh "尚不清楚" }
-    with_fencing(time: &str) { en "{time} plus fencing" de "{time} und Fencing" zh "{time}，外加隔离时间" }
-    promoted { en "promoted" de "führend" zh "主角色" }
+    not_known_yet { en "unknown" de "unbekannt" zh "尚不清楚" }
+    with_fencing(time: &str) { en "{time} plus fencing" de "{time} plus Fencing" zh "{time}，外加隔离时间" }
+    promoted { en "promoted" de "hochgestuft" zh "主角色" }
 
     plan_not_reviewed {
         en "The plan for this change has not been reviewed."
-        de "Noch niemand hat gesehen, was das bewirken würde."
+        de "Der Plan für diese Änderung wurde nicht geprüft."
         zh "还没有人查看过此操作的影响。"
     }
-    preview_first { en "Preview it first." de "Erst ansehen." zh "请先查看。" }
+    preview_first { en "Preview it first." de "Rufen Sie zuerst die Vorschau auf." zh "请先查看。" }
     warnings_not_acknowledged {
         en "Nothing was changed: the warnings must be acknowledged first."
-        de "Nichts wurde geändert: Erst ist noch etwas zu bedenken."
+        de "Nichts wurde geändert: Die Warnungen müssen zuerst bestätigt werden."
         zh "未做任何更改：有事项需要先确认。"
     }
     tick_each {
         en "Tick each box below to proceed."
-        de "Unten jedes Kästchen ankreuzen, wenn es so gemeint ist."
+        de "Aktivieren Sie unten alle Kontrollkästchen, um fortzufahren."
         zh "如果确实如此，请勾选下方每一项。"
     }
 }

@@ -15,39 +15,39 @@ texts! {
         zh "{count} 个资源中断。"
     }
 
-    placement { en "Placement" de "Warum hier und nicht dort" zh "为什么在这里" }
-    score { en "Score" de "Punkte" zh "分数" }
-    score_reasons { en "Reasons" de "Bestehend aus" zh "构成" }
+    placement { en "Placement" de "Platzierung" zh "为什么在这里" }
+    score { en "Score" de "Score" zh "分数" }
+    score_reasons { en "Reasons" de "Gründe" zh "构成" }
     no_preference {
         en "no preference"
-        de "nichts spricht dafür oder dagegen"
+        de "keine Präferenz"
         zh "没有倾向或限制"
     }
-    placement_alternatives { en "What would change the placement" de "Was daran etwas ändern würde" zh "哪些操作会改变它" }
-    simulated { en "simulated" de "an einer Kopie erprobt" zh "已在副本上试算" }
+    placement_alternatives { en "What would change the placement" de "Was die Platzierung ändern würde" zh "哪些操作会改变它" }
+    simulated { en "simulated" de "simuliert" zh "已在副本上试算" }
 
-    resource_events { en "Events" de "Was damit geschah" zh "相关事件" }
+    resource_events { en "Events" de "Ereignisse" zh "相关事件" }
     agent_printed(op: &str, node: &str, when: &Markup) -> Markup {
         en "Agent output before {op} failed on {node}, {when}"
         de "Ausgabe des Agenten, bevor {op} auf {node} fehlschlug, {when}"
         zh "{op} 在 {node} 上失败前代理的输出，{when}"
     }
 
-    if_its_node_fails { en "If its node fails" de "Wenn der Knoten ausfällt" zh "如果所在节点故障" }
-    runs_nowhere { en "It is not running on any node." de "Läuft nirgends." zh "未在任何节点运行。" }
-    computing_forecast { en "Computing the forecast." de "Wird gerade berechnet." zh "正在推演。" }
+    if_its_node_fails { en "If its node fails" de "Wenn ihr Knoten ausfällt" zh "如果所在节点故障" }
+    runs_nowhere { en "It is not running on any node." de "Die Ressource läuft auf keinem Knoten." zh "未在任何节点运行。" }
+    computing_forecast { en "Computing the forecast." de "Die Prognose wird berechnet." zh "正在推演。" }
     if_node_fails(node: &Markup) -> Markup { en "If {node} fails:" de "Wenn {node} ausfällt:" zh "如果 {node} 故障：" }
 
     moves_and_bans { en "Moves and bans" de "Verschiebungen und Sperren" zh "移动与禁止" }
-    banned_from(node: &Markup) -> Markup { en "Banned from {node}" de "Ferngehalten von {node}" zh "禁止在 {node} 运行" }
-    moved_to(node: &Markup) -> Markup { en "Moved to {node}" de "Gewünscht auf {node}" zh "指定在 {node} 运行" }
+    banned_from(node: &Markup) -> Markup { en "Banned from {node}" de "Gesperrt auf {node}" zh "禁止在 {node} 运行" }
+    moved_to(node: &Markup) -> Markup { en "Moved to {node}" de "Verschoben auf {node}" zh "指定在 {node} 运行" }
     some_nodes { en "some nodes" de "einigen Knoten" zh "部分节点" }
     by_user(user: &Markup) -> Markup { en "by {user}" de "von {user}" zh "由 {user} 设置" }
-    expires(when: &Markup) -> Markup { en "expires {when}" de "endet {when}" zh "{when}结束" }
-    until_cleared { en "until cleared" de "bis es jemand beendet" zh "直到有人取消" }
+    expires(when: &Markup) -> Markup { en "expires {when}" de "läuft {when} ab" zh "{when}结束" }
+    until_cleared { en "until cleared" de "bis zur Aufhebung" zh "直到有人取消" }
     no_moves {
         en "None. The cluster chooses the placement."
-        de "Keine. Wo es läuft, bestimmt der Cluster."
+        de "Keine. Der Cluster bestimmt die Platzierung."
         zh "无。运行位置由集群决定。"
     }
 }

@@ -27,11 +27,11 @@ texts! {
             DashboardResourceState::Starts => "wird gestartet",
             DashboardResourceState::Down => "läuft nicht",
             DashboardResourceState::PartDown(part) => "{part} läuft nicht",
-            DashboardResourceState::Failed => "läuft nach einem Fehler wieder",
+            DashboardResourceState::Failed => "läuft nach einem Fehler",
             DashboardResourceState::Runs => "läuft",
-            DashboardResourceState::RunsAlone => "läuft unbeaufsichtigt",
-            DashboardResourceState::LeftAlone => "unbeaufsichtigt",
-            DashboardResourceState::Told => "absichtlich gestoppt",
+            DashboardResourceState::RunsAlone => "läuft, wird aber nicht verwaltet",
+            DashboardResourceState::LeftAlone => "wird nicht verwaltet",
+            DashboardResourceState::Told => "ist auf Anforderung gestoppt",
             DashboardResourceState::Waits => "wartet auf ein Ticket",
         }
         zh { state:
@@ -60,7 +60,7 @@ texts! {
             DashboardResourceType::Agent(agent) => "{agent}",
             DashboardResourceType::Group(members) => "Gruppe aus {members}",
             DashboardResourceType::Clone(agent) => "Klon von {agent}",
-            DashboardResourceType::Promotable(agent) => "Klon mit Rollen von {agent}",
+            DashboardResourceType::Promotable(agent) => "hochstufbarer Klon von {agent}",
             DashboardResourceType::Bundle => "Bundle",
         }
         zh { kind:
@@ -85,15 +85,15 @@ texts! {
             DashboardNodeState::There => "online",
         }
         de { state:
-            DashboardNodeState::Lost => "verloren, nicht sicher aus",
-            DashboardNodeState::Unclean => "Fencing nötig",
-            DashboardNodeState::Gone => "nicht da",
+            DashboardNodeState::Lost => "unclean (verloren, Ausfall nicht nachgewiesen)",
+            DashboardNodeState::Unclean => "unclean (Fencing erforderlich)",
+            DashboardNodeState::Gone => "offline",
             DashboardNodeState::Joins => "tritt bei",
-            DashboardNodeState::Failed => "nach einem Fehler im Standby",
-            DashboardNodeState::Leaves => "verlässt den Cluster",
+            DashboardNodeState::Failed => "Standby nach einem Fehler",
+            DashboardNodeState::Leaves => "fährt herunter",
             DashboardNodeState::Standby => "Standby",
-            DashboardNodeState::Maintenance => "in Wartung",
-            DashboardNodeState::There => "da",
+            DashboardNodeState::Maintenance => "Wartung",
+            DashboardNodeState::There => "online",
         }
         zh { state:
             DashboardNodeState::Lost => "已失联，尚未确认关机",
@@ -107,8 +107,8 @@ texts! {
             DashboardNodeState::There => "在线",
         }
     }
-    role_promoted { en "promoted" de "führt" zh "主" }
-    role_unpromoted { en "unpromoted" de "folgt" zh "从" }
+    role_promoted { en "promoted" de "hochgestuft" zh "主" }
+    role_unpromoted { en "unpromoted" de "nicht hochgestuft" zh "从" }
 }
 
 impl Locale {

@@ -10,7 +10,9 @@ texts! {
         en "Outages and millisecond timestamps are available only for the time since the web \
              server started. Earlier history includes decisions with their reasons, the last \
              operation of each kind, configuration changes and fencing."
-        de "Zeiten auf die Millisekunde und Unterbrechungen sind bekannt, seit der Server dieser Seite läuft; aus der Zeit davor Entscheidungen mit ihren Gründen, die letzte Operation jeder Art, Änderungen und Fencing."
+        de "Unterbrechungen und millisekundengenaue Zeitstempel sind nur für die Zeit seit dem \
+             Start des Webservers verfügbar. Der ältere Verlauf enthält Entscheidungen mit ihren \
+             Gründen, die letzte Operation jedes Typs, Konfigurationsänderungen und Fencing."
         zh "自本页面的服务器启动以来，记录精确到毫秒的时间和中断；在此之前，有决定及其原因、每类操作的最后一次、配置更改和隔离记录。"
     }
     as_text {
@@ -18,36 +20,36 @@ texts! {
         de "Als Text"
         zh "文本形式"
     }
-    decision_reasons { en "Reasons for a decision" de "Warum so entschieden wurde" zh "决定的原因" }
-    more_details { en "More details" de "Mehr erfahren" zh "了解更多" }
+    decision_reasons { en "Reasons for a decision" de "Gründe einer Entscheidung" zh "决定的原因" }
+    more_details { en "More details" de "Weitere Details" zh "了解更多" }
     earlier_incidents_hidden(count: usize) {
         en "{count} earlier incidents are not shown: use the filter to find them."
-        de "Davor geschah noch mehr ({count}): Der Filter zeigt es."
+        de "Frühere Vorfälle ({count}) sind ausgeblendet: Sie finden sie über den Filter."
         zh "更早还有 {count} 项：请使用筛选查看。"
     }
-    no_events_match { en "No events match the filter." de "Nichts Passendes ist geschehen." zh "没有符合条件的事件。" }
-    nothing_failed { en "No recent failures." de "Zuletzt ist nichts fehlgeschlagen." zh "近期没有故障。" }
+    no_events_match { en "No events match the filter." de "Keine Ereignisse entsprechen dem Filter." zh "没有符合条件的事件。" }
+    nothing_failed { en "No recent failures." de "Keine Fehler in letzter Zeit." zh "近期没有故障。" }
     incident_with_outage(incident: &Markup, service: &str, time: &str) -> Markup {
         en "{incident}; {service} was down for {time}."
-        de "{incident}; {service} war {time} lang weg."
+        de "{incident}; {service} war für {time} ausgefallen."
         zh "{incident}；{service} 中断 {time}。"
     }
 
     filter { en "Filter" de "Filter" zh "筛选" }
-    about { en "Object" de "Über" zh "相关对象" }
-    all { en "all" de "alles" zh "全部" }
+    about { en "Object" de "Objekt" zh "相关对象" }
+    all { en "all" de "alle" zh "全部" }
     anybody { en "anyone" de "alle" zh "任何人" }
     since { en "Since" de "Seit" zh "从" }
     until { en "Until" de "Bis" zh "到" }
     show { en "Show" de "Anzeigen" zh "显示" }
 
-    kind { en "Type" de "Art" zh "类型" }
-    time_axis(time: &str) { en "Timeline, 0 to {time}" de "Ablauf, 0 bis {time}" zh "过程，0 至 {time}" }
+    kind { en "Type" de "Typ" zh "类型" }
+    time_axis(time: &str) { en "Timeline, 0 to {time}" de "Zeitleiste, 0 bis {time}" zh "过程，0 至 {time}" }
     duration { en "Duration" de "Dauer" zh "用时" }
-    permalink { en "Permalink" de "Link hierauf" zh "此事件的链接" }
+    permalink { en "Permalink" de "Permalink" zh "此事件的链接" }
     view_change(change: u64) {
         en "View change {change}"
-        de "Was Änderung {change} war"
+        de "Änderung {change} anzeigen"
         zh "查看更改 {change}"
     }
     event_kind(kind: TimelineEventKind) {
@@ -96,14 +98,14 @@ texts! {
     }
     node_declared_lost(node: &str) {
         en "{node} stopped responding and was declared lost"
-        de "{node} verstummte und galt dann als verloren"
+        de "{node} antwortete nicht mehr und wurde als verloren eingestuft"
         zh "{node} 失去响应，随后被判定为失联"
     }
-    node_came_online(node: &str) { en "{node} came online" de "{node} ist da" zh "{node} 已上线" }
-    service_was_down(service: &str) { en "{service} was down" de "{service} war weg" zh "{service} 中断" }
+    node_came_online(node: &str) { en "{node} came online" de "{node} ging online" zh "{node} 已上线" }
+    service_was_down(service: &str) { en "{service} was down" de "{service} war ausgefallen" zh "{service} 中断" }
     were_lost(nodes: &str, count: usize) {
         en { count: 1 => "{nodes} was lost", _ => "{nodes} were lost" }
-        de { count: 1 => "{nodes} ist ausgefallen", _ => "{nodes} sind ausgefallen" }
+        de { count: 1 => "{nodes} ging verloren", _ => "{nodes} gingen verloren" }
         zh { count: _ => "{nodes} 失联" }
     }
 }
