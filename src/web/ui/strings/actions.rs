@@ -40,18 +40,18 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动",
-            UiActionKind::Ban => "禁止在某节点运行",
-            UiActionKind::Clear => "取消移动限制",
+            UiActionKind::Ban => "禁止运行",
+            UiActionKind::Clear => "清除移动和禁止",
             UiActionKind::Start => "启动",
             UiActionKind::Stop => "停止",
             UiActionKind::Restart => "重启",
-            UiActionKind::Cleanup => "清除故障记录",
-            UiActionKind::Maintenance => "进入维护",
+            UiActionKind::Cleanup => "清理",
+            UiActionKind::Maintenance => "维护",
             UiActionKind::EndMaintenance => "结束维护",
-            UiActionKind::Standby => "清空节点",
-            UiActionKind::Online => "恢复使用",
+            UiActionKind::Standby => "待机",
+            UiActionKind::Online => "上线",
             UiActionKind::Fence => "隔离",
-            UiActionKind::Rollback => "恢复到此配置",
+            UiActionKind::Rollback => "回滚",
         }
     }
     /// Label of the button that executes the action.
@@ -88,18 +88,18 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动",
-            UiActionKind::Ban => "禁止",
-            UiActionKind::Clear => "取消限制",
+            UiActionKind::Ban => "禁止运行",
+            UiActionKind::Clear => "清除",
             UiActionKind::Start => "启动",
             UiActionKind::Stop => "停止",
             UiActionKind::Restart => "重启",
-            UiActionKind::Cleanup => "清除",
-            UiActionKind::Maintenance => "进入维护",
+            UiActionKind::Cleanup => "清理",
+            UiActionKind::Maintenance => "开始维护",
             UiActionKind::EndMaintenance => "结束维护",
-            UiActionKind::Standby => "清空",
-            UiActionKind::Online => "恢复使用",
+            UiActionKind::Standby => "设为待机",
+            UiActionKind::Online => "上线",
             UiActionKind::Fence => "隔离",
-            UiActionKind::Rollback => "恢复",
+            UiActionKind::Rollback => "回滚",
         }
     }
     /// The action as the subject of the preview sentence.
@@ -136,18 +136,18 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动 {target} ",
-            UiActionKind::Ban => "禁止 {target} ",
-            UiActionKind::Clear => "取消 {target} 的移动限制",
+            UiActionKind::Ban => "禁止 {target} 运行",
+            UiActionKind::Clear => "清除 {target} 的移动和禁止",
             UiActionKind::Start => "启动 {target} ",
             UiActionKind::Stop => "停止 {target} ",
             UiActionKind::Restart => "重启 {target} ",
-            UiActionKind::Cleanup => "清除 {target} 的故障记录",
-            UiActionKind::Maintenance => "将 {target} 置于维护状态",
+            UiActionKind::Cleanup => "清理 {target} ",
+            UiActionKind::Maintenance => "将 {target} 设为维护模式",
             UiActionKind::EndMaintenance => "结束 {target} 的维护",
-            UiActionKind::Standby => "清空 {target} ",
-            UiActionKind::Online => "恢复使用 {target} ",
+            UiActionKind::Standby => "将 {target} 设为待机",
+            UiActionKind::Online => "将 {target} 上线",
             UiActionKind::Fence => "隔离 {target} ",
-            UiActionKind::Rollback => "恢复到更改 {target} 之后的配置",
+            UiActionKind::Rollback => "回滚到更改 {target} 之后的配置",
         }
     }
     moving_to(target: &Markup, node: &Markup) -> Markup {
@@ -158,42 +158,42 @@ texts! {
     banning_from(target: &Markup, node: &Markup) -> Markup {
         en "Banning {target} from {node}"
         de "Das Sperren von {target} auf {node}"
-        zh "禁止 {target} 在 {node} 运行"
+        zh "禁止 {target} 在 {node} 上运行"
     }
 
     fencing_help {
         en "The node is power-cycled. Its resources start on other nodes as soon as it is off."
         de "Der Knoten wird aus- und wieder eingeschaltet. Seine Ressourcen starten auf anderen \
              Knoten, sobald er ausgeschaltet ist."
-        zh "该节点将被关闭并重新启动。一旦关闭，其上的服务会在其他节点启动。"
+        zh "该节点将被断电重启。断电后，其资源会立即在其他节点上启动。"
     }
     standby_help {
         en "The node runs no resources until it is brought online again, so it can be powered \
              off safely."
         de "Der Knoten führt keine Ressourcen aus, bis er wieder online geschaltet wird, und kann \
              daher gefahrlos ausgeschaltet werden."
-        zh "在重新启用之前，该节点不再运行任何服务；之后可以安全关机。"
+        zh "该节点在重新上线前不运行任何资源，因此可以安全关机。"
     }
     node_maintenance_help {
         en "The node's resources keep running, but are not monitored or managed."
         de "Die Ressourcen des Knotens laufen weiter, werden aber weder überwacht noch verwaltet."
-        zh "其上的服务继续运行，但不再受监控和管理。"
+        zh "该节点的资源继续运行，但不受监控和管理。"
     }
     maintenance_help {
         en "The resource stays as it is, and is not monitored or managed."
         de "Die Ressource bleibt in ihrem Zustand und wird weder überwacht noch verwaltet."
-        zh "保持现状，但不再受监控和管理。"
+        zh "该资源保持现状，不受监控和管理。"
     }
     cleanup_help {
         en "Its failures are cleared, so it can be tried again on the nodes where it failed."
         de "Die Fehler der Ressource werden zurückgesetzt, sodass auf den betroffenen Knoten ein \
              neuer Startversuch möglich ist."
-        zh "可以在曾经失败的节点上重新尝试。"
+        zh "清除该资源的故障记录，以便在发生过故障的节点上重试。"
     }
 
     move_to { en "Move to" de "Verschieben auf" zh "移动到" }
     ban_from { en "Ban from" de "Sperren auf" zh "禁止在以下节点运行" }
-    current_node { en "current node" de "aktueller Knoten" zh "当前所在节点" }
+    current_node { en "current node" de "aktueller Knoten" zh "当前节点" }
     lifetime { en "Duration" de "Dauer" zh "持续时间" }
     minutes(count: u32) {
         en { count: 1 => "1 minute", _ => "{count} minutes" }
@@ -208,31 +208,31 @@ texts! {
     lifetime_forever {
         en "until cleared"
         de "bis zur Aufhebung"
-        zh "永久，直到有人取消"
+        zh "直到清除"
     }
     type_node_name {
         en "Type the node name to confirm"
         de "Zur Bestätigung den Knotennamen eingeben"
         zh "请输入节点名称以确认"
     }
-    comment { en "Comment" de "Kommentar" zh "更改原因" }
+    comment { en "Comment" de "Kommentar" zh "备注" }
     roll_back_automatically(minutes: u64) {
         en "Roll back automatically unless confirmed within {minutes} minutes"
         de "Automatisch zurückrollen, falls nicht innerhalb von {minutes} Minuten bestätigt"
-        zh "如果 {minutes} 分钟内无人确认保留，则自动撤销"
+        zh "若 {minutes} 分钟内未确认，则自动回滚"
     }
-    update_preview { en "Update preview" de "Vorschau aktualisieren" zh "重新计算计划" }
-    cancel { en "Cancel" de "Abbrechen" zh "保持不变" }
+    update_preview { en "Update preview" de "Vorschau aktualisieren" zh "更新预览" }
+    cancel { en "Cancel" de "Abbrechen" zh "取消" }
 
     name_not_typed(node: &str) {
         en "{node} was not fenced: type its name to confirm."
         de "Fencing von {node} nicht ausgeführt: Geben Sie zur Bestätigung den Knotennamen ein."
-        zh "未隔离 {node}：必须先输入其名称。"
+        zh "未隔离 {node}：请输入节点名称以确认。"
     }
     plan_changed {
         en "Nothing was done: the plan has changed since it was shown. Review the new plan."
         de "Keine Aktion ausgeführt: Der Plan hat sich seit der Anzeige geändert. Prüfen Sie den \
              neuen Plan."
-        zh "未执行任何操作：现在的结果如下，与之前显示的不同。"
+        zh "未执行任何操作：计划在显示后已发生变化。请检查新计划。"
     }
 }

@@ -5,19 +5,19 @@ use maud::Markup;
 use crate::i18n::texts;
 
 texts! {
-    clusters { en "Clusters" de "Cluster" zh "集群列表" }
+    clusters { en "Clusters" de "Cluster" zh "集群" }
     cluster { en "Cluster" de "Cluster" zh "集群" }
-    cluster_status { en "Status" de "Status" zh "概况" }
-    checking { en "checking" de "wird geprüft" zh "正在查询" }
+    cluster_status { en "Status" de "Status" zh "状态" }
+    checking { en "checking" de "wird geprüft" zh "正在检查" }
     not_responding_since(time: &Markup) -> Markup {
         en "not responding since {time}"
         de "antwortet nicht seit {time}"
-        zh "自 {time} 起没有响应"
+        zh "自 {time} 起无响应"
     }
     no_clusters {
         en "No other clusters are configured."
         de "Es sind keine weiteren Cluster konfiguriert."
-        zh "设置中没有指定其他集群。"
+        zh "未配置其他集群。"
     }
     no_cluster_down(all: usize) {
         en { all: 1 => "The cluster is not down.", _ => "None of the {all} clusters is down." }
@@ -37,22 +37,22 @@ texts! {
     cluster_not_responding {
         en "The cluster is not responding."
         de "Der Cluster antwortet nicht."
-        zh "该集群没有响应。"
+        zh "该集群无响应。"
     }
     clusters_not_responding(unreachable: usize, all: usize) {
         en { unreachable: 1 => "1 of {all} clusters is not responding.", _ => "{unreachable} of {all} clusters are not responding." }
         de { unreachable: 1 => "1 von {all} Clustern antwortet nicht.", _ => "{unreachable} von {all} Clustern antworten nicht." }
-        zh "{all} 个集群中有 {unreachable} 个没有响应。"
+        zh "{all} 个集群中有 {unreachable} 个无响应。"
     }
     create_read_only_token {
         en "On a node of that cluster, create a read-only token:"
         de "Erstellen Sie auf einem Knoten des anderen Clusters ein Token mit Leserechten:"
-        zh "在该集群的一台机器上创建只读令牌："
+        zh "在该集群的任一节点上创建只读令牌："
     }
     add_cluster_to_settings {
         en "Copy the file to this host, and add the cluster to /etc/systole/systole.toml:"
         de "Kopieren Sie die Datei auf diesen Host und tragen Sie den Cluster in \
              /etc/systole/systole.toml ein:"
-        zh "将文件复制到本机，并在 /etc/systole/systole.toml 中指定："
+        zh "将文件复制到本机，并将该集群添加到 /etc/systole/systole.toml："
     }
 }

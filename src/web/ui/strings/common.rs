@@ -7,8 +7,8 @@ texts! {
     in_a_shell { en "in a shell" de "in der Shell" zh "在命令行中" }
     node { en "Node" de "Knoten" zh "节点" }
     state { en "State" de "Zustand" zh "状态" }
-    runs_on { en "Running on" de "Läuft auf" zh "所在节点" }
-    configuration_diff { en "Configuration diff" de "Konfigurations-Diff" zh "更改内容" }
+    runs_on { en "Running on" de "Läuft auf" zh "运行节点" }
+    configuration_diff { en "Configuration diff" de "Konfigurations-Diff" zh "配置差异" }
     /// Joins the last two names of a list.
     join_two(one: &str, other: &str) { en "{one} and {other}" de "{one} und {other}" zh "{one} 和 {other}" }
     /// The number of items that are not shown.

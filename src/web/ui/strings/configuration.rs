@@ -7,39 +7,39 @@ use crate::i18n::texts;
 texts! {
     plan { en "Plan" de "Plan" zh "计划" }
     commit { en "Commit" de "Übernehmen" zh "提交" }
-    preview_button { en "Preview" de "Vorschau" zh "会有什么影响？" }
-    discard_changes { en "Discard changes" de "Änderungen verwerfen" zh "放弃我的更改" }
+    preview_button { en "Preview" de "Vorschau" zh "预览" }
+    discard_changes { en "Discard changes" de "Änderungen verwerfen" zh "放弃更改" }
     change_history { en "Change history" de "Änderungsverlauf" zh "更改历史" }
     configuration_changed_since_load {
         en "The configuration has changed since this page was loaded. Your text is kept and will \
              be compared with the new version."
         de "Die Konfiguration wurde seit dem Laden dieser Seite geändert. Ihr Text bleibt \
              erhalten und wird mit der neuen Version verglichen."
-        zh "此页面打开后，配置已被他人更改。您编写的内容会保留，并与新配置进行比较。"
+        zh "配置在此页面加载后已更改。您的文本会保留，并与新版本进行比较。"
     }
     reload { en "Reload" de "Neu laden" zh "重新加载" }
     editor_label {
         en "Configuration in crm shell syntax"
         de "Konfiguration in crm-Shell-Syntax"
-        zh "crm shell 语法的配置"
+        zh "配置（crm shell 语法）"
     }
 
     current_configuration(change: u64, user: &str) {
         en "Current configuration: change {change}, by {user}."
         de "Aktuelle Konfiguration: Änderung {change} von {user}."
-        zh "当前配置来自更改 {change}，由 {user} 完成。"
+        zh "当前配置：更改 {change}，由 {user} 提交。"
     }
     initial_configuration {
         en "This is the initial configuration."
         de "Dies ist die Ausgangskonfiguration."
-        zh "配置仍为初始状态。"
+        zh "这是初始配置。"
     }
     editor_help {
         en "Edit the text to preview the effects before you commit. A password left as ****** is \
              not changed."
         de "Bearbeiten Sie den Text, um vor dem Übernehmen eine Vorschau der Auswirkungen zu \
              sehen. Ein Passwort, das als ****** stehen bleibt, wird nicht geändert."
-        zh "修改文本后，会先显示其影响，再执行任何操作。保留为 ****** 的密码不会改变。"
+        zh "编辑文本后，可在提交前预览其影响。保留为 ****** 的密码不会更改。"
     }
     nothing_changed_yet {
         en "Nothing has been changed yet."
@@ -49,33 +49,33 @@ texts! {
     error_in_line(line: usize, why: &Markup) -> Markup {
         en "Error in line {line}: {why}."
         de "Fehler in Zeile {line}: {why}."
-        zh "第 {line} 行无法使用：{why}。"
+        zh "第 {line} 行有错误：{why}。"
     }
     conflict_with_user(user: &str, change: u64) {
         en "Conflict: {user} committed first (change {change})."
         de "Konflikt: {user} hat zuvor eine Änderung übernommen (Änderung {change})."
-        zh "{user} 抢先一步：更改 {change}。"
+        zh "冲突：{user} 已先行提交（更改 {change}）。"
     }
-    conflict_with_unknown_user { en "Conflict: another user committed first." de "Konflikt: Ein anderer Benutzer hat zuvor eine Änderung übernommen." zh "有人抢先一步。" }
+    conflict_with_unknown_user { en "Conflict: another user committed first." de "Konflikt: Ein anderer Benutzer hat zuvor eine Änderung übernommen." zh "冲突：其他用户已先行提交。" }
     text_edited_after_preview {
         en "Nothing was changed: the text was edited after the plan was shown."
         de "Nichts wurde geändert: Der Text wurde nach der Anzeige des Plans bearbeitet."
-        zh "未做任何更改：文本与显示计划时的文本不同。"
+        zh "未做任何更改：文本在计划显示后又被编辑过。"
     }
     cluster_state_changed {
         en "Nothing was changed: the cluster state has changed, and so has the plan."
         de "Nichts wurde geändert: Der Clusterzustand hat sich geändert und damit auch der Plan."
-        zh "未做任何更改：集群状态已变化，现在会产生不同的结果。"
+        zh "未做任何更改：集群状态已变化，计划也随之改变。"
     }
     merge_conflict(what: &str) {
         en "Conflict in `{what}`: the text contains your version."
         de "Konflikt in `{what}`: Der Text enthält Ihre Version."
-        zh "双方都更改了 `{what}`：文本中保留的是您的版本。"
+        zh "`{what}` 存在冲突：文本中保留的是您的版本。"
     }
 
-    preview_heading { en "Preview" de "Vorschau" zh "影响" }
+    preview_heading { en "Preview" de "Vorschau" zh "预览" }
     this_changes_nothing { en "This changes nothing." de "Das ändert nichts." zh "没有任何变化。" }
-    error_to_fix { en "Error to fix" de "Zu behebender Fehler" zh "需要修正" }
+    error_to_fix { en "Error to fix" de "Zu behebender Fehler" zh "待修正的错误" }
     line(line: usize) { en "Line {line}" de "Zeile {line}" zh "第 {line} 行" }
     their_changes { en "Their changes" de "Änderungen anderer" zh "他人的更改" }
     your_changes { en "Your changes" de "Ihre Änderungen" zh "您的更改" }
@@ -84,12 +84,12 @@ texts! {
         de "Änderung {change} von {user}"
         zh "{user} 的更改 {change}"
     }
-    merge_both { en "Merge and preview" de "Zusammenführen und Vorschau" zh "合并双方更改后重新计算" }
+    merge_both { en "Merge and preview" de "Zusammenführen und Vorschau" zh "合并并预览" }
     cannot_merge {
         en "The version you started from is no longer available. Copy your text and reload the \
              page."
         de "Ihre Ausgangsversion ist nicht mehr verfügbar. Kopieren Sie Ihren Text und laden Sie \
              die Seite neu."
-        zh "最初的配置已不再保留。请复制您编写的内容，然后重新加载页面。"
+        zh "您编辑时所基于的版本已不可用。请复制您的文本，然后重新加载页面。"
     }
 }

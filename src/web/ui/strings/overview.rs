@@ -20,14 +20,14 @@ texts! {
     no_quorum_headline(node: &str) {
         en "No quorum: {node} cannot reach a majority of the voters."
         de "Kein Quorum: {node} erreicht keine Mehrheit der stimmberechtigten Knoten."
-        zh "无法做出任何决定：{node} 能联系到的其他节点太少。"
+        zh "未达到仲裁：{node} 无法连通多数投票节点。"
     }
     votes_reachable(online: usize, all: usize, node: &str) {
         en "{online} of {all} votes are reachable. The state of the other nodes is unknown; if \
              their web UI responds, only {node} is partitioned."
         de "{online} von {all} Stimmen erreichbar. Der Zustand der anderen Knoten ist unbekannt; \
              wenn ihre Weboberfläche antwortet, ist nur {node} vom Cluster getrennt."
-        zh "此处有 {online}/{all} 票。不知道其他节点在运行什么；如果它们的页面有响应，则只有 {node} 被隔断。"
+        zh "{all} 票中有 {online} 票可达。其他节点状态未知；如果它们的 Web 界面有响应，则只有 {node} 因网络分区与集群断开。"
     }
     one_down(service: &str) { en "{service} is not running." de "{service} läuft nicht." zh "{service} 未运行。" }
     some_down(services: &str) { en "{services} are not running." de "{services} laufen nicht." zh "{services} 未运行。" }
@@ -36,26 +36,26 @@ texts! {
         de "{down} von {all} Diensten laufen nicht."
         zh "{all} 个服务中有 {down} 个未运行。"
     }
-    the_other_runs { en "The other service is running." de "Der andere Dienst läuft." zh "另一个服务运行正常。" }
-    the_others_run { en "The other services are running." de "Die anderen Dienste laufen." zh "其他服务运行正常。" }
+    the_other_runs { en "The other service is running." de "Der andere Dienst läuft." zh "另一个服务正在运行。" }
+    the_others_run { en "The other services are running." de "Die anderen Dienste laufen." zh "其他服务正在运行。" }
     cluster_is_new {
         en "This cluster is new: no resources are configured yet."
         de "Dieser Cluster ist neu: Es sind noch keine Ressourcen konfiguriert."
-        zh "这是一个新集群：还没有运行任何服务。"
+        zh "这是新集群：尚未配置任何资源。"
     }
-    no_services_enabled { en "No services are set to run." de "Es sind keine Dienste aktiviert." zh "没有需要运行的服务。" }
-    one_runs(service: &str) { en "{service} is running." de "{service} läuft." zh "{service} 运行中。" }
+    no_services_enabled { en "No services are set to run." de "Es sind keine Dienste aktiviert." zh "没有设为运行的服务。" }
+    one_runs(service: &str) { en "{service} is running." de "{service} läuft." zh "{service} 正在运行。" }
     all_run(count: usize) {
         en "All {count} services are running."
         de "Alle {count} Dienste laufen."
-        zh "全部 {count} 个服务运行中。"
+        zh "全部 {count} 个服务均在运行。"
     }
     /// The headline for a service in a warning state.
     service_with_state(service: &str, state: &str) { en "{service} {state}." de "{service} {state}." zh "{service} {state}。" }
     computing_failure_forecast {
         en "Computing the node failure forecast."
         de "Die Prognose für Knotenausfälle wird berechnet."
-        zh "正在推演下一次故障的影响。"
+        zh "正在计算节点故障预测。"
     }
 
     /// Names the node whose failure is being predicted, for [`Locale::if_it_fails`].
@@ -89,28 +89,28 @@ texts! {
     tolerates_one_failure {
         en "The cluster tolerates any single node failure."
         de "Der Cluster toleriert den Ausfall eines beliebigen Knotens."
-        zh "任意一个节点发生故障都不会影响服务。"
+        zh "集群可容忍任意单个节点故障。"
     }
     longest_outage(service: &str, time: &str) {
         en "The longest outage would be about {time}, for {service}."
         de "Die längste Unterbrechung beträfe {service} und würde etwa {time} dauern."
-        zh "届时中断最久的是 {service}，约 {time}。"
+        zh "预计中断最久的是 {service}，约 {time}。"
     }
     one_needs_attention(what: &str) {
         en "{what} needs attention."
         de "{what} erfordert Eingreifen."
-        zh "但 {what} 需要处理。"
+        zh "{what} 需要处理。"
     }
     problems_need_attention(count: usize) {
         en "{count} problems need attention."
         de "{count} Probleme erfordern Eingreifen."
-        zh "但有 {count} 项需要处理。"
+        zh "有 {count} 个问题需要处理。"
     }
-    what_if_one_fails { en "What if a node fails?" de "Was, wenn ein Knoten ausfällt?" zh "如果有节点故障会怎样？" }
+    what_if_one_fails { en "What if a node fails?" de "Was, wenn ein Knoten ausfällt?" zh "如果节点发生故障会怎样？" }
 
     needs_attention { en "Needs attention" de "Eingreifen erforderlich" zh "需要处理" }
     the_cluster { en "The cluster" de "Der Cluster" zh "集群" }
-    details_prefix { en "Details:" de "Details:" zh "进一步查看：" }
+    details_prefix { en "Details:" de "Details:" zh "详情：" }
 
     services { en "Services" de "Dienste" zh "服务" }
     service { en "Service" de "Dienst" zh "服务" }
@@ -120,7 +120,7 @@ texts! {
         de { count: 1 => "1 ausgefallen", _ => "{count} ausgefallen" }
         zh "{count} 个中断"
     }
-    count_stopped(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich gestoppt" zh "{count} 个按计划停止" }
+    count_stopped(count: usize) { en "{count} stopped on purpose" de "{count} absichtlich gestoppt" zh "{count} 个主动停止" }
     more_services(count: usize) {
         en "And {count} more:"
         de { count: 1 => "Und ein weiterer:", _ => "Und {count} weitere:" }
@@ -134,17 +134,17 @@ texts! {
     protection {
         en "Protection"
         de "Schutz"
-        zh "其他节点接管之前"
+        zh "保护机制"
     }
     proof_of_loss(proof: &Markup) -> Markup {
         en "proof of loss: {proof}"
         de "Ausfallnachweis: {proof}"
-        zh "失联证据：{proof}"
+        zh "失效确认：{proof}"
     }
     votes_online(online: usize, all: usize) {
         en "Votes: {online} of {all} online."
         de "Stimmen: {online} von {all} online."
-        zh "投票：{online}/{all} 在线。"
+        zh "票数：{online}/{all} 在线。"
     }
     nodes_online(online: usize, all: usize) { en "{online} of {all} online" de "{online} von {all} online" zh "{online}/{all} 在线" }
 
@@ -152,34 +152,34 @@ texts! {
     add_two_nodes {
         en "Add two more nodes"
         de "Zwei weitere Knoten hinzufügen"
-        zh "加入另外两台机器"
+        zh "再添加两个节点"
     }
     three_nodes_help {
         en "A cluster of three tolerates the loss of any one node. Each new node needs its own \
              token:"
         de "Ein Cluster aus drei Knoten toleriert den Ausfall eines beliebigen Knotens. Jeder \
              neue Knoten benötigt ein eigenes Token:"
-        zh "有三台机器时，任意一台都可以失效。每台机器需要各自的令牌："
+        zh "三节点集群可容忍任意单个节点故障。每个新节点都需要单独的令牌："
     }
     run_on_new_node {
         en "On the new node, use the printed token:"
         de "Verwenden Sie auf dem neuen Knoten das ausgegebene Token:"
-        zh "在新机器上，使用刚才输出的令牌："
+        zh "在新节点上使用输出的令牌："
     }
     configure_fencing {
         en "Configure fencing"
         de "Fencing konfigurieren"
-        zh "指定如何关闭失联的机器"
+        zh "配置隔离（fencing）"
     }
     or_disable_fencing {
         en "Or, if no data is shared, disable fencing:"
         de "Oder deaktivieren Sie Fencing, wenn keine Daten gemeinsam genutzt werden:"
-        zh "如果没有共享数据，也可以不关闭："
+        zh "如果没有共享数据，也可以禁用隔离："
     }
     add_virtual_ip {
         en "Add a virtual IP address"
         de "Virtuelle IP-Adresse hinzufügen"
-        zh "从一个 IP 地址开始"
+        zh "添加虚拟 IP 地址"
     }
 }
 

@@ -35,11 +35,11 @@ texts! {
     for_unknown_time {
         en "for an unknown time"
         de "für unbekannte Dauer"
-        zh "时长尚不清楚"
+        zh "时长未知"
     }
 
-    warnings { en "Warnings" de "Warnungen" zh "请先确认" }
-    planned_actions { en "Planned actions" de "Geplante Aktionen" zh "将执行的操作" }
+    warnings { en "Warnings" de "Warnungen" zh "警告" }
+    planned_actions { en "Planned actions" de "Geplante Aktionen" zh "计划的操作" }
     nothing_done { en "None." de "Keine." zh "无。" }
     only_monitors {
         en "Nothing is started, stopped or moved; some monitors change."
@@ -51,31 +51,31 @@ texts! {
         en "The cluster is busy: some of these actions will happen regardless of this change."
         de "Der Cluster ist beschäftigt: Einige dieser Aktionen werden unabhängig von dieser \
              Änderung ausgeführt."
-        zh "集群正忙：其中一部分操作无论如何都会执行。"
+        zh "集群正忙：其中部分操作无论是否进行此更改都会执行。"
     }
-    interrupted { en "Interrupted" de "Unterbrochen" zh "受影响的资源" }
+    interrupted { en "Interrupted" de "Unterbrochen" zh "中断的资源" }
     expected { en "Expected" de "Erwartet" zh "预计" }
     at_most { en "At most" de "Höchstens" zh "最长" }
-    until_started { en "until it is started" de "bis zum Start" zh "直到重新启动" }
+    until_started { en "until it is started" de "bis zum Start" zh "直到被启动" }
     over(time: &str) { en "over {time}" de "über {time}" zh "超过 {time}" }
-    not_known_yet { en "unknown" de "unbekannt" zh "尚不清楚" }
+    not_known_yet { en "unknown" de "unbekannt" zh "未知" }
     with_fencing(time: &str) { en "{time} plus fencing" de "{time} plus Fencing" zh "{time}，外加隔离时间" }
-    promoted { en "promoted" de "hochgestuft" zh "主角色" }
+    promoted { en "promoted" de "hochgestuft" zh "已提升" }
 
     plan_not_reviewed {
         en "The plan for this change has not been reviewed."
         de "Der Plan für diese Änderung wurde nicht geprüft."
-        zh "还没有人查看过此操作的影响。"
+        zh "此更改的计划尚未经过检查。"
     }
-    preview_first { en "Preview it first." de "Rufen Sie zuerst die Vorschau auf." zh "请先查看。" }
+    preview_first { en "Preview it first." de "Rufen Sie zuerst die Vorschau auf." zh "请先预览。" }
     warnings_not_acknowledged {
         en "Nothing was changed: the warnings must be acknowledged first."
         de "Nichts wurde geändert: Die Warnungen müssen zuerst bestätigt werden."
-        zh "未做任何更改：有事项需要先确认。"
+        zh "未做任何更改：必须先确认警告。"
     }
     tick_each {
         en "Tick each box below to proceed."
         de "Aktivieren Sie unten alle Kontrollkästchen, um fortzufahren."
-        zh "如果确实如此，请勾选下方每一项。"
+        zh "请勾选下方每一项以继续。"
     }
 }

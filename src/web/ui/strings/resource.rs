@@ -7,7 +7,7 @@ use crate::i18n::texts;
 texts! {
     resource { en "Resource" de "Ressource" zh "资源" }
     agent { en "Agent" de "Agent" zh "代理" }
-    no_resources { en "There are no resources yet." de "Es gibt noch keine Ressourcen." zh "还没有资源。" }
+    no_resources { en "There are no resources yet." de "Es gibt noch keine Ressourcen." zh "尚无资源。" }
     no_resource_down { en "No resource is down." de "Keine Ressource ist ausgefallen." zh "没有资源中断。" }
     resources_down(count: usize) {
         en { count: 1 => "One resource is down.", _ => "{count} resources are down." }
@@ -15,18 +15,18 @@ texts! {
         zh "{count} 个资源中断。"
     }
 
-    placement { en "Placement" de "Platzierung" zh "为什么在这里" }
+    placement { en "Placement" de "Platzierung" zh "放置位置" }
     score { en "Score" de "Score" zh "分数" }
-    score_reasons { en "Reasons" de "Gründe" zh "构成" }
+    score_reasons { en "Reasons" de "Gründe" zh "原因" }
     no_preference {
         en "no preference"
         de "keine Präferenz"
-        zh "没有倾向或限制"
+        zh "无偏好"
     }
-    placement_alternatives { en "What would change the placement" de "Was die Platzierung ändern würde" zh "哪些操作会改变它" }
-    simulated { en "simulated" de "simuliert" zh "已在副本上试算" }
+    placement_alternatives { en "What would change the placement" de "Was die Platzierung ändern würde" zh "哪些因素会改变放置位置" }
+    simulated { en "simulated" de "simuliert" zh "模拟结果" }
 
-    resource_events { en "Events" de "Ereignisse" zh "相关事件" }
+    resource_events { en "Events" de "Ereignisse" zh "事件" }
     agent_printed(op: &str, node: &str, when: &Markup) -> Markup {
         en "Agent output before {op} failed on {node}, {when}"
         de "Ausgabe des Agenten, bevor {op} auf {node} fehlschlug, {when}"
@@ -35,19 +35,19 @@ texts! {
 
     if_its_node_fails { en "If its node fails" de "Wenn ihr Knoten ausfällt" zh "如果所在节点故障" }
     runs_nowhere { en "It is not running on any node." de "Die Ressource läuft auf keinem Knoten." zh "未在任何节点运行。" }
-    computing_forecast { en "Computing the forecast." de "Die Prognose wird berechnet." zh "正在推演。" }
+    computing_forecast { en "Computing the forecast." de "Die Prognose wird berechnet." zh "正在计算预测。" }
     if_node_fails(node: &Markup) -> Markup { en "If {node} fails:" de "Wenn {node} ausfällt:" zh "如果 {node} 故障：" }
 
-    moves_and_bans { en "Moves and bans" de "Verschiebungen und Sperren" zh "移动与禁止" }
-    banned_from(node: &Markup) -> Markup { en "Banned from {node}" de "Gesperrt auf {node}" zh "禁止在 {node} 运行" }
-    moved_to(node: &Markup) -> Markup { en "Moved to {node}" de "Verschoben auf {node}" zh "指定在 {node} 运行" }
+    moves_and_bans { en "Moves and bans" de "Verschiebungen und Sperren" zh "移动和禁止" }
+    banned_from(node: &Markup) -> Markup { en "Banned from {node}" de "Gesperrt auf {node}" zh "禁止在 {node} 上运行" }
+    moved_to(node: &Markup) -> Markup { en "Moved to {node}" de "Verschoben auf {node}" zh "已移动到 {node}" }
     some_nodes { en "some nodes" de "einigen Knoten" zh "部分节点" }
     by_user(user: &Markup) -> Markup { en "by {user}" de "von {user}" zh "由 {user} 设置" }
-    expires(when: &Markup) -> Markup { en "expires {when}" de "läuft {when} ab" zh "{when}结束" }
-    until_cleared { en "until cleared" de "bis zur Aufhebung" zh "直到有人取消" }
+    expires(when: &Markup) -> Markup { en "expires {when}" de "läuft {when} ab" zh "{when}到期" }
+    until_cleared { en "until cleared" de "bis zur Aufhebung" zh "直到清除" }
     no_moves {
         en "None. The cluster chooses the placement."
         de "Keine. Der Cluster bestimmt die Platzierung."
-        zh "无。运行位置由集群决定。"
+        zh "无。放置位置由集群决定。"
     }
 }

@@ -68,7 +68,7 @@ texts! {
             DashboardResourceType::Group(members) => "组（{members} 个成员）",
             DashboardResourceType::Clone(agent) => "{agent} 的克隆",
             DashboardResourceType::Promotable(agent) => "{agent} 的可提升克隆",
-            DashboardResourceType::Bundle => "容器包",
+            DashboardResourceType::Bundle => "捆绑包",
         }
     }
     /// A node's state.
@@ -96,19 +96,19 @@ texts! {
             DashboardNodeState::There => "online",
         }
         zh { state:
-            DashboardNodeState::Lost => "已失联，尚未确认关机",
-            DashboardNodeState::Unclean => "需要隔离",
+            DashboardNodeState::Lost => "状态不明（已失联，未确认失效）",
+            DashboardNodeState::Unclean => "状态不明（需要隔离）",
             DashboardNodeState::Gone => "离线",
             DashboardNodeState::Joins => "正在加入",
             DashboardNodeState::Failed => "故障后待机",
-            DashboardNodeState::Leaves => "正在退出",
+            DashboardNodeState::Leaves => "正在关闭",
             DashboardNodeState::Standby => "待机",
             DashboardNodeState::Maintenance => "维护中",
             DashboardNodeState::There => "在线",
         }
     }
-    role_promoted { en "promoted" de "hochgestuft" zh "主" }
-    role_unpromoted { en "unpromoted" de "nicht hochgestuft" zh "从" }
+    role_promoted { en "promoted" de "hochgestuft" zh "已提升" }
+    role_unpromoted { en "unpromoted" de "nicht hochgestuft" zh "未提升" }
 }
 
 impl Locale {

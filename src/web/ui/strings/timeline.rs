@@ -13,21 +13,21 @@ texts! {
         de "Unterbrechungen und millisekundengenaue Zeitstempel sind nur für die Zeit seit dem \
              Start des Webservers verfügbar. Der ältere Verlauf enthält Entscheidungen mit ihren \
              Gründen, die letzte Operation jedes Typs, Konfigurationsänderungen und Fencing."
-        zh "自本页面的服务器启动以来，记录精确到毫秒的时间和中断；在此之前，有决定及其原因、每类操作的最后一次、配置更改和隔离记录。"
+        zh "中断记录和毫秒级时间戳仅涵盖 Web 服务器启动之后的时段。更早的历史包括决策及其原因、每类操作的最近一次执行、配置更改和隔离记录。"
     }
     as_text {
         en "As text"
         de "Als Text"
-        zh "文本形式"
+        zh "文本格式"
     }
-    decision_reasons { en "Reasons for a decision" de "Gründe einer Entscheidung" zh "决定的原因" }
-    more_details { en "More details" de "Weitere Details" zh "了解更多" }
+    decision_reasons { en "Reasons for a decision" de "Gründe einer Entscheidung" zh "决策原因" }
+    more_details { en "More details" de "Weitere Details" zh "更多详情" }
     earlier_incidents_hidden(count: usize) {
         en "{count} earlier incidents are not shown: use the filter to find them."
         de "Frühere Vorfälle ({count}) sind ausgeblendet: Sie finden sie über den Filter."
-        zh "更早还有 {count} 项：请使用筛选查看。"
+        zh "另有 {count} 起更早的事件未显示：请使用筛选查找。"
     }
-    no_events_match { en "No events match the filter." de "Keine Ereignisse entsprechen dem Filter." zh "没有符合条件的事件。" }
+    no_events_match { en "No events match the filter." de "Keine Ereignisse entsprechen dem Filter." zh "没有符合筛选条件的事件。" }
     nothing_failed { en "No recent failures." de "Keine Fehler in letzter Zeit." zh "近期没有故障。" }
     incident_with_outage(incident: &Markup, service: &str, time: &str) -> Markup {
         en "{incident}; {service} was down for {time}."
@@ -36,17 +36,17 @@ texts! {
     }
 
     filter { en "Filter" de "Filter" zh "筛选" }
-    about { en "Object" de "Objekt" zh "相关对象" }
+    about { en "Object" de "Objekt" zh "对象" }
     all { en "all" de "alle" zh "全部" }
-    anybody { en "anyone" de "alle" zh "任何人" }
+    anybody { en "anyone" de "alle" zh "所有用户" }
     since { en "Since" de "Seit" zh "从" }
     until { en "Until" de "Bis" zh "到" }
     show { en "Show" de "Anzeigen" zh "显示" }
 
     kind { en "Type" de "Typ" zh "类型" }
-    time_axis(time: &str) { en "Timeline, 0 to {time}" de "Zeitleiste, 0 bis {time}" zh "过程，0 至 {time}" }
-    duration { en "Duration" de "Dauer" zh "用时" }
-    permalink { en "Permalink" de "Permalink" zh "此事件的链接" }
+    time_axis(time: &str) { en "Timeline, 0 to {time}" de "Zeitleiste, 0 bis {time}" zh "时间线，0 至 {time}" }
+    duration { en "Duration" de "Dauer" zh "持续时间" }
+    permalink { en "Permalink" de "Permalink" zh "永久链接" }
     view_change(change: u64) {
         en "View change {change}"
         de "Änderung {change} anzeigen"
@@ -70,7 +70,7 @@ texts! {
         zh { kind:
             TimelineEventKind::Change => "更改",
             TimelineEventKind::Trigger => "触发",
-            TimelineEventKind::Decision => "决定",
+            TimelineEventKind::Decision => "决策",
             TimelineEventKind::Action => "操作",
             TimelineEventKind::Outage => "中断",
         }
@@ -99,7 +99,7 @@ texts! {
     node_declared_lost(node: &str) {
         en "{node} stopped responding and was declared lost"
         de "{node} antwortete nicht mehr und wurde als verloren eingestuft"
-        zh "{node} 失去响应，随后被判定为失联"
+        zh "{node} 停止响应，被判定为失联"
     }
     node_came_online(node: &str) { en "{node} came online" de "{node} ging online" zh "{node} 已上线" }
     service_was_down(service: &str) { en "{service} was down" de "{service} war ausgefallen" zh "{service} 中断" }

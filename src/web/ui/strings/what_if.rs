@@ -7,24 +7,24 @@ use crate::terms::span;
 use systole_admin::analysis::forecast::Interruption;
 
 texts! {
-    same_as_text { en "As text" de "Als Text" zh "文本形式" }
-    site_failure { en "Failure of a site" de "Ausfall eines Standorts" zh "同时多个" }
-    real_drill { en "Real drill" de "Echter Ausfalltest" zh "实际演练" }
-    run_a_drill { en "Run a drill" de "Ausfalltest ausführen" zh "自行演练" }
+    same_as_text { en "As text" de "Als Text" zh "文本格式" }
+    site_failure { en "Failure of a site" de "Ausfall eines Standorts" zh "站点故障" }
+    real_drill { en "Real drill" de "Echter Ausfalltest" zh "真实演练" }
+    run_a_drill { en "Run a drill" de "Ausfalltest ausführen" zh "执行演练" }
     forecast_timed_out {
         en "The forecast did not finish in time."
         de "Die Prognose wurde nicht rechtzeitig fertig."
-        zh "推演所需时间超出了页面的限制。"
+        zh "预测未能按时完成。"
     }
     no_services_running {
         en "No services are running."
         de "Es laufen keine Dienste."
-        zh "没有可能中断的服务在运行。"
+        zh "没有正在运行的服务。"
     }
     any_failure_loses_services {
         en "Services are lost if any node fails."
         de "Beim Ausfall eines beliebigen Knotens fallen Dienste aus."
-        zh "无论哪个节点故障，都会有服务中断。"
+        zh "任一节点故障都会导致服务中断。"
     }
     one_failure_loses_services(node: &str) {
         en "If {node} fails, services are lost."
@@ -34,7 +34,7 @@ texts! {
     some_failures_lose_services(nodes: &str) {
         en "Services are lost if any of {nodes} fails."
         de "Dienste fallen aus, wenn einer der Knoten {nodes} ausfällt."
-        zh "{nodes} 故障时会有服务中断。"
+        zh "{nodes} 中任一节点故障都会导致服务中断。"
     }
     can_be_scrolled {
         en "Table, scrolls horizontally"
@@ -47,9 +47,9 @@ texts! {
              measurements."
         de "Auf einer Kopie des aktuellen Zustands simuliert. Die Zeiten beruhen auf Messungen in \
              diesem Cluster."
-        zh "基于当前状态的副本推演。时间取自此前在本集群的测量。"
+        zh "基于当前状态的副本模拟。时间依据此集群的实测数据。"
     }
-    effect_of_each_failure { en "Effect of each node failure" de "Auswirkung jedes Knotenausfalls" zh "每种故障的影响" }
+    effect_of_each_failure { en "Effect of each node failure" de "Auswirkung jedes Knotenausfalls" zh "各节点故障的影响" }
 
     survives { en "survives" de "läuft weiter" zh "继续运行" }
     survives_on(nodes: &str, left: usize, before: usize) {
@@ -60,28 +60,28 @@ texts! {
     moves_from_to(from: &str, to: &str) {
         en "moves from {from} to {to}"
         de "wird von {from} auf {to} verschoben"
-        zh "从 {from} 转移到 {to}"
+        zh "从 {from} 移动到 {to}"
     }
     is_promoted_on(nodes: &str) {
         en "is promoted on {nodes}"
         de "wird auf {nodes} hochgestuft"
-        zh "在 {nodes} 上提升为主"
+        zh "在 {nodes} 上提升"
     }
     lost_unpromoted(nodes: &str) {
         en "LOST: runs on {nodes}, but no instance is promoted"
         de "AUSFALL: läuft auf {nodes}, aber keine Instanz ist hochgestuft"
-        zh "中断：在 {nodes} 上运行，但没有主角色"
+        zh "中断：在 {nodes} 上运行，但没有已提升的实例"
     }
     lost_because(why: &Markup) -> Markup { en "LOST: {why}" de "AUSFALL: {why}" zh "中断：{why}" }
     downtime_expected(time: &str) {
         en "{time} after the loss is proven"
         de "{time} nach dem Ausfallnachweis"
-        zh "确认失联后 {time}"
+        zh "确认失效后 {time}"
     }
     downtime_at_most(time: &str) {
         en "at most {time} after the loss is proven (by its timeouts)"
         de "höchstens {time} nach dem Ausfallnachweis (laut Timeouts)"
-        zh "确认失联后最多 {time}（按超时计算）"
+        zh "确认失效后最长 {time}（按超时设置计算）"
     }
 }
 
