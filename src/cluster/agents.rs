@@ -13,7 +13,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 /// Resource agents: name and text.
-pub const OCF: [(&str, &str); 7] = [
+pub const OCF: [(&str, &str); 8] = [
     ("Dummy", include_str!("../../agents/ocf/systole/Dummy")),
     ("Routes", include_str!("../../agents/ocf/systole/Routes")),
     (
@@ -22,6 +22,7 @@ pub const OCF: [(&str, &str); 7] = [
     ),
     ("check", include_str!("../../agents/ocf/systole/check")),
     ("counter", include_str!("../../agents/ocf/systole/counter")),
+    ("notify", include_str!("../../agents/ocf/systole/notify")),
     (
         "portcheck",
         include_str!("../../agents/ocf/systole/portcheck"),

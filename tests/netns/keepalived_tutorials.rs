@@ -345,9 +345,6 @@ fn unicast_with_notify_scripts() {
     let Some(lab) = stage(3, false) else { return };
     for host in ["host1", "host2"] {
         serve(&lab, host, "nginx");
-        // Make the file world-writable: each host has its own agent directory here, and an alert
-        // agent from another host's directory runs as the unprivileged user.
-        shell(&lab, host, "touch /run/notified && chmod 666 /run/notified");
     }
     let notify = program(
         &lab,
@@ -374,17 +371,18 @@ fn unicast_with_notify_scripts() {
             log()
         );
     };
-    told("host1", "master");
+    told("host1", "backup\nmaster");
+    told("host2", "backup");
     // Only the interface is tracked; there is no other check.
     let cut = || lab.cut("host1").unwrap();
     client.sees("the cable is cut", cut, &["host2"], 30 * SECOND);
-    told("host2", "master");
+    told("host2", "backup\nmaster");
     let heal = || lab.heal("host1").unwrap();
     client.sees("the cable is back", heal, &["host1"], 20 * SECOND);
-    told("host2", "master\nbackup");
+    told("host2", "backup\nmaster\nbackup");
     let crash = || lab.crash("host1").unwrap();
     client.sees("the machine is lost", crash, &["host2"], 10 * SECOND);
-    told("host2", "master\nbackup\nmaster");
+    told("host2", "backup\nmaster\nbackup\nmaster");
 }
 
 fn database_with_a_preempt_delay() {

@@ -107,6 +107,16 @@ fn is_stopped(element: &Element) -> bool {
         .any(|pair| pair.get("name") == Some("target-role") && pair.get("value") == Some("Stopped"))
 }
 
+/// Returns the resources among `objects` that report the state of the failover unit `unit`.
+fn notifiers<'o>(objects: &'o [Object], unit: &str) -> Vec<&'o str> {
+    objects
+        .iter()
+        .filter(|object| object.element.get("then") == Some(unit))
+        .filter_map(|object| object.element.get("first"))
+        .filter(|first| first.starts_with("notify-") && !first.starts_with("notify-reader"))
+        .collect()
+}
+
 /// Adds the objects to the configuration. Existing resources that hold the same addresses with the
 /// other agent (`vrrp` or `IPaddr2`) are stopped before the new ones start; returns their names.
 pub(super) fn add_with_handover(
@@ -167,6 +177,13 @@ pub(super) fn add_with_handover(
         text.push_str(&format!(
             "order {old}-before-{new} Mandatory: {old}:stop {new}:start\n"
         ));
+        // A notifier would take the old resource's addresses for those of the new one.
+        for notifier in notifiers(objects, new) {
+            text.push_str(&format!(
+                "order {old}-before-{notifier} Optional: {old}:stop {notifier}:start \
+                 symmetrical=false\n"
+            ));
+        }
     }
     document.put_all(parse_all(&text)?, Mode::Update)?;
     for (old, new) in &pairs {

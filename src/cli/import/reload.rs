@@ -37,7 +37,8 @@ pub(super) struct ImportedPrimitive {
     pub(super) top: String,
     /// The addresses, if it is an `IPaddr2` resource.
     pub(super) addresses: Vec<HeldAddress>,
-    /// Whether it is a check, virtual server or FIFO reader, which failover units may share.
+    /// Whether it is a check, virtual server, notifier or FIFO reader, and so not part of a
+    /// failover unit.
     is_shared: bool,
     origin: Origin,
 }

@@ -296,3 +296,44 @@ async fn mail_is_sent_over_smtp_in_keepalived_format() {
         ProcessExit::Exited(6)
     );
 }
+
+#[tokio::test]
+async fn notify_reports_each_state_change_once() {
+    let lab = Lab::new();
+    let agent = "ocf:systole:notify";
+    let log = lab.dir.path().join("log");
+    let script = lab.path("script");
+    written_down(Path::new(&script), &log);
+    let queries = lab.dir.path().join("queries");
+    written_down(&lab.place.tools.join("crm_attribute"), &queries);
+    let marker = lab.place.rsctmp.join("held");
+    for (task, is_held, fault) in [
+        ("start", false, "false"),
+        ("reload-agent", false, "true"),
+        ("monitor", true, "false"),
+        ("monitor", true, "false"),
+        // A restart of the notifier alone is no change.
+        ("stop", true, "false"),
+        ("start", true, "false"),
+        ("stop", false, "false"),
+    ] {
+        if is_held {
+            std::fs::write(&marker, "").expect("writable");
+        } else if marker.exists() {
+            std::fs::remove_file(&marker).expect("writable");
+        }
+        let params = [
+            ("state_files", "held"),
+            ("on_any", script.as_str()),
+            ("instance", "V"),
+            ("fault", fault),
+            ("CRM_meta_interval", "1000"),
+        ];
+        lab.expect(agent, task, &params, 0).await;
+    }
+    // The last stop waits for the scripts.
+    let expected = ["BACKUP", "FAULT", "MASTER", "BACKUP", "STOP"];
+    let expected = expected.map(|state| format!("INSTANCE V {state} 0\n"));
+    let calls = std::fs::read_to_string(&log).expect("the script ran");
+    assert_eq!(calls, expected.concat());
+}

@@ -227,7 +227,7 @@ impl ScriptRunSettings {
 /// Notification scripts.
 #[derive(Debug, Default)]
 pub(super) struct Notify {
-    /// Scripts keyed by alert agent parameter.
+    /// Scripts keyed by agent parameter.
     pub(super) commands: BTreeMap<&'static str, NotifyScript>,
     /// The value of `smtp_alert`, if it is given.
     pub(super) mails: Option<bool>,

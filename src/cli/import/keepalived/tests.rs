@@ -160,11 +160,17 @@ fn sync_group_becomes_one_group() {
     );
     assert!(text.contains("location both-on-n both 120: n"), "{text}");
     assert!(text.contains("on_any=\"/bin/told\""), "{text}");
-    assert!(
-        text.contains("resources=\"both-in-ip-1 both-out-ip-1\""),
-        "{text}"
-    );
-    assert_eq!(verdicts(&read, "on_fault"), ["22 no equivalent"]);
+    // The group and its members notify separately.
+    for part in [
+        "instance=both kind=GROUP",
+        "on_fault=\"/bin/x\" instance=out",
+        "10.0.0.1%eth0 10.1.0.1%eth1",
+        "rule carrier-eth1 eq 0 fault=true",
+        "Optional: notify-out-clone both",
+    ] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert!(!text.contains("notify-in"), "{text}");
     assert_eq!(verdicts(&read, "vrrp_instance out"), ["16 became"]);
 }
 
@@ -206,6 +212,7 @@ fn instance_without_addresses_becomes_dummy_resource() {
     let text = text(&read);
     assert!(text.contains("primitive A ocf:systole:Dummy"), "{text}");
     assert!(text.contains("on_backup=\"/bin/b\""), "{text}");
+    assert!(text.contains("systole-Dummy-A.state"), "{text}");
 }
 
 #[test]
@@ -344,10 +351,10 @@ fn check_applies_only_to_hosts_that_track_it() {
 #[test]
 fn each_host_has_its_own_notify_scripts() {
     let (text, _) = two_hosts("@a notify_master /bin/a\n@b notify_master /bin/b\n");
-    assert!(text.contains("hosts=a on_master=\"/bin/a\""), "{text}");
-    assert!(text.contains("hosts=b on_master=\"/bin/b\""), "{text}");
+    assert!(text.contains("#uname eq a on_master=\"/bin/a\""), "{text}");
+    assert!(text.contains("#uname eq b on_master=\"/bin/b\""), "{text}");
     let (text, _) = two_hosts("notify_master /bin/a\n");
-    assert!(!text.contains("hosts="), "{text}");
+    assert!(!text.contains("#uname eq a on_master"), "{text}");
 }
 
 #[test]

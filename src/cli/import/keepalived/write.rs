@@ -6,13 +6,15 @@
 //!                        in mixed mode: a VRRP speaker, which sets the addresses itself
 //! script, interface      a clone that maintains a node attribute; a location rule on it
 //! virtual server         a clone, started before the address
-//! notify, mail           alerts
+//! notify                 a clone that reports the state of its host
+//! mail                   an alert
 //! ```
 
 mod alert;
 mod check;
 mod fifo_reader;
 mod ids;
+mod notify;
 mod params;
 mod placement;
 mod server;
@@ -58,7 +60,9 @@ pub(super) fn write(
     let mut subjects = alert::MailSubjects::default();
     let mut timers = placement::DelayTimers::default();
     let mut placed = Vec::new();
+    let mut notifiers = Vec::new();
     for unit in &units {
+        let foreign = written.clone();
         let (name, primitives) = match is_mixed {
             true => speaker::write_speakers(unit, &mut written, builder)?,
             false => vip::write_vip_resources(unit, &mut written, &mut ids, builder)?,
@@ -67,7 +71,15 @@ pub(super) fn write(
         placement::write_master_bonus(unit, &name, builder)?;
         checks.write_location_rules(unit, &name, builder)?;
         if !is_mixed {
-            alert::write_notify_alerts(unit, &name, &primitives, alerts, builder)?;
+            let resources = notify::UnitResources {
+                name: &name,
+                primitives: &primitives,
+                foreign: &foreign,
+            };
+            for clone in notify::write(unit, &resources, hosts, builder)? {
+                checks.add_dependent(&name, &clone);
+                notifiers.push(clone);
+            }
         }
         subjects.add_unit(unit, &primitives);
         placed.push((unit, name));
@@ -75,7 +87,7 @@ pub(super) fn write(
     checks.write(hosts, builder)?;
     timers.write(hosts, builder)?;
     let clones = server::write(hosts, &placed, &mut subjects, builder)?;
-    fifo_reader::write(hosts, &placed, &clones, alerts, builder)?;
+    fifo_reader::write(hosts, &placed, &notifiers, &clones, alerts, builder)?;
     alert::write_mail_alert(hosts, &subjects, alerts, builder)?;
     if let Some(at) = units.first().map(|unit| unit.at) {
         disable_fencing_without_device(at, hosts, context, builder)?;

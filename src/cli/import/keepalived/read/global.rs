@@ -202,7 +202,7 @@ fn read_other_keyword(
         "notify_fifo" | "vrrp_notify_fifo" => {
             let fifo = value(line)?;
             globals.fifo = Some((at.clone(), fifo.to_owned()));
-            let mut new = "fifo of the alerts that run alert_notify".to_owned();
+            let mut new = "params fifo of ocf:systole:notify".to_owned();
             if line.is("notify_fifo") {
                 common::add_notify_fifo(globals, fifo);
                 new.push_str(", and params fifo of the virtual servers");

@@ -67,7 +67,7 @@ pub(super) fn read_notify_keyword(
     let (command, rest) = split_command(line, builder)?;
     let new = match host.is_mixed {
         true => format!("params {} of ocf:systole:vrrp", keyword_of(line)),
-        false => format!("{parameter} of an alert that runs alert_notify"),
+        false => format!("params {parameter} of ocf:systole:notify"),
     };
     builder.note_converted(at, text, new);
     let program = NotifyScript {

@@ -218,3 +218,31 @@ fn constraints_with_ids_like_generated_ones_stay() {
         assert!(document.find(id).is_some(), "{id} was removed");
     }
 }
+
+#[test]
+fn notify_alert_of_an_earlier_import_is_replaced() {
+    let plain = instance("V", &[1]);
+    let conf = plain.replace(" interface", " notify_master /bin/a\n interface");
+    let mut document = configured("");
+    reload(&mut document, &plain, false);
+    let without_scripts = show(&document);
+    add(
+        &mut document,
+        "alert V-notify \"/agents/alert_notify\" attributes resources=V instance=V kind=INSTANCE",
+    );
+    assert_eq!(reload(&mut document, &conf, false).removed, ["V-notify"]);
+    assert!(document.find("notify-V-clone").is_some());
+    reload(&mut document, &plain, false);
+    assert_eq!(show(&document), without_scripts);
+}
+
+#[test]
+fn notifier_starts_after_the_speaker_has_stopped() {
+    let lines = " notify_master /bin/a\n virtual_router_id 5\n interface";
+    let conf = instance("V", &[1]).replace(" interface", lines);
+    let mut document = configured("");
+    reload(&mut document, &conf, true);
+    reload(&mut document, &conf, false);
+    let order = document.find("V-vrrp-before-notify-V-clone");
+    assert!(order.is_some(), "{}", show(&document));
+}

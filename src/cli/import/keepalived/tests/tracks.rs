@@ -130,7 +130,8 @@ fn notify_fifo_gets_reader_resource() {
     assert_contains(
         &text,
         &[
-            "priority=\"n=120\" fifo=\"/run/k\"",
+            "fifo=\"/run/k\" instance=V priority=120",
+            "Optional: notify-reader-clone notify-V-clone",
             "command=\"/agents/alert_notify\" args=\"--reader /run/k /bin/read x\"",
             "order notify-reader-before-V Optional: notify-reader-clone V",
         ],

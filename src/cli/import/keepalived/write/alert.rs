@@ -1,4 +1,4 @@
-//! Generates alerts for notification scripts and mail.
+//! Generates the mail alert, and the parameters for notification scripts.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use crate::language::value_text;
 use super::params::{Params, format_pairs};
 use super::{FailoverUnit, unique_id};
 
-/// Returns a host's notification scripts as alert parameters.
-fn alert_params(host: &HostConfig, notify: &Notify) -> Params {
+/// Returns a host's notification scripts as parameters of `ocf:systole:notify`.
+pub(super) fn script_params(host: &HostConfig, notify: &Notify) -> Params {
     let scripts: Vec<(&&'static str, &NotifyScript)> = notify.commands.iter().collect();
     let user = scripts.first().and_then(|(_, first)| first.user.clone());
     // A user shared by all scripts becomes a parameter; otherwise each command switches to its own
@@ -67,78 +67,12 @@ pub(super) fn speaker_notify_params(
         };
         (key, value)
     };
-    let mut params: Params = alert_params(host, notify).into_iter().map(named).collect();
+    let mut params: Params = script_params(host, notify).into_iter().map(named).collect();
     let reads_names = |(key, _): &(&str, String)| matches!(*key, "notify" | "notify_fifo");
     if params.iter().any(reads_names) {
         params.push(("notify_as", format!("{kind} {name}")));
     }
     params
-}
-
-/// Generates one alert for each set of hosts that call the same scripts.
-pub(super) fn write_notify_alerts(
-    unit: &FailoverUnit<'_>,
-    name: &str,
-    ids: &[String],
-    alerts: &str,
-    builder: &mut ImportBuilder,
-) -> Result<(), BlockSyntaxError> {
-    let mut variants: Vec<(Params, Vec<&str>)> = Vec::new();
-    for (host, _, notify) in &unit.per_host {
-        let params = alert_params(host, notify);
-        match variants.iter_mut().find(|(known, _)| *known == params) {
-            Some((_, on_hosts)) => on_hosts.push(&host.name),
-            None => variants.push((params, vec![&host.name])),
-        }
-    }
-    let differ = variants.len() > 1;
-    for (own, on_hosts) in variants.into_iter().filter(|(own, _)| !own.is_empty()) {
-        let mut params = vec![
-            ("resources", ids.join(" ")),
-            ("instance", unit.name.to_owned()),
-            ("kind", unit.kind.to_owned()),
-        ];
-        if unit.kind == "INSTANCE" && own.iter().any(|(key, _)| matches!(*key, "on_any" | "fifo")) {
-            let format_priority = |(host, it): (&HostConfig, &super::Instance)| {
-                format!("{}={}", host.name, it.priority.1)
-            };
-            let all: Vec<String> = unit.instances().map(format_priority).collect();
-            params.push(("priority", all.join(" ")));
-        }
-        let mut alert = format!("{name}-notify");
-        if differ {
-            params.push(("hosts", on_hosts.join(" ")));
-            alert.push_str(&format!("-{}", on_hosts[0]));
-        }
-        params.extend(own);
-        let alert = unique_id(&alert, builder);
-        let path = value_text(&format!("{alerts}/alert_notify"));
-        let line = format!(
-            "alert {alert} {path} attributes {} select resources",
-            format_pairs(&params)
-        );
-        builder.add_statement(unit.at, &line)?;
-    }
-    if unit.kind == "GROUP" {
-        for (host, it) in unit.instances() {
-            let group = unit
-                .per_host
-                .iter()
-                .find(|(known, ..)| known.name == host.name);
-            for (key, script) in &it.notify.commands {
-                if group.is_some_and(|(.., notify)| notify.commands.contains_key(key)) {
-                    builder.note_not_needed(&script.at, *key, "its group has its own script");
-                } else {
-                    builder.note_no_equivalent(
-                        &script.at,
-                        *key,
-                        "configure it on the group, whose instances change state together",
-                    );
-                }
-            }
-        }
-    }
-    Ok(())
 }
 
 /// The objects reported by mail, with the names that keepalived uses in its subjects.

@@ -158,6 +158,15 @@ impl<'m> Checks<'m> {
         Ok(())
     }
 
+    /// Makes `resource` wait for the first results of the checks that the resource `unit` waits for.
+    pub(super) fn add_dependent(&mut self, unit: &str, resource: &str) {
+        for dependents in self.dependents.values_mut() {
+            if dependents.iter().any(|name| name == unit) {
+                dependents.push(resource.to_owned());
+            }
+        }
+    }
+
     /// Generates the resources that run the checks.
     pub(super) fn write(
         &self,

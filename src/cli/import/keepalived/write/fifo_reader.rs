@@ -19,10 +19,12 @@ struct FifoReader<'m> {
     is_for_servers: bool,
 }
 
-/// Generates all readers. `clones` are the virtual server clones.
+/// Generates all readers. `notifiers` report the states of instances, and `clones` are the virtual
+/// server clones.
 pub(super) fn write(
     hosts: &[HostConfig],
     placed: &[(&FailoverUnit<'_>, String)],
+    notifiers: &[String],
     clones: &[String],
     alerts: &str,
     builder: &mut ImportBuilder,
@@ -76,7 +78,7 @@ pub(super) fn write(
         let resource_id =
             check::write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)?;
         // The reader starts before the writers and stops after them.
-        let addresses = placed.iter().map(|(_, name)| name);
+        let addresses = placed.iter().map(|(_, name)| name).chain(notifiers);
         let addresses = addresses.filter(|_| !reader.is_for_servers);
         for writer in addresses.chain(clones.iter().filter(|_| reader.is_for_servers)) {
             let order = unique_id(&format!("{name}-before-{writer}"), builder);
