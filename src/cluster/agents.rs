@@ -51,7 +51,7 @@ pub const ALERT: [(&str, &str); 4] = [
 ];
 
 /// Resource agents built into this binary and invoked through a symlink.
-pub const NATIVE: [&str; 4] = ["IPaddr2", "VirtualServer", "linkmonitor", "vrrp"];
+pub const NATIVE: [&str; 4] = ["IPaddr2", "VirtualServer", "ethmonitor", "vrrp"];
 
 /// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];

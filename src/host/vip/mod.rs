@@ -1,5 +1,5 @@
 //! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. It
-//! runs as a separate process, as does `ocf:systole:linkmonitor`, which watches its interface.
+//! runs as a separate process, as does `ocf:systole:ethmonitor`, which watches its interface.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!

@@ -445,7 +445,7 @@ pub(super) fn read_tracks(
         }
         let what = match &track.check {
             TrackedCheck::Link(nic) => {
-                format!("ocf:systole:linkmonitor, and a location rule on carrier-{nic}")
+                format!("ocf:systole:ethmonitor, and a location rule on carrier-{nic}")
             }
             TrackedCheck::Script(name) => {
                 format!("a location rule on the node attribute check-{name}")

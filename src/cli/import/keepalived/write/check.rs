@@ -235,7 +235,7 @@ fn write_link_resource(
         })
         .collect();
     let body = format!(
-        "ocf:systole:linkmonitor {} {}",
+        "ocf:systole:ethmonitor {} {}",
         format_per_host(&per_host),
         super::operations(Some(30))
     );
