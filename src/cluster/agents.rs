@@ -51,7 +51,13 @@ pub const ALERT: [(&str, &str); 4] = [
 ];
 
 /// Resource agents built into this binary and invoked through a symlink.
-pub const NATIVE: [&str; 4] = ["IPaddr2", "VirtualServer", "ethmonitor", "vrrp"];
+pub const NATIVE: [&str; 5] = [
+    "IPaddr2",
+    "VirtualServer",
+    "ethmonitor",
+    "linkmonitor",
+    "vrrp",
+];
 
 /// Fence agents built into this binary.
 pub const NATIVE_FENCE: [&str; 1] = ["fence_sbd"];

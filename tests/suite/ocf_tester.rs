@@ -51,7 +51,7 @@ fn all_own_agents_pass_ocf_tester() {
             "Routes" => vec!["routes=10.8.0.0/16 via 10.9.0.2".to_owned()],
             "check" => vec!["command=/bin/true".to_owned()],
             "counter" => vec![format!("file={}", place.join("count").display())],
-            "ethmonitor" => vec!["interface=lo".to_owned()],
+            "ethmonitor" | "linkmonitor" => vec!["interface=lo".to_owned()],
             "notify" => vec!["state_files=absent".to_owned()],
             "portcheck" => vec!["ip=127.0.0.1".to_owned(), format!("port={port}")],
             "process" => vec!["command=/bin/sleep".to_owned(), "args=1000".to_owned()],

@@ -686,7 +686,7 @@ fn builtin_metadata(agent: &AgentName) -> Option<MetadataLookup> {
             ..Parameter::named(name)
         };
         let names: &[&str] = match kind {
-            "ethmonitor" => &["interface"],
+            "ethmonitor" | "linkmonitor" => &["interface"],
             "vrrp" => &["interface", "vrid"],
             "VirtualServer" => &["address", "config"],
             _ => &["ip"],

@@ -20,7 +20,7 @@ use crate::{
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 /// How much of a script is searched for commands that control keepalived.
 const MAX_SCRIPT_SIZE: u64 = 256 << 10;
-/// The cluster level from which all nodes have `ethmonitor`, and `check` with `first=result`.
+/// The cluster level from which all nodes have `linkmonitor`, and `check` with `first=result`.
 const AGENTS_LEVEL: u64 = 3;
 
 /// Runs `crm import`.

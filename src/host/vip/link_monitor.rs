@@ -1,4 +1,4 @@
-//! The agent `ocf:systole:ethmonitor`, which publishes the state of an interface as a node
+//! The agent `ocf:systole:linkmonitor`, which publishes the state of an interface as a node
 //! attribute. A watcher process follows netlink events, so a rule on the attribute reacts at once,
 //! and a link that is down is never a resource failure.
 //!
@@ -26,7 +26,7 @@ use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::terms::OcfExit;
 
 pub(super) const METADATA: OcfMetadata = OcfMetadata {
-    name: "ethmonitor",
+    name: "linkmonitor",
     short: "Sets a node attribute from the state of an interface",
     long: "Keeps a node attribute at 1 while an interface exists, is up and has carrier, and at 0 \
            otherwise. Changes come from kernel events. Clone the resource and use the attribute in \
@@ -63,6 +63,14 @@ pub(super) const METADATA: OcfMetadata = OcfMetadata {
         ("validate-all", r#"timeout="20s""#),
     ],
     own: &["watch"],
+};
+
+/// The same agent under the type that imports have always generated for `track_interface`.
+pub(super) const ETHMONITOR_METADATA: OcfMetadata = OcfMetadata {
+    name: "ethmonitor",
+    long: "Another name for ocf:systole:linkmonitor. crm import generates it for keepalived's \
+           track_interface.",
+    ..METADATA
 };
 
 /// Interval at which an unchanged value is published again, in case the attribute was lost.
@@ -129,7 +137,7 @@ fn lock_path(env: &Env) -> PathBuf {
     let state = env.get("HA_RSCTMP");
     let state = state.map_or("/run/resource-agents", String::as_str);
     let name = loss::resource_name(env).unwrap_or("default");
-    Path::new(state).join("systole-ethmonitor").join(name)
+    Path::new(state).join("systole-linkmonitor").join(name)
 }
 
 fn is_locked(path: &Path) -> bool {

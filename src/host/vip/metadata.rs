@@ -212,7 +212,7 @@ const PARAMETERS: &[Parameter] = &[
         Some("false"),
         "Recover a removed address at once",
         "If another program removes the address, recover it without waiting for the next monitor. \
-         Requires a clone of ocf:systole:ethmonitor for the interface.",
+         Requires a clone of ocf:systole:linkmonitor for the interface.",
     ).reloadable(),
     parameter(
         "lease",

@@ -1,5 +1,5 @@
 //! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. It
-//! runs as a separate process, as does `ocf:systole:ethmonitor`, which watches its interface.
+//! runs as a separate process, as does `ocf:systole:linkmonitor`, which watches its interface.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!
@@ -24,8 +24,10 @@ use crate::ocf;
 
 /// Runs the agent and returns its exit status, if the binary was invoked as one of these agents.
 pub fn called_as(args: &[String]) -> Option<u8> {
-    if let Some(rest) = ocf::called_as(link_monitor::METADATA.name, args) {
-        return Some(ocf::main(&link_monitor::METADATA, rest, link_monitor::run));
+    for metadata in [&link_monitor::METADATA, &link_monitor::ETHMONITOR_METADATA] {
+        if let Some(rest) = ocf::called_as(metadata.name, args) {
+            return Some(ocf::main(metadata, rest, link_monitor::run));
+        }
     }
     let rest = ocf::called_as("IPaddr2", args)?;
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))

@@ -183,6 +183,8 @@ pub(super) struct Track {
     pub(super) check: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
+    /// Whether no line names the check: keepalived tracks every interface that an instance uses.
+    pub(super) is_implicit: bool,
 }
 
 /// `vrrp_script`, `vrrp_track_process` or `track_file`.

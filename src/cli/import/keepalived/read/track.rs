@@ -374,6 +374,7 @@ pub(super) fn track_used_interfaces(instance: &mut Instance) {
                 check,
                 weight: 0,
                 reverse: false,
+                is_implicit: true,
             }),
         }
     }
@@ -416,6 +417,7 @@ pub(super) fn read_tracks(
             check,
             weight: default.0,
             reverse: default.1,
+            is_implicit: false,
         };
         let mut words = line.words[1..].iter();
         while let Some(word) = words.next() {

@@ -18,6 +18,8 @@ pub(super) struct Checks<'m> {
     checks: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
     /// The top-level resources that depend on each check.
     dependents: BTreeMap<&'m TrackedCheck, Vec<String>>,
+    /// The checks that a line of the file names.
+    explicit: BTreeSet<&'m TrackedCheck>,
 }
 
 /// Returns the node attribute that holds a check's result.
@@ -111,6 +113,9 @@ impl<'m> Checks<'m> {
         let hosts = unit.hosts();
         let mut found: Vec<(&'m TrackedCheck, Vec<(&'m str, &'m Track)>)> = Vec::new();
         for (host, track) in unit.tracks() {
+            if !track.is_implicit {
+                self.explicit.insert(&track.check);
+            }
             let at = found.iter().position(|(check, _)| **check == track.check);
             let at = at.unwrap_or_else(|| {
                 found.push((&track.check, Vec::new()));
@@ -176,8 +181,14 @@ impl<'m> Checks<'m> {
         for (check, (at, tracking_hosts)) in &self.checks {
             let resources = match check {
                 TrackedCheck::Link(_) => {
+                    // Programs recognize the result of `track_interface` by this released type.
+                    let agent = match self.explicit.contains(check) {
+                        true => "ethmonitor",
+                        false => "linkmonitor",
+                    };
                     vec![write_link_resource(
                         at,
+                        agent,
                         check,
                         tracking_hosts,
                         hosts,
@@ -215,6 +226,7 @@ impl<'m> Checks<'m> {
 /// Generates the resource that follows the state of an interface. Returns its name.
 fn write_link_resource(
     at: &SourceLocation,
+    agent: &str,
     check: &TrackedCheck,
     tracking_hosts: &BTreeSet<&str>,
     hosts: &[HostConfig],
@@ -235,7 +247,7 @@ fn write_link_resource(
         })
         .collect();
     let body = format!(
-        "ocf:systole:ethmonitor {} {}",
+        "ocf:systole:{agent} {} {}",
         format_per_host(&per_host),
         super::operations(Some(30))
     );
