@@ -24,11 +24,12 @@ pub enum Bug {
     LeaseWithoutMajority,
     /// Lease expiry is not detected.
     LeaseNeverEnds,
-    /// A lease is timed from the response, and lasts twice as long.
+    /// A node times its lease from the arrival of the response instead of from its request, and
+    /// doubles the duration.
     LeaseTwice,
     /// Fencing counts as done although the device failed.
     FenceFailureIsSuccess,
-    /// An unresponsive node is immediately treated as proven lost.
+    /// An unresponsive node is immediately treated as if its lease had expired.
     SilenceIsProof,
     /// A node accepts commands meant for an earlier incarnation, and accepts commands without
     /// holding a lease.
@@ -106,8 +107,8 @@ pub enum Bug {
     LeaseNotPassedOn,
     /// The guard is not notified of leases.
     GuardNotFed,
-    /// Two-node mode: fencing an earlier incarnation of the peer counts even though a new one has
-    /// been heard from.
+    /// Two-node mode: a node accepts the fencing of an earlier incarnation of its peer as proof,
+    /// although it has since heard from a newer incarnation.
     TwoNodeLateShot,
     /// Two-node mode: a starting node does not wait for its peer.
     TwoNodeStartsAtOnce,
@@ -138,8 +139,8 @@ pub enum Bug {
     OldRefusalCounts,
     /// Lease grants: a voter grants a lease to a node whose voter set is outdated.
     OutdatedVotersCount,
-    /// Lease grants: the node that evaluates a loss uses a voter set that is not the newest in its
-    /// log.
+    /// Lease grants: a node decides whether a peer's lease has expired using a voter set that is
+    /// older than the newest one in its log.
     OutdatedJudge,
     /// Lease grants: grants of former voters are not awaited.
     FormerVotersForgotten,
@@ -161,8 +162,8 @@ pub enum Bug {
     DeadlineIgnored,
     /// Takeover: a run lease does not outlast the loss timeout.
     ShortRunLease,
-    /// Takeover: a service that runs outside its cgroup gets the short stop timeout of one that
-    /// runs inside it.
+    /// Takeover: a service that runs outside its cgroup gets the short stop timeout that is meant
+    /// only for services inside their cgroup.
     AllContained,
     /// Takeover: a node stops unmanaged resources when its lease ends.
     UnmanagedStopped,

@@ -1,5 +1,6 @@
-//! Access control lists. A permission is an XPath and a kind. Matching elements are marked, and the
-//! nearest marked ancestor decides an access. // rules/cluster §6
+//! Access control lists. A permission consists of an XPath and a kind (read, write or deny). Each
+//! element that the XPath matches is marked with that kind. The nearest mark on an element or its
+//! ancestors determines the access to that element. // rules/cluster §6
 
 use std::collections::BTreeMap;
 
@@ -72,8 +73,8 @@ impl Acl {
             .ok_or_else(|| self.denied_error("read anything".into()))
     }
 
-    /// Whether the user may read any CIB in full, including earlier and later versions: the root is
-    /// readable and there is no deny rule.
+    /// Whether the user may read every version of the CIB in full, including earlier and later
+    /// ones. That is the case if the root is readable and there is no deny rule.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
         let root_marks = marked.get::<[usize]>(&[]);

@@ -2,15 +2,15 @@
 //! The check runs before a change is appended to the log, and for dry runs. Applying a log entry is
 //! unaffected and is the same on every node.
 //!
-//! A user could confirm a guessed value by telling a rejection from a no-op: "set the password to
-//! X" changes nothing if it is already X. The response to a rejected or no-op write is therefore
-//! computed from the user's redacted view.
+//! If the user could distinguish a rejected write from a no-op, the user could confirm a guessed
+//! value: "set the password to X" is a no-op only if the password is already X. The response to a
+//! rejected or no-op write is therefore computed from the user's redacted view of the CIB.
 
 use super::{Cib, Command, Error, acl::Acl, apply, ops, patch, query};
 use crate::xml::Element;
 
-/// Whether the command must be appended to the log. `false` means that it is a no-op in the user's
-/// redacted view.
+/// Whether the command must be appended to the log. `false` means that the command changes nothing
+/// in the user's redacted view of the CIB.
 ///
 /// # Errors
 /// Names the user and the denied action.

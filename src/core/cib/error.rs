@@ -1,5 +1,6 @@
-//! Errors for rejected CIB requests. Each names the object and, if possible, a remedy. `exit` gives
-//! the tool's exit status and `text` the message of Pacemaker's tools.
+//! Errors for rejected CIB requests. Each error names the object and, if possible, a remedy.
+//! `Error::exit` returns the exit status for tools, and `Error::text` returns the message that
+//! Pacemaker's tools print.
 
 use std::fmt;
 

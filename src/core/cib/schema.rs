@@ -17,8 +17,8 @@ use crate::{
 };
 use table::{AttributeRule, AttributeType, ElementRules};
 
-/// Validation strictness. All members must reject the same changes, so the cluster level selects
-/// it.
+/// How strictly a document is validated. All members must reject the same changes, so the
+/// strictness depends on the cluster level (the cluster-wide compatibility version).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SchemaStrictness {
     /// Every value must match its type, as in the first releases.
@@ -92,8 +92,8 @@ pub fn unparsable_values(cib: &Cib) -> Vec<Violation> {
     found
 }
 
-/// Returns all violations without line numbers, which differ between a node that read a file and
-/// one that read the log.
+/// Returns all violations. Line numbers are omitted, because they differ between a node that read
+/// the CIB from a file and a node that read it from the Raft log.
 pub fn check_replicated(cib: &Cib, strictness: SchemaStrictness) -> Vec<Violation> {
     let mut found = check_all(cib, false, strictness);
     found.iter_mut().for_each(|violation| violation.line = 0);

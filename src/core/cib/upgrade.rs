@@ -68,9 +68,9 @@ pub fn prepare_for_validation(root: &Element) -> Element {
     }
 }
 
-/// Upgrades a document whose configuration is older than its declared schema, which happens when
-/// the original schema was not recorded. Assumes the newest schema under which the document is
-/// valid.
+/// Upgrades a document whose configuration uses older syntax than its declared schema, which
+/// happens when the original schema was not recorded. The upgrade starts from the newest schema
+/// under which the document is valid.
 pub fn upgrade_from_inferred_schema(root: &Element) -> Element {
     let is_valid = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
     if is_valid(root) {

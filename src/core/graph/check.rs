@@ -350,8 +350,8 @@ fn require_fencing_order(index: &ActionIndex<'_>, required: &mut Vec<RequiredOrd
         .filter(|(_, action)| action.kills_node())
         .filter_map(|(at, action)| Some((at, action_node(action)?)))
         .collect();
-    // A guest node is fenced once its container has stopped. Its fencing pseudo-action only
-    // represents that stop, and not every action waits for it.
+    // A guest node is fenced once its container has stopped. The fencing pseudo-action only
+    // represents that stop, and not every action waits for the pseudo-action, so use its inputs.
     let completions = |fencing: usize| match index.actions[fencing].kind {
         ActionKind::Pseudo => index.inputs[fencing].clone(),
         _ => vec![fencing],
@@ -489,8 +489,9 @@ fn ordered_groups(configuration: &Element) -> Vec<OrderedGroup<'_>> {
     groups
 }
 
-/// Whether the element sets `ordered`. The group, its clone or a default can disable ordering,
-/// possibly through a rule. The checker does not evaluate rules, so it skips such groups.
+/// Whether the element sets the meta-attribute `ordered`. A group's ordering can be disabled on the
+/// group, on its clone or in the defaults, possibly through a rule. The checker does not evaluate
+/// rules, so it skips every group for which `ordered` is set.
 fn sets_ordered_attribute(element: &Element) -> bool {
     element
         .children_named("meta_attributes")
@@ -508,8 +509,8 @@ fn require_group_order(
     members: &OrderedGroup<'_>,
     required: &mut Vec<RequiredOrdering>,
 ) {
-    // A removed (orphaned) clone instance belongs to no instance of the group, so no group stop
-    // action exists that would order its stop.
+    // A removed (orphaned) instance of a member belongs to no instance of the cloned group. There
+    // is then no group stop action that would order the member's stop.
     let belongs = |number: &str| {
         number.is_empty()
             || !index

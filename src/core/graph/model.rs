@@ -312,7 +312,7 @@ impl Action {
     }
 }
 
-/// Compares only as many leading bytes as the prefix has.
+/// Compares the start of a byte string with a prefix, ignoring any bytes beyond the prefix length.
 trait ComparePrefix {
     fn cmp_prefix(&self, prefix: &[u8]) -> std::cmp::Ordering;
 }

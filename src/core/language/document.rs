@@ -324,8 +324,9 @@ impl Document {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             } else if object.place == ObjectSection::Node {
-                // The new node's id may belong to an existing node, which may stay configured even
-                // if the input omits it. Choose an id that is unused in the old document.
+                // The new node's id may belong to an existing node, and that node may stay
+                // configured even if the input omits it. Choose an id that is unused in the old
+                // document.
                 old.assign_node_id(&mut object.element, None);
             }
             object
@@ -513,8 +514,9 @@ impl Document {
         });
     }
 
-    /// Gives a node an id that no other node has. Ids in the input may come from another cluster,
-    /// and the scheduler would mistake the node for this cluster's member with the same id.
+    /// Gives a node an id that no other node has. Ids in the input may come from another cluster.
+    /// If such an id equalled that of a member, the scheduler would mistake the node for that
+    /// member.
     fn assign_node_id(&self, node: &mut Element, former: Option<&Element>) {
         let name = node.get("uname").unwrap_or_default().to_owned();
         let is_free = |id: &&str| {

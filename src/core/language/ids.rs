@@ -7,7 +7,8 @@ use crate::xml::{Element, id_of};
 
 use super::parse::MEMBER_REF_TAG;
 
-/// Whether the element's id is a reference or, for a node, belongs to a separate namespace.
+/// Whether the `id` of an element with this tag does not define an XML id. It is then either a
+/// reference or a node id, and node ids have their own namespace.
 fn id_is_reference(tag: &str) -> bool {
     matches!(
         tag,

@@ -230,7 +230,8 @@ fn is_xml_char(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r' | ' '..='\u{FFFD}' | '\u{10000}'..)
 }
 
-/// Whether a backslash before `at` ends its line.
+/// Whether the backslash just before offset `at` continues the line, that is, only whitespace
+/// follows it on its line.
 fn is_line_continuation(source: &str, at: usize, end: usize) -> bool {
     let rest = &source[at..end.max(at)];
     let blank = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();

@@ -601,7 +601,8 @@ impl Printer<'_> {
                         };
                         self.set(set, keyword, &mut parts)?;
                     }
-                    // Without braces, the alert's later sets would be parsed as the recipient's.
+                    // Without braces, attribute sets of the alert that follow a recipient would be
+                    // parsed as belonging to that recipient.
                     let needs_braces = recipients.is_some()
                         && element
                             .children()

@@ -94,9 +94,9 @@ pub fn has_mask(element: &Element) -> bool {
     element.get("value") == Some(MASK) || element.children().any(has_mask)
 }
 
-/// Replaces masks with the values from the previous version, matched by id, or by name for pairs
-/// without an id (as parsed from the language). Fails with the name of a value that is unknown or
-/// ambiguous.
+/// Replaces each mask with the value from the previous version. Pairs are matched by id, or by name
+/// if they have no id, as is the case for pairs parsed from statements. If an original value is
+/// unknown or ambiguous, returns its name as the error.
 pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), String> {
     if element.get("value") == Some(MASK)
         && let Some(name) = element.get("name").map(str::to_owned)

@@ -36,8 +36,8 @@ pub enum Cause {
         /// Id of the constraint or set.
         constraint: Str,
     },
-    /// An interleaved ordering: the other resource has no instance on this instance's node, so this
-    /// one cannot run there either.
+    /// An interleaved ordering prevents this instance from running on its node, because the other
+    /// resource has no instance on that node.
     Partner {
         /// Id of the constraint or set; empty for an implicit constraint.
         constraint: Str,
@@ -173,10 +173,10 @@ pub enum Cause {
     },
     /// Resource discovery is exclusive to other nodes.
     ExclusiveDiscovery,
-    /// A rule that follows from the kind of resource, such as a clone instance, bundle or
-    /// connection. Holds its description.
+    /// A restriction that follows from the kind of resource (for example a clone instance, bundle
+    /// or connection). Holds a description of the restriction.
     Implied(&'static str),
-    /// The state of the node. Holds its description.
+    /// The state of the node. Holds a description of that state.
     NodeState(&'static str),
     /// The definition differs from the one recorded in the history.
     DefinitionChanged,

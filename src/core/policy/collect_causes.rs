@@ -1,5 +1,5 @@
-//! Combines the causes recorded by the scheduler steps: for each action, those that made it
-//! required or unrunnable and still apply to the final plan.
+//! Combines the causes recorded by the scheduler steps. For each action, keeps the causes that made
+//! it required or unrunnable and that still apply to the final plan.
 
 use super::actions::plan::{ActIdx, ActionFlags, ActionKey, Plan, Task};
 use super::causes::{

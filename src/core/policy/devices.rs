@@ -70,7 +70,7 @@ fn reduce_to_devices(cib: &Element) -> Option<Element> {
     let configuration = reduced.child_mut("configuration")?;
     let resources = configuration.child_mut("resources")?;
     resources.retain_children(|e| e.is("template") || wanted(e));
-    // An `id-ref` may point into any of the other resources.
+    // An `id-ref` may point into a resource that was just removed, so use the full CIB.
     if configuration.descendants().any(|e| e.has("id-ref")) {
         return Some(cib.clone());
     }

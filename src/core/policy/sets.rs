@@ -37,8 +37,9 @@ impl SetEvaluator {
         table
     }
 
-    /// Returns the configured names and values of the first set with this tag in `parent` that has
-    /// no rule or a satisfied one. A missing value is returned as empty.
+    /// Returns the configured names and values of the first applicable set with this tag in
+    /// `parent`. A set is applicable if it has no rule or its rule is satisfied. A missing value is
+    /// returned as an empty string.
     #[must_use]
     pub fn first(&self, parent: &Element, tag: &str) -> Vec<(String, String)> {
         let sets = parent.children().filter(|child| child.tag() == tag);

@@ -82,7 +82,7 @@ pub struct ExecutionResult {
     pub ending: TransitionEnd,
 }
 
-/// The resource names known in the status that the graph was computed from.
+/// The names of all resources in the configuration and history from which the graph was computed.
 #[derive(Debug)]
 pub struct KnownResources<'f> {
     names: BTreeSet<&'f str>,

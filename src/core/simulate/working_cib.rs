@@ -15,9 +15,9 @@ pub struct WorkingCib {
     cib: Element,
     /// Whether a referenced node is added to the configuration if it is missing.
     pub adds_nodes: bool,
-    /// Whether status entries are removed as in a real cluster: for delete, cancel and clear
-    /// actions, a guest node lost with its host, and a node that shuts down. crm_simulate keeps
-    /// them all. (rules/simulation §10)
+    /// Whether status entries are removed as in a real cluster. A real cluster removes them on
+    /// delete, cancel and clear actions, when a guest node is lost with its host, and when a node
+    /// shuts down. crm_simulate keeps them in all these cases. (rules/simulation §10)
     pub forgets: bool,
     now_s: i64,
     /// History indexes, keyed by the position of the `node_state`. Dropped and rebuilt whenever
@@ -332,9 +332,10 @@ impl WorkingCib {
             }
         }
         // Quirk: a duplicated `lrm_resource` is treated as missing, so call ids restart at 1, and
-        // the duplicates are merged into the first one (recorded case inc6). An instance keeps one
-        // history name per node, because a new entry next to the old one would be read as another
-        // resource.
+        // the duplicates are merged into the first one (recorded case inc6).
+        //
+        // If the node already has an entry for this instance under another name, reuse that entry.
+        // A second entry next to it would be read as a different resource.
         let older = history.known_as.filter(|id| entries.count(id) == 1);
         let mut history = history.clone();
         let entry = match older {

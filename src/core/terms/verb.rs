@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Str;
 
-/// Declares an enum of keywords with their spellings, plus a variant for any other text. Parse it
-/// with `From`, which uses that variant only for unknown keywords.
+/// Declares an enum of keywords with their spellings, plus a catch-all variant for any other text.
+/// Create values with `From`, which never puts a known keyword into the catch-all variant.
 macro_rules! keywords {
     (
         $(#[$doc:meta])* $name:ident,

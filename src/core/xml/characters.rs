@@ -1,7 +1,7 @@
-//! Characters allowed in XML: no control characters except tab, LF and CR, and neither U+FFFE nor
-//! U+FFFF. Agents print forbidden ones, mostly colour codes. A tree containing them could be
-//! written but never parsed again from the log, by a peer or by a tool, so they are replaced when
-//! text enters a tree.
+//! The characters that XML allows. It forbids U+FFFE, U+FFFF and all control characters except tab,
+//! LF and CR. Agents do print forbidden characters, mostly in colour codes. A tree that contained
+//! them could be serialized, but neither a peer, a tool nor log replay could parse it again. They
+//! are therefore replaced when text enters a tree.
 
 use std::borrow::Cow;
 
@@ -30,8 +30,9 @@ pub(super) fn replace_forbidden(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(allowed).collect())
 }
 
-/// Fast byte-level check. It has no early exit, so that it can be vectorized. U+FFFE and U+FFFF
-/// start with 0xEF.
+/// Fast byte-level check: `true` means that the text has no forbidden character, and `false` that
+/// it may have one. The byte 0xEF is tested because U+FFFE and U+FFFF start with it. The loop has
+/// no early exit, so that it can be vectorized.
 fn is_surely_allowed(text: &str) -> bool {
     text.bytes()
         .fold(true, |plain, b| plain & (b >= 0x20) & (b != 0xEF))

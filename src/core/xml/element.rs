@@ -2,8 +2,8 @@
 //! copies the changed element and, when reached through `children_mut` or similar, its ancestors.
 //! Everything else stays shared.
 //!
-//! An element's attribute values are stored length-prefixed in one string. The names are stored in
-//! its shape.
+//! An element's attribute values are stored length-prefixed in one string. Its tag and attribute
+//! names are stored in a `Shape`, which is shared with other elements that have the same ones.
 
 use std::{fmt, sync::Arc};
 

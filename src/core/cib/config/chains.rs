@@ -19,7 +19,7 @@ pub struct OverlongChain {
     pub kind: &'static str,
     /// A resource at one end of the chain.
     pub start: String,
-    /// The number of resources in it.
+    /// The number of resources in the chain.
     pub length: usize,
 }
 
@@ -29,8 +29,8 @@ pub fn count_resources(element: &Element) -> usize {
     own + element.children().map(count_resources).sum::<usize>()
 }
 
-/// Checks the chains in a `<cib>`. A chain's length includes all members of each group, and all
-/// resources of each dependency cycle, that it passes through.
+/// Checks the length of the dependency chains in a `<cib>`. If a chain passes through a group or a
+/// dependency cycle, all resources of that group or cycle count towards its length.
 ///
 /// # Errors
 /// Names the longest chain, if it exceeds the limit.

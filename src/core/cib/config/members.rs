@@ -13,13 +13,13 @@ use crate::xml::Element;
 pub enum ExclusionReason {
     /// No `<node>` has the member's id.
     Missing,
-    /// The `<node>` with the member's id has this other name.
+    /// The `<node>` with the member's id has a different name. Holds that name.
     Renamed(String),
     /// The member's `<node>` has an unknown type.
     Type(String),
     /// An earlier `<node>` has an unknown type. Holds its id and type.
     Behind(String, String),
-    /// A `<node>` with this other id has the same name.
+    /// Another `<node>` has the member's name. Holds the id of that `<node>`.
     Twice(String),
 }
 

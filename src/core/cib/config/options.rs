@@ -53,8 +53,8 @@ pub struct ClusterOption {
 const NO_EFFECT_PREFIX: &str = "No effect here: ";
 
 impl ClusterOption {
-    /// Returns the explanation of what replaces an option that has no effect; `None` for other
-    /// options.
+    /// For an option that has no effect in Systole, returns the text that explains what applies
+    /// instead. Returns `None` for all other options.
     pub fn instead(&self) -> Option<&'static str> {
         self.help.strip_prefix(NO_EFFECT_PREFIX)
     }

@@ -52,8 +52,8 @@ impl Patch {
                 }
                 Change::Create { .. } => queue.push(change),
                 Change::Move { path, .. } => {
-                    // Move the node to the end for now, so that it does not affect the positions of
-                    // its siblings until it is inserted.
+                    // Move the node to the end for now, so that it does not shift its siblings. It
+                    // is inserted at its final position later.
                     let indexes =
                         locate(&root, path)?.ok_or_else(|| missing_element_error(path))?;
                     let (parent, index) = parent_of(&mut root, &indexes, path)?;

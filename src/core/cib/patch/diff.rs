@@ -28,7 +28,8 @@ pub fn diff_in_order(old: &Element, new: &Element) -> Patch {
 }
 
 impl Patch {
-    /// Recomputes the root's attribute change and the versions, which are finalized last.
+    /// Recomputes the change to the root's attributes, and the patch's source and target versions.
+    /// The root's attributes get their final values only after the diff has been computed.
     pub(in super::super) fn set_root_change(&mut self, old: &Element, new: &Element) {
         let path = path_below("", new);
         self.changes
@@ -101,8 +102,8 @@ impl Differ {
             .extend(attribute_change(old, new, path, self.in_order));
         let (old, new) = (old.nodes(), new.nodes());
         let pairs = self.match_retained(old, new);
-        // Deletions are reported in the old document's order, at any depth. `self.deletions` is
-        // empty here, because each caller takes the deletions found by its recursive call.
+        // Deletions at all depths are reported in the order of the old document. `self.deletions`
+        // is empty here, because it is drained after each recursive call below.
         let mut deleted: Vec<(usize, Vec<Change>)> = collect_deletions(old, &pairs, path);
         let moved = moved_positions(&pairs);
         let mut pairs = pairs.iter().peekable();

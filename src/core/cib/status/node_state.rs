@@ -6,8 +6,8 @@ use crate::{
     xml::{Element, xpath::literal},
 };
 
-/// Attribute of a remote node's state that identifies the current connection. Writes on behalf of
-/// the node are rejected once it changes or is removed.
+/// Attribute of a remote node's state that identifies the current connection. Once the attribute
+/// changes or is removed, writes made for the node under the old connection are rejected.
 pub const CONNECTION: &str = "connection";
 
 /// Attribute of a remote node's state that names the member hosting its current or last connection.

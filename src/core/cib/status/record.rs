@@ -248,8 +248,8 @@ pub fn cancelled(
     Command::delete_xpath(&node.xpath(&below))
 }
 
-/// Returns a transaction precondition that fails unless the node's state has this incarnation and
-/// the incarnation was not fenced.
+/// Returns a command for use as a transaction precondition. The command fails unless the
+/// `<node_state>` has this incarnation number and that incarnation has not been fenced.
 pub fn require_incarnation(node: &NodeIdentity, incarnation: u64) -> Command {
     let incarnation_literal = literal(&incarnation.to_string());
     let entry = Target::XPath(node.xpath(&format!(
@@ -258,10 +258,13 @@ pub fn require_incarnation(node: &NodeIdentity, incarnation: u64) -> Command {
     Command::new(Op::Modify, entry, Some(node.element()))
 }
 
-/// Returns the write that withdraws a pending operation that will not run. It has no effect unless
-/// the operation's entry is still pending. In that case it deletes the resource's history on the
-/// node to force a probe: the pending entry replaced that of the last operation, so the remaining
-/// entries (such as a monitor from before the last stop) would be misleading.
+/// Returns the write that withdraws a pending operation that will not run. If the operation's entry
+/// is still pending, the write deletes the resource's whole history on the node, which forces a
+/// probe. Otherwise the write has no effect.
+///
+/// Deleting only the pending entry is not enough. That entry overwrote the result of the last
+/// operation, so the remaining entries (such as a monitor from before the last stop) would be
+/// misleading.
 pub fn withdrawn(node: &NodeIdentity, op: &OpKey, key: &TransitionKey) -> Command {
     let below = format!(
         "{}[lrm_rsc_op[@transition-key={} and @op-status='{}']]",

@@ -36,8 +36,8 @@ pub(super) fn transform(root: &mut Element) {
     }
 }
 
-/// Inlines references to operations' attribute sets. Pairs moved out of an operation would
-/// otherwise be missing where the set is referenced.
+/// Replaces references to an operation's attribute set with copies of that set. The upgrade moves
+/// some pairs out of such sets, and the referencing elements would otherwise lose those pairs.
 fn expand_references(root: &mut Element) {
     let shared: Vec<Element> = root
         .descendants()

@@ -187,7 +187,7 @@ fn cluster_node<'c>(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FencingRequirement {
     NeedsFencing,
-    /// The check does not require fencing: fence devices, and resources that set `requires`.
+    /// The resource is a fence device or sets `requires`, so the checker does not require fencing.
     Other,
 }
 
@@ -308,8 +308,8 @@ fn is_certainly_active(entry: &Element, failed_stop_counts: bool) -> bool {
             _ => {}
         }
     }
-    // Two entries with the same id are ambiguous too, and an entry without an id is ignored.
-    // // rules/input §21, §22.1
+    // Duplicate ids make the history ambiguous, and the policy engine ignores an entry without an
+    // id. In both cases the state is not certain. // rules/input §21, §22.1
     let ids: BTreeSet<&str> = operations
         .iter()
         .filter_map(|(_, operation)| operation.id())

@@ -97,8 +97,9 @@ impl Document {
         }
         if let Some(section) = self.configuration.child_mut("constraints") {
             if let Some(successor) = successor {
-                // A member outside its clone is never promoted, so constraints that depend on
-                // promotion could not be satisfied and are not redirected.
+                // A resource that is no longer in a promotable clone is never promoted. Constraints
+                // that depend on promotion could then not be satisfied, so they are not redirected
+                // to the member.
                 let promotable = is_promotable(element);
                 let except: BTreeSet<String> = section
                     .children()

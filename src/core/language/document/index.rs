@@ -103,7 +103,8 @@ impl PositionIndex {
             }
             _ => position,
         };
-        // Objects of different kinds may share a name.
+        // Objects of different kinds may share a name, so fall back to a linear search if the
+        // indexed element does not match.
         Some(at)
             .filter(is_match)
             .or_else(|| (0..nodes.len()).find(is_match))

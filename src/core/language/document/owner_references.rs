@@ -1,5 +1,5 @@
-//! Resolves an `id-ref` that names an object to the id of that object's operations, rule or
-//! attribute set, as crmsh does.
+//! Resolves an `id-ref` that names an object rather than one of its parts. As in crmsh, the
+//! reference is changed to the id of that object's operations, rule or attribute set.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,8 @@ pub(super) fn id_references(objects: &[Object]) -> BTreeSet<(String, String)> {
 }
 
 impl Document {
-    /// Where a reference names an object that has exactly one child with the reference's tag,
-    /// rewrites the reference to point to that child.
+    /// Rewrites each reference that names an object so that it points to a child of that object.
+    /// The object must have exactly one child with the same tag as the reference.
     pub(super) fn resolve_owner_references(&mut self, references: &BTreeSet<(String, String)>) {
         for (tag, name) in references {
             if let Some(id) = self.sole_child_id(name, tag) {
@@ -31,7 +31,8 @@ impl Document {
         let (child, None) = (children.next()?, children.next()) else {
             return None;
         };
-        // A node's name may also be the id of an element, which takes precedence.
+        // A node's name may also be the id of an element. The reference then means that element and
+        // is left unchanged.
         let mut all = self.configuration.descendants();
         if all.any(|part| part.is(tag) && part.id() == Some(owner)) {
             return None;

@@ -75,7 +75,8 @@ fn restore_unchanged_children(
     any
 }
 
-/// Returns the old element with its current members, which are separate objects.
+/// Returns a copy of `former` whose members are replaced by the members of `now`. Members are
+/// separate objects, so they may have changed even if their group or clone has not.
 fn with_members(former: &Element, now: &Element) -> Element {
     let mut members = now.children().filter(|child| is_resource(child.tag()));
     let mut restored = former.clone();
@@ -90,8 +91,9 @@ fn with_members(former: &Element, now: &Element) -> Element {
     restored
 }
 
-/// Restores the order of existing objects, which breaks scheduling ties, and appends new ones.
-/// Keeps comments between objects and empty option sets, which the language cannot express.
+/// Restores the previous order of existing objects and appends the new ones. The order matters
+/// because the scheduler uses it to break ties. Also keeps what the language cannot express:
+/// comments between objects, and empty option sets.
 pub(super) fn restore_order(new: &mut Element, old: &Element) {
     for section in new.children_mut() {
         let former = old.children().find(|former| former.is(section.tag()));

@@ -249,8 +249,8 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
     Ok(found)
 }
 
-/// Finds a comparison of an attribute with an unquoted word. In XPath, `@name=ip` compares with an
-/// element `<ip>`.
+/// Finds a comparison of an attribute with an unquoted word. In XPath, `@name=ip` compares the
+/// attribute with a child element `<ip>`, not with the string "ip".
 fn find_unquoted_comparison(path: &str) -> Option<&str> {
     let is_name = |c: char| c.is_alphanumeric() || "_-.".contains(c);
     path.match_indices('@').find_map(|(begin, _)| {

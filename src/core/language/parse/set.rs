@@ -108,7 +108,7 @@ fn parse_set_body(cursor: &mut Cursor<'_>, element: &mut Element) -> Result<(), 
     Ok(())
 }
 
-/// Parses `NAME`, or `$ID:NAME` for a pair that others reference as `@ID`.
+/// Parses the name of a pair: `NAME`, or `$ID:NAME` if other sets reference the pair as `@ID`.
 fn parse_pair_name<'a>(
     token: &StatementToken,
     name: &'a str,
@@ -127,7 +127,8 @@ fn parse_pair_name<'a>(
     }
 }
 
-/// Builds the error for a token that does not start another part of the statement.
+/// Builds the error for a token that is neither a pair nor the start of the next part of the
+/// statement.
 pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
     let error = SyntaxError::at(
         token.span.clone(),

@@ -51,7 +51,7 @@ pub(super) fn format_agent(element: &Element) -> Option<String> {
 /// Formats a pair. Returns `None` if the language cannot express it.
 pub(super) fn format_pair(pair: &Element) -> Option<String> {
     let name = pair.get("name");
-    // crmsh derives an id from the name, and an invalid id makes it reject the whole file.
+    // crmsh derives the pair's id from its name, and rejects the whole file if that id is invalid.
     let is_id_char = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     if name.is_some_and(|name| !name.chars().all(is_id_char)) {
         return None;

@@ -107,8 +107,8 @@ pub(in super::super) fn find_or_create_fencing(
     idx
 }
 
-/// Adds the digests of the unfencing devices to the action. Returns whether one changed, which
-/// requires unfencing. rules/input §28.4
+/// Adds the digests of the unfencing devices to the action. Returns whether any digest has changed,
+/// in which case the node must be unfenced again. rules/input §28.4
 fn add_device_digests(plan: &mut Plan, facts: &Facts, idx: ActIdx, node: NodeIdx) -> bool {
     let mut devices = Vec::new();
     for top in &facts.top {
@@ -278,8 +278,9 @@ pub(super) fn order_after_unfencing(
     }
 }
 
-/// Schedules required unfencing of `node` if it is given and eligible (online, clean, not shutting
-/// down), or else of every eligible node on which `device` is allowed. rules/actions §12.4b
+/// Schedules required unfencing. If `node` is given and eligible (online, clean and not shutting
+/// down), unfences that node. Otherwise unfences every eligible node on which `device` is allowed.
+/// rules/actions §12.4b
 pub(super) fn require_unfencing(
     plan: &mut Plan,
     facts: &Facts,

@@ -88,8 +88,8 @@ fn state_before_placement(facts: &Facts, constraints: &Constraints) -> WorkingSt
 }
 
 impl ActionScheduler<'_> {
-    /// Switches to the resource and node state after assignment, keeping the flags set in the
-    /// meantime.
+    /// Replaces the plan's resource and node state with the state after assignment. Keeps the flags
+    /// that were set while actions were created against the earlier state.
     fn adopt_placement(&mut self) {
         let early = std::mem::replace(&mut self.plan.now, self.placement.now.clone());
         for (rsc, was) in early.rscs.enumerate() {

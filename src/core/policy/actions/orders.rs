@@ -47,8 +47,8 @@ pub(super) fn add_constraint_orderings(plan: &mut Plan, facts: &Facts, constrain
     }
 }
 
-/// Returns the index of a constraint id in the origins. Orderings of one constraint are
-/// consecutive.
+/// Returns the index of a constraint id in `Plan::origins`, appending the id if needed. Only the
+/// last entry is compared, because the orderings of one constraint are added consecutively.
 fn intern_origin(plan: &mut Plan, id: Option<&Str>) -> OrderingOrigin {
     let Some(id) = id else {
         return OrderingOrigin::default();

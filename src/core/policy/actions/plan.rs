@@ -96,7 +96,7 @@ impl ActionFlags {
     pub const GRAPHED: ActionFlags = ActionFlags(256);
     /// Set while the action is being visited, to detect cycles.
     pub const VISITING: ActionFlags = ActionFlags(512);
-    /// The inputs have been merged for output.
+    /// The action's duplicate inputs have been merged (see `Plan::merge_inputs`).
     pub const MERGED: ActionFlags = ActionFlags(1024);
 
     /// Whether all of `bits` are set.
@@ -145,8 +145,8 @@ impl std::ops::BitOr for ActionFlags {
     }
 }
 
-/// An incoming relation, stored on its `then` action. `original_kinds` holds the kinds that it was
-/// created with.
+/// An incoming relation, stored on its `then` action. `original_kinds` holds the edge kinds that
+/// the relation had when it was created.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionInput {
     /// The preceding action.
@@ -512,8 +512,8 @@ impl Plan {
         same.next().map(|(at, idx)| (*idx, at + 1))
     }
 
-    /// Returns all of a resource's actions with this key on `node`. Actions without a node are
-    /// assigned to it. rules/actions §3.2
+    /// Returns all of a resource's actions with this key on `node`. Matching actions that have no
+    /// node yet are first assigned to `node`. rules/actions §3.2
     pub fn with_key_on(&mut self, rsc: RscIdx, key: ActionKey, node: NodeIdx) -> Vec<ActIdx> {
         let mut found = Vec::new();
         for at in 0..self.by_rsc[rsc].len() {

@@ -50,8 +50,8 @@ impl ActionScheduler<'_> {
             }
             let now = &self.plan.now.nodes[node];
             if !now.online {
-                // A fenced remote node need not be fenced again: it runs nothing until a connection
-                // succeeds, and that clears `node_fenced`.
+                // A fenced remote node need not be fenced again. It runs nothing until a connection
+                // to it succeeds, and a successful connection clears `node_fenced`.
                 if self.is_remote(node)
                     && !facts.nodes[node].fenced
                     && let Some(connection) = facts.nodes[node].connection
@@ -144,8 +144,8 @@ impl ActionScheduler<'_> {
             self.probe_primitive(child, node);
         }
         if self.probe_primitive(replica.container, node).is_some() && per_host == 1 {
-            // With one replica per host, a container found running excludes the other replicas from
-            // its host, so their starts wait for this probe.
+            // With one replica per host, no other replica may start on a host where this container
+            // is found running. The starts of the other replicas therefore wait for this probe.
             for other in all
                 .iter()
                 .filter(|other| other.container != replica.container)
@@ -241,8 +241,8 @@ impl ActionScheduler<'_> {
         Some(probe)
     }
 
-    /// Whether the guest node is down or will stop. It is then not probed; starts are ordered after
-    /// its container's actions instead.
+    /// Returns whether the guest node is down or will stop, in which case it is not probed. The
+    /// start of `top` is then ordered after the probe or stop of the node's container, if needed.
     fn order_if_guest_down(&mut self, _rsc: RscIdx, node: NodeIdx, top: RscIdx) -> bool {
         let Some(container) = self.facts.host_container(node) else {
             return false;

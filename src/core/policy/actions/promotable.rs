@@ -9,8 +9,8 @@ impl ActionScheduler<'_> {
     pub(super) fn create_promotable(&mut self, clone: RscIdx) {
         let (mut promotes, mut demotes) = (false, false);
         for instance in self.plan.now.rscs[clone].children.clone() {
-            // Creating the actions a second time is harmless. It only resets their reasons, which
-            // matches Pacemaker's output in the conformance cases.
+            // The instance's actions already exist. Creating them again only resets their reasons,
+            // which is needed to match Pacemaker's output in the conformance cases.
             self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
                 for idx in self.plan.of(leaf) {

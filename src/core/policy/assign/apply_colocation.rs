@@ -10,8 +10,8 @@ use super::colocation::{self, ColocationEffect, ColocationValue, colocation_valu
 use super::{Assigner, instance};
 use crate::terms::{Role, Score};
 
-/// The nodes of the primary's instances, each with its score in that instance's table. The last
-/// entry for a node wins.
+/// The node of each instance of the primary, with that node's score in the instance's allowed-node
+/// table. If a node is listed more than once, its last entry applies.
 type PrimaryNodeScores = Vec<(NodeIdx, Score)>;
 
 impl Assigner<'_> {
@@ -328,8 +328,8 @@ impl Assigner<'_> {
         added
     }
 
-    /// Returns the bundle's container on the dependent's assigned node or, if it is unassigned, its
-    /// best node.
+    /// Returns the bundle's container on the dependent's assigned node. If the dependent is not
+    /// assigned yet, tries the dependent's allowed nodes, best first.
     fn compatible_container(&self, dependent: RscIdx, bundle: RscIdx) -> Option<RscIdx> {
         let now = &self.placement.now;
         let nodes = match now.rscs[dependent].assigned {

@@ -39,9 +39,10 @@ impl Assigner<'_> {
         self.assign_to_node(rsc, chosen, false, is_final);
     }
 
-    /// Whether the node is the guest node of this container or of another replica of its bundle
-    /// (replicas could otherwise be moved into each other). A guest node cannot host its own
-    /// container, whatever the constraint scores. (Systole-specific rule, rules/placement §11.3)
+    /// Whether `node` is the guest node of `container`, or of another replica of the same bundle.
+    /// The container cannot run on such a node, whatever the constraint scores: a guest node cannot
+    /// host its own container, and replicas must not be moved into each other. (Systole-specific
+    /// rule, rules/placement §11.3)
     fn is_guest_of(&self, node: NodeIdx, container: RscIdx) -> bool {
         let facts = self.facts;
         facts.host_container(node).is_some_and(|host| {

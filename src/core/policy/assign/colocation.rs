@@ -15,8 +15,8 @@ enum ColocationSide {
     Primary,
 }
 
-/// Returns the colocations in which `rsc` is (or represents) the dependent and that apply to its
-/// assignment.
+/// Returns the colocations that apply to `rsc` as the dependent, including those that it takes over
+/// from related resources such as its group or clone.
 #[must_use]
 pub(in super::super) fn this_with(
     facts: &Facts,
@@ -27,7 +27,8 @@ pub(in super::super) fn this_with(
     collect_colocations(facts, placement, now, rsc, ColocationSide::Dependent)
 }
 
-/// Returns the colocations in which `rsc` is (or represents) the primary.
+/// Returns the colocations that apply to `rsc` as the primary, including those that it takes over
+/// from related resources such as its group or clone.
 #[must_use]
 pub(in super::super) fn with_this(
     facts: &Facts,

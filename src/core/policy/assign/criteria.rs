@@ -138,7 +138,8 @@ impl Assigner<'_> {
         }
     }
 
-    /// Applies location constraint `at` to a resource, by its kind. rules/placement §6.3
+    /// Applies the location constraint with index `at` to a resource. The effect depends on the
+    /// kind of resource. rules/placement §6.3
     fn apply_location(&mut self, rsc: RscIdx, at: usize) {
         match &self.facts.rscs[rsc].kind {
             ResourceKind::Primitive => self.apply_location_scores(rsc, at, false),
@@ -328,8 +329,8 @@ impl Assigner<'_> {
     }
 }
 
-/// Applies one (node, score) pair of a location constraint. A new entry starts with exactly that
-/// score. rules/placement §6.3
+/// Adds one (node, score) pair of a location constraint to the table. If the node has no entry yet,
+/// its new entry gets exactly that score. rules/placement §6.3
 pub(super) fn add_location_score(
     table: &mut super::super::NodeTable,
     node: NodeIdx,

@@ -297,8 +297,9 @@ impl Assigner<'_> {
                 .is_some_and(|score| self.is_usable(node, score))
     }
 
-    /// Tries to keep an instance on its current node. One of the `free` instances is reserved for
-    /// each node that scores higher; the instance stays only if one is still left after that.
+    /// Tries to keep an instance on its current node. `free` is the number of instances still to be
+    /// placed. Each node that scores higher than the current node reserves one of them, and the
+    /// instance stays only if at least one remains unreserved.
     fn try_keep_on_current_node(
         &mut self,
         collective: RscIdx,

@@ -1,5 +1,6 @@
 //! Mutable resource and node state during scheduling, initialized from `Facts`. `Placement` holds
-//! one and `Plan` starts from a copy of it; each step modifies only its own.
+//! the state for assignment, and `Plan` starts from a copy of that state. Each scheduler step
+//! modifies only its own copy.
 
 use super::super::facts::{Facts, ResourceKind};
 use super::super::{IdxVec, NodeIdx, RscIdx};
@@ -39,9 +40,11 @@ pub struct WorkingResource {
     pub promotion_priority: Score,
     /// Whether sorting this clone's instances for promotion has begun.
     pub roles_sorted: bool,
-    /// Whether promotion scores have been added to its instances' tables.
+    /// Whether promotion scores have been added to the allowed-node tables of this clone's
+    /// instances.
     pub promotion_added: bool,
-    /// Whether it is probed only on nodes marked for exclusive discovery in its table.
+    /// Whether the resource is probed only on the nodes that its allowed-node table marks for
+    /// exclusive discovery.
     pub exclusive_discovery: bool,
     /// Members, instances or replica parts, in their current order.
     pub children: Vec<RscIdx>,

@@ -32,8 +32,8 @@ pub struct Location {
     pub rsc: RscIdx,
     /// The role that the constraint is limited to.
     pub role: Option<RoleFilter>,
-    /// The `resource-discovery` mode. It replaces a node's current mode only if it is declared
-    /// later in [`Discovery`].
+    /// The `resource-discovery` mode. If the node already has a mode, the variant that is declared
+    /// later in [`Discovery`] wins.
     pub discovery: Discovery,
     /// Nodes and scores; empty if a rule matches no node.
     pub nodes: Vec<(NodeIdx, Score)>,
@@ -142,7 +142,8 @@ fn read_pattern(reader: &mut ConstraintReader<'_>, element: &Element, pattern: &
     }
 }
 
-/// Values that a resource set or pattern supplies in addition to the element.
+/// Values for a location that come from its resource set or resource pattern rather than from the
+/// `rsc_location` element.
 #[derive(Default)]
 struct LocationOverrides<'a> {
     role: Option<&'a str>,

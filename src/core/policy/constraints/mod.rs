@@ -58,8 +58,8 @@ pub struct Constraints {
 /// An implicit ban (rules/placement §8 "Primitive r"). Changes only existing table entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImplicitBan {
-    /// The resource launches a guest node, so it may not run on a Pacemaker Remote node that has a
-    /// connection. Also applies to connections and fence devices.
+    /// Bans the resource from every Pacemaker Remote node that has a connection resource. Applies
+    /// to resources that launch a guest node, to connections and to fence devices.
     NotOnRemote(RscIdx),
     /// The resource runs on the connection's node; every other node is banned.
     OnlyOn {

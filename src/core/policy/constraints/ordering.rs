@@ -430,8 +430,8 @@ fn order_between_sets(
         }
         return;
     }
-    // A set is represented by its first or last member only if it explicitly sets `sequential`. For
-    // the inverse ordering, first and last are swapped.
+    // If a set explicitly has `sequential=true`, only its first or last member is ordered against
+    // the other set; otherwise all members are. The inverse ordering swaps first and last.
     let end = |set: &ResourceSet, members: &[RscIdx], last: bool| -> Vec<RscIdx> {
         if set.sequential == Some(true) {
             let end = if last {

@@ -76,7 +76,8 @@ struct Build<'a> {
     visited: VisitedSet,
 }
 
-/// A set of actions that is cleared for each action of the graph.
+/// The actions visited while collecting the inputs of one graph action. The set is reused for every
+/// action, and is cleared by starting a new round.
 #[derive(Default)]
 struct VisitedSet {
     /// The round in which each action was last inserted.

@@ -1,7 +1,7 @@
 //! Detection of dependency cycles. Actions in a cycle never begin, and neither do their dependents.
-//! Cycles come from contradictory orderings, which may not be obvious: resources in a guest node
-//! stop before its container does, so the container must not be ordered after a resource that may
-//! run in the guest.
+//! Cycles come from contradictory orderings, which may not be obvious. For example, resources in a
+//! guest node stop before the node's container, so the container must not be ordered after a
+//! resource that may run in that guest node.
 //!
 //! The plan is executed unchanged; a warning tells the operator which orderings to check.
 
@@ -43,7 +43,7 @@ pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<Str
     ))
 }
 
-/// Returns the actions of one cycle, each followed by one that it waits for.
+/// Returns the actions of one cycle. Each action in the list waits for the next.
 fn find_cycle(graph: &Graph) -> Option<Vec<&Action>> {
     /// Depth-first search state of an action.
     #[derive(Clone, Copy, PartialEq, Eq)]

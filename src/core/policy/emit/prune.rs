@@ -38,9 +38,9 @@ fn is_skipped_unmanaged(plan: &Plan, idx: ActIdx) -> bool {
         && action.meta.get("interval").is_none_or(|text| text == "0")
 }
 
-/// Whether the action is skipped and its dependents inherit its inputs. An ordering with another
-/// resource may make the start of a running unmanaged resource required. That start is never
-/// executed, so actions that listed it as an input would never run.
+/// Whether the action is left out of the graph and passes its inputs on to its dependents. This is
+/// needed when an ordering makes the start of a running unmanaged resource required. That start is
+/// never executed, so actions that waited for it would never run.
 #[must_use]
 pub(in super::super) fn forwards_inputs(plan: &Plan, idx: ActIdx) -> bool {
     let action = plan.get(idx);

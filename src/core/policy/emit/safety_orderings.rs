@@ -1,7 +1,7 @@
-//! Two safety orderings that are enforced regardless of the plan. Most plans have them through a
-//! collective's pseudo-actions ("demoted" before "promote"). If part of a collective is blocked or
-//! unmanaged, such a pseudo-action is missing, and so is the ordering. It is then added directly
-//! between the affected actions.
+//! Enforces two safety orderings, listed below, even if the plan lacks them. Most plans get them
+//! through a collective's pseudo-actions ("demoted" before "promote"). If part of the collective is
+//! blocked or unmanaged, the pseudo-action is missing, and so is the ordering. This module then
+//! adds the ordering directly between the affected actions.
 //!
 //! - The outgoing instance is demoted before another is promoted, so that the promotion limit is
 //!   never exceeded.

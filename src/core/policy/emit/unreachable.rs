@@ -1,7 +1,7 @@
-//! Removes actions that depend on a required but unrunnable action, such as a stop on a node that
-//! is still joining. They would never begin, and neither would their dependents. A warning names
-//! the first of them. The graph is equivalent without them, and a transition with nothing left to
-//! do is then not reported as failed.
+//! Removes actions that can never begin because they depend, directly or indirectly, on a required
+//! but unrunnable action, such as a stop on a node that is still joining. A warning names the first
+//! removed action. Removing them does not change what is executed, but keeps a transition that has
+//! nothing else to do from being reported as failed.
 //!
 //! This rule is specific to Systole (rules/actions §17.2); no graph in the Pacemaker conformance
 //! cases contains such actions.

@@ -170,7 +170,7 @@ fn is_time_independent(cib: &Element) -> bool {
         .iter()
         .filter_map(|name| cib.descend(&["configuration", name]))
         .collect();
-    // A referenced element may be in any other section.
+    // An `id-ref` may point into any other section, so rules in those sections count too.
     let mut all = sections.iter().flat_map(|section| section.descendants());
     let refers = all.any(|element| element.has("id-ref"));
     let elsewhere = || cib.child("configuration").is_some_and(has_rule);
@@ -218,8 +218,8 @@ pub(super) struct CachedEntry {
     element: Element,
     /// The entry's resource, if the configuration alone determines it.
     pub(super) plain: Option<RscIdx>,
-    /// Whether the entry holds only a probe of that resource, by the configured agent, that found
-    /// it inactive.
+    /// Whether the entry's only operation is a probe that found the resource inactive and that used
+    /// the configured agent.
     pub(super) idle: bool,
 }
 

@@ -8,13 +8,14 @@ use super::{Facts, unpack};
 use crate::policy::index::RscIdx;
 use crate::terms::{RscId, text};
 
-/// Maximum number of instances to create, unless the nodes can run more.
+/// Maximum number of instances to create. The limit is raised if the number of nodes times the
+/// per-node limit is higher.
 const SOFT_MAX_INSTANCES: u32 = 1_000;
 /// Absolute maximum number of instances to create.
 const HARD_MAX_INSTANCES: u32 = 10_000;
 
-/// Caps the number of instances, so that one mistyped number cannot exhaust the memory of the
-/// coordinator and then that of each coordinator that takes over. (Systole-specific rule,
+/// Caps the number of instances. Without a cap, one mistyped number could exhaust the memory of the
+/// coordinator, and then of every node that takes over as coordinator. (Systole-specific rule,
 /// rules/input §13.1)
 pub(super) fn cap_instances(
     facts: &mut Facts,
@@ -88,8 +89,8 @@ pub(super) fn unpack(
     Ok(())
 }
 
-/// Creates the next instance. One beyond `clone-max` is marked as removed immediately.
-/// // rules/input §13.3
+/// Creates the next instance. An instance beyond `clone-max` is marked as removed (orphaned)
+/// immediately. // rules/input §13.3
 pub(super) fn create_instance(
     facts: &mut Facts,
     clone: RscIdx,

@@ -93,9 +93,9 @@ impl Facts {
         }
     }
 
-    /// Whether comparing the operation again can be skipped: no other operation in its history
-    /// entry has the same task and interval, it matched the definition before, and the definition
-    /// is unchanged.
+    /// Whether the operation need not be compared with its definition again. That is the case if
+    /// the operation matched the definition before, the definition is unchanged, and no other
+    /// operation in the history entry has the same task and interval.
     #[must_use]
     pub fn is_settled(&self, rsc: RscIdx, op: &HistoryOp) -> bool {
         let same = |it: &&ComparisonResult| Arc::ptr_eq(&it.spec, &self.rscs[rsc].spec);
@@ -167,9 +167,9 @@ impl Facts {
         digests
     }
 
-    /// Returns the digests cached in the entry if they were computed from the same definition, or
-    /// else computes them. Cached digests are still valid, because a definition is re-read whenever
-    /// its enclosing element or the defaults change.
+    /// Returns the digests cached in the entry if they were computed from the same definition
+    /// object, and otherwise computes them. Comparing the objects is enough, because a new
+    /// definition object is created whenever the enclosing element or the defaults change.
     fn cached_digests(
         &self,
         rsc: RscIdx,

@@ -29,8 +29,9 @@ pub struct FailQuery {
 }
 
 /// Resources whose `failure-timeout` is permanently disabled because an operation with
-/// on-fail=block failed (rules/input §25.2). Fail count queries add to the set, so it depends on
-/// their order, and later callers must start from [`Facts::timeouts_off`].
+/// on-fail=block failed (rules/input §25.2). Fail count queries add resources to the set, so its
+/// content depends on the order of the queries. Later scheduler steps must therefore start from
+/// [`Facts::timeouts_off`].
 pub type TimeoutsOff = BTreeSet<RscIdx>;
 
 impl Facts {
@@ -187,7 +188,8 @@ impl Facts {
             unexpired = self.count_failures(&mut timeouts_off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
             expired = self.now_s >= expires_s && !self.keeps_connection_failure(rsc, op);
-            // The counted failures may be older than this result, and are cleared together with it.
+            // The fail count may have expired before this result does. It is cleared only when this
+            // result expires, so request a recheck for that time.
             if unexpired.count == Score::ZERO
                 && self.now_s < expires_s
                 && self

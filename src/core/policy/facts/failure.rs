@@ -118,8 +118,8 @@ pub(super) fn apply_history_result(facts: &mut Facts, state: &EntryState) {
     }
 }
 
-/// Marks the resource's state on the node as known. Does the same for its ancestors, stopping after
-/// the first resource that is globally unique.
+/// Marks the resource's state on the node as known. If the resource is not globally unique, also
+/// marks its ancestors, up to and including the first globally unique one.
 fn mark_known(facts: &mut Facts, rsc: RscIdx, node: NodeIdx) {
     let mut at = Some(rsc);
     while let Some(here) = at {

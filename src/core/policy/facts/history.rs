@@ -25,8 +25,8 @@ pub struct HistoryEntry<'a> {
     pub recorded: &'a Arc<ParsedEntry>,
     /// Positions of expired recurring results, which must be rescheduled (rules/input §22.4).
     pub rescheduled: &'a [usize],
-    /// Whether the entry holds only a probe, by the configured agent, that found the resource
-    /// inactive.
+    /// Whether the entry's only operation is a probe that found the resource inactive and that used
+    /// the configured agent.
     pub idle: bool,
     /// Whether the configuration alone determines the entry's resource.
     pub(in super::super) plain: bool,
@@ -164,7 +164,7 @@ pub struct ParsedEntry {
     /// Whether the entry holds only a probe that found the resource inactive, as most entries of a
     /// large history do.
     pub(super) probed_inactive: bool,
-    /// Cache: the definition whose agent matched the recorded one.
+    /// Caches a resource definition whose agent is known to match the agent recorded in this entry.
     same_agent: OnceLock<Arc<ResourceSpec>>,
 }
 
@@ -241,7 +241,8 @@ pub struct HistoryOp {
     pub(super) flags: OpFlags,
     /// The element, for all other attributes.
     pub element: Element,
-    /// Cached result of the comparison with a definition, if it depends only on that definition.
+    /// Cached result of comparing this operation with a resource definition. Set only if the result
+    /// depends on nothing but that definition.
     pub(super) compared: OnceLock<ComparisonResult>,
 }
 
@@ -437,8 +438,8 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
 }
 
 /// Whether the operation has completed but has no call id. Systole-specific rule: such an operation
-/// is not pending. If it were treated as pending, and thus as newer than everything recorded since,
-/// a stop would appear older than the preceding monitor and be rescheduled forever.
+/// is not treated as pending. A pending operation counts as newer than every recorded result, so a
+/// later stop would appear older than a monitor without a call id and be rescheduled forever.
 fn lacks_call_id(op: &HistoryOp) -> bool {
     op.call_id == -1 && op.status.is_some_and(|status| status >= 0)
 }

@@ -29,9 +29,10 @@ pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
     }
 }
 
-/// Fast path for an entry that only shows the resource to be inactive. Has the same effect as fully
-/// reading a probe that found nothing, when nothing else applies. Returns whether it was taken, as
-/// it is for nearly all entries in a large cluster.
+/// Fast path for an entry that holds only a probe that found the resource inactive. Has the same
+/// effect as reading the entry in full, and declines if that would involve anything else, such as a
+/// failure timeout or a shutdown lock. Returns whether the entry was handled, which is true for
+/// nearly all entries in a large cluster.
 fn try_read_inactive(
     facts: &mut Facts,
     node: NodeIdx,
@@ -41,8 +42,8 @@ fn try_read_inactive(
     let Some(rsc) = cached.plain.filter(|_| cached.idle) else {
         return false;
     };
-    // Repeating this update changes nothing, so skip it until another kind of entry is read for the
-    // resource.
+    // Consecutive inactive entries of a resource make the same update, so only the first one needs
+    // to apply it.
     if !facts.context.last_read_inactive[rsc] {
         let resource = &mut facts.rscs[rsc];
         let expires = resource.failure_timeout_ms > 0;

@@ -233,8 +233,9 @@ impl Facts {
         self.context.names.get(id).copied()
     }
 
-    /// Resolves a resource name in a constraint (rules/placement §7.1): by id, or by history name,
-    /// which then refers to the whole clone.
+    /// Resolves a resource name in a constraint (rules/placement §7.1). Looks for a resource with
+    /// that id first. If the name instead matches the history name of a clone instance, returns the
+    /// whole clone.
     #[must_use]
     pub fn rsc_named(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id).or_else(|| {
@@ -245,8 +246,8 @@ impl Facts {
         })
     }
 
-    /// Whether the CIB has a newer feature set, whose semantics may differ. If so, nothing else is
-    /// read from it.
+    /// Whether the CIB's feature set is newer than this release supports. Nothing else is read from
+    /// such a CIB, because its semantics may differ.
     #[must_use]
     pub fn is_newer(&self) -> bool {
         text::compare_versions(&self.feature_set, FEATURE_SET).is_gt()
@@ -486,7 +487,7 @@ fn roll_back_resource(facts: &mut Facts, before: usize) {
     facts.rscs.truncate(before);
     facts.known.truncate(before);
     facts.context.last_read_inactive.truncate(before);
-    // Cached parameters would be wrong for the resource that reuses its index.
+    // Drop the cached parameters: the next resource reuses the index of the rolled-back one.
     facts.context.params = Mutex::default();
     // If a rolled-back resource was a node's connection, revert to the earlier connection of that
     // name, if any.

@@ -23,8 +23,9 @@ pub(crate) struct NvBlock {
 /// Blocks in order of processing.
 pub(crate) type NvBlocks = Arc<[NvBlock]>;
 
-/// Returns the blocks of `parent` with this tag in processing order: the one with the id `first`,
-/// then by score, with later blocks first on ties. // rules/input §4.1, §4.2
+/// Returns the blocks of `parent` that have this tag, in processing order. The block whose id is
+/// `first` comes first, and the others follow by score. Among equal scores, later blocks come
+/// first. // rules/input §4.1, §4.2
 pub(crate) fn collect_blocks(
     parent: &Element,
     tag: &str,

@@ -175,10 +175,10 @@ fn remap_status(facts: &mut Facts, state: &mut EntryState, result: &mut Interpre
             if probe || target == 7 || !facts.rscs[rsc].flags.managed {
                 result.status = EXEC_DONE;
                 facts.rscs[rsc].role = Role::Stopped;
-                // A Stopped-role monitor must not cancel `on-fail` responses that other successful
-                // operations leave in force (rules/input §22.6). The table in §22.3 would let it
-                // lift an `on-fail=standby`. The monitor would then be cancelled, which would
-                // restore the standby, in an endless loop.
+                // A successful Stopped-role monitor must not cancel `on-fail` responses that other
+                // successful operations leave in force (rules/input §22.6). By the table in §22.3
+                // alone, the monitor would lift an `on-fail=standby`. That would cancel the
+                // monitor, which would restore the standby, and so on forever.
                 let is_stopped_role_monitor = !probe && result.op.interval_ms > 0 && target == 7;
                 if !is_stopped_role_monitor {
                     state.on_fail = OnFail::Ignore;

@@ -12,7 +12,8 @@ pub(super) fn read_status(facts: &mut Facts, status: &Element, dc_uuid: Option<&
     online::first_pass(facts, status, dc_uuid);
     while history_pass(facts, status, dc_uuid, false) {}
     history_pass(facts, status, dc_uuid, facts.options.fencing_enabled);
-    // Entries were prepended, so reversing restores the recording order. // rules/input §19 step 4
+    // `container_stops` is stored newest first, so reverse it to stop the containers in the order
+    // in which their failures were read. // rules/input §19 step 4
     for container in std::mem::take(&mut facts.context.container_stops)
         .into_iter()
         .rev()

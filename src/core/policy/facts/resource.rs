@@ -182,8 +182,8 @@ pub struct ResourceFlags {
     pub removed: bool,
     /// No longer configured, and its history names a container that it ran in (rules/input §20.4).
     pub removed_launched: bool,
-    /// Probed only on nodes marked for exclusive discovery in its table (rules/input §15.3,
-    /// rules/placement §7.3).
+    /// Probed only on the nodes that its allowed-node table marks for exclusive discovery
+    /// (rules/input §15.3, rules/placement §7.3).
     pub exclusive_discovery: bool,
     /// A start is pending in history (rules/input §22.8).
     pub start_pending: bool,

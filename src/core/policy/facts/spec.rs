@@ -1,5 +1,5 @@
 //! A resource element parsed once, with templates expanded, attribute sets sorted and operations
-//! listed. All instances of a clone are created from the same one.
+//! listed. All instances of a clone are created from the same parsed element.
 
 use std::sync::Arc;
 

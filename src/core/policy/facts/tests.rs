@@ -255,7 +255,7 @@ fn failures_count_until_they_expire() {
 fn pending_fail_count_expiry_sets_recheck_time() {
     let db = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><meta_attributes id="m">
         <nvpair id="m1" name="failure-timeout" value="50s"/></meta_attributes></primitive>"#;
-    // A probe failed after the counted failure, which by itself has already expired.
+    // The failure in the fail count has already expired, but a later failed probe has not.
     let history = format!(
         r#"<lrm_resource id="db" class="ocf" provider="systole" type="Dummy"><lrm_rsc_op id="db_last_failure_0"
         operation="monitor" operation_key="db_monitor_0" call-id="7" rc-code="0" op-status="0" interval="0"

@@ -11,8 +11,8 @@ use super::propagate::FlagPropagator;
 use crate::terms::{Role, Score};
 
 impl FlagPropagator<'_> {
-    /// Blocks the start or promotion of mandatory colocation dependents of the resource of
-    /// `action`.
+    /// Blocks the start or promotion of each resource that depends on the resource of `action`
+    /// through a mandatory colocation.
     pub(super) fn block_colocated(&mut self, action: ActIdx) {
         let blocked = self.plan.get(action);
         let task = blocked.task;
@@ -52,10 +52,11 @@ impl FlagPropagator<'_> {
         }
     }
 
-    /// Propagates colocation blocks to dependent actions, so that nothing waits for an action that
-    /// never runs. This rule is specific to Systole. Without it, the monitor of a resource that
-    /// cannot start would stay in the graph, because only the blocked action is reprocessed, not
-    /// its successors. Runs last so that it does not displace other reasons.
+    /// Makes the successors of actions that a colocation blocked unrunnable too, so that nothing
+    /// waits for an action that never runs. This rule is specific to Systole. Without it, the
+    /// monitor of a resource that cannot start would stay in the graph, because blocking an action
+    /// reprocesses only that action. This step runs last, so that it does not overwrite the reasons
+    /// that other steps set.
     pub(super) fn propagate_colocation_blocks(&mut self) {
         let mut next = 0;
         while let Some(action) = self.colocation_blocked.get(next).copied() {

@@ -1,5 +1,6 @@
-//! The flags of a collective's action are derived from the corresponding actions of its members.
-//! Deriving them also updates the action, but only ever clears flags. rules/actions §9.7, §14.3
+//! Derives the flags of a collective's action from the corresponding actions of its members. As a
+//! side effect, this may clear flags on the collective's action, but it never sets any.
+//! rules/actions §9.7, §14.3
 
 use super::super::actions::plan::{ActIdx, ActionFlags, ActionKey, Plan, Task};
 use super::super::facts::{Facts, ResourceKind};
@@ -136,8 +137,9 @@ pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: Act
     }
 }
 
-/// Returns the resource at position `at` among those that perform the task: a clone's instances, or
-/// a bundle's containers (for tasks other than starting and stopping, the instances inside them).
+/// Returns the resource at position `at` among those that perform the task. For a clone, these are
+/// its instances. For a bundle, they are the containers if the task is a start or stop, and
+/// otherwise the instances inside the containers.
 fn performing_instance(
     plan: &Plan,
     facts: &Facts,

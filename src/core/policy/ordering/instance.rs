@@ -20,7 +20,8 @@ pub(super) fn instances(plan: &Plan, facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> 
     }
 }
 
-/// The instance of `collective` compatible with `own`. rules/actions §9.7.2
+/// Returns the instance of `collective` that is on the same node as `own`, or else on the best node
+/// that `own` could use. rules/actions §9.7.2
 pub(super) fn find_compatible_instance(
     facts: &Facts,
     placement: &Placement,

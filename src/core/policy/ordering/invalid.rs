@@ -71,7 +71,8 @@ fn is_container_before_guest(
         && facts.host_container(node) == Some(host)
 }
 
-/// Whether the input leads back to `start` through relations that would be in the graph.
+/// Whether input `at` of the action `start` leads back to `start`, following only relations that
+/// would be in the graph.
 fn forms_cycle(plan: &mut Plan, facts: &Facts, start: ActIdx, at: usize) -> bool {
     let mut seen = BTreeSet::new();
     let mut stack = vec![(start, at)];

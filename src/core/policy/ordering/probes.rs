@@ -150,8 +150,8 @@ fn order_before_inverse(
         .collect()
 }
 
-/// Orders actions that wait for a stop after the resource's probes too, since a probe may make that
-/// stop necessary. rules/actions §7.2 (b)
+/// Makes each action that waits for a resource's stop also wait for that resource's probes, since a
+/// probe result may make the stop necessary. rules/actions §7.2 (b)
 fn order_before_stop_successors(plan: &mut Plan, facts: &Facts) {
     for at in 0..plan.orders.len() {
         let order = plan.orders[at];

@@ -170,10 +170,12 @@ impl<'a> FlagPropagator<'a> {
         action.node
     }
 
-    /// Whether the actions belong to different resources and the first is not an ancestor of the
-    /// second. False for an action without a resource, such as a "one or more" pseudo-action. As in
+    /// Whether the actions belong to different resources, and the resource of `first` is not an
+    /// ancestor of the resource of `then`. rules/actions §14.1 step 5
+    ///
+    /// Returns false if either action has no resource, such as a "one or more" pseudo-action. As in
     /// Pacemaker 2.1.5, such an action therefore waits for a collective's action to begin, not to
-    /// complete. No conformance case covers this. rules/actions §14.1 step 5
+    /// complete. No conformance case covers that behaviour.
     fn are_unrelated(&self, first: ActIdx, then: ActIdx) -> bool {
         let (first, then) = (self.plan.get(first).rsc, self.plan.get(then).rsc);
         matches!((first, then), (Some(first), Some(then)) if first != then && !self.is_ancestor(first, then))
