@@ -114,7 +114,7 @@ pub enum Problem {
          encoding=\"ISO-8859-1\"?>"
     )]
     Encoding,
-    #[error("the document declares the encoding {0}, but is not valid in it")]
+    #[error("the document's content is not valid in its declared encoding {0}")]
     OtherEncoding(String),
     #[error("encoding {0} is not supported; convert the document to UTF-8")]
     UnknownEncoding(String),

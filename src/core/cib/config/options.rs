@@ -137,8 +137,8 @@ pub const OPTIONS: &[ClusterOption] = &[
         Duration,
         "20s",
         Everyone,
-        "How long to wait at startup for a node that has not been seen before treating it as \
-         lost; the minimum is 20s",
+        "How long the cluster waits at startup for an unseen node to appear before it treats the \
+         node as lost; the minimum is 20s",
     ),
     option(
         "cluster-recheck-interval",
@@ -500,8 +500,8 @@ pub const OPTIONS: &[ClusterOption] = &[
         Kind::Count,
         "730",
         Systole,
-        "Validity of new node certificates in days; they are renewed when a third of that time \
-         remains. 0 means no expiry",
+        "Lifetime of new node certificates in days; 0 means no expiry. A certificate is renewed \
+         when a third of its lifetime remains",
     ),
     option(
         "move-lifetime",
@@ -524,8 +524,8 @@ pub const OPTIONS: &[ClusterOption] = &[
         Kind::Count,
         "",
         Systole,
-        "Maximum cluster level, so that upgraded nodes can still be downgraded to the previous \
-         release; see `crm cluster status`",
+        "Upper limit for the cluster level. Keeping the level low allows upgraded nodes to be \
+         downgraded to the previous release; see `crm cluster status`",
     )),
 ];
 

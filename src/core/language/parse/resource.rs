@@ -150,7 +150,7 @@ pub(super) fn parse_sets_and_operations(
                     None => {
                         return Err(SyntaxError::at(
                             token.span.clone(),
-                            format!("{keyword:?} does not follow an operation"),
+                            format!("{keyword:?} must follow an operation"),
                         )
                         .cure("write it after op NAME ..."));
                     }
