@@ -321,8 +321,8 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Waits until the cluster level reaches the highest that this binary supports, which happens
-    /// soon after bootstrap.
+    /// Waits until the cluster version (`level`) is upgraded to the highest that this binary
+    /// supports, which happens soon after bootstrap.
     pub fn await_level(&self, limit_ms: u64) -> Result<(), ClusterError> {
         let names = self.lab.names();
         self.wait("the cluster level upgrade", limit_ms, || {

@@ -773,7 +773,7 @@ fn record_power_cut(state: &(Mutex<HostState>, Condvar)) {
     state.1.notify_all();
 }
 
-/// Kills the process and waits until it is gone.
+/// Kills the process, calls `meanwhile`, and waits until the process is gone.
 pub(super) fn kill_and_wait(pid: i32, meanwhile: impl FnOnce()) {
     let Some(pid) = Pid::from_raw(pid) else {
         return;

@@ -111,7 +111,8 @@ fn mount_run_and_proc() -> io::Result<()> {
     make_mounts_private()?;
     // Until the mount below, `/proc` still belongs to the outer namespace.
     OUTER_PID.get_or_init(|| fs::read_link("/proc/self").unwrap_or_default());
-    // This fails where /proc is masked, as in some containers. The outer one is used then.
+    // Mounting fails where `/proc` is masked, as in some containers. The lab then keeps using the
+    // outer `/proc`.
     let _ = mount(
         Some("proc"),
         "/proc",

@@ -41,8 +41,8 @@ impl LinkManager {
         mac: [u8; 6],
         pid: i32,
     ) -> io::Result<()> {
-        // The kernel destroys a dead host's namespace asynchronously, possibly between the lookup
-        // and the removal.
+        // Remove a link left by the host's previous boot. The kernel destroys a dead host's
+        // namespace asynchronously, so the link may disappear between the lookup and the removal.
         if let Ok(old) = self.link_index(port).await {
             let removed = self.handle.link().del(old).execute().await;
             if self.link_index(port).await.is_ok() {

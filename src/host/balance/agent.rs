@@ -122,7 +122,8 @@ fn resource_name(env: &Env) -> Result<String, OcfError> {
 /// or rejected with `strict=true`.
 async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError> {
     let plane = DataPlane::find(config.plane).await?;
-    // Such a table would refuse every connection while all checks pass.
+    // nftables does not support tunnels. If every server uses one, the table would refuse every
+    // connection even though all checks pass.
     let servers = &config.service.servers;
     let is_tunnel = |real: &RealServerConfig| matches!(real.method, ForwardingMethod::Tunnel(_));
     if plane.name() == "nftables" && !servers.is_empty() && servers.iter().all(is_tunnel) {

@@ -12,8 +12,8 @@ use super::state_dir::StateDir;
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
-/// Time without a heartbeat or response after which the process counts as hung. Agents have 20
-/// seconds in total.
+/// Time without a heartbeat or response after which the process counts as hung. It must leave time
+/// for a restart within the agent's 20-second action timeout.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(7);
 /// Startup timeout. It includes up to five seconds in which the previous process, still holding the
 /// lock, retries its final attribute updates.

@@ -83,7 +83,8 @@ impl StateDir {
                 command.env_remove(&name);
             }
         }
-        // Agents do not inherit the variable that directs logging to the journal.
+        // Agents do not inherit `JOURNAL_STREAM`, so set it here to make the balancer process log
+        // to the journal.
         if Path::new("/run/systemd/journal/socket").exists() {
             command.env("JOURNAL_STREAM", "0:0");
         }
@@ -104,7 +105,8 @@ impl StateDir {
         !self.namespace.is_empty() && self.differs_in("ns/net")
     }
 
-    /// Whether this `/proc` entry differs between the balancer process and this one.
+    /// Whether `/proc/PID/{file}` refers to different files for the balancer process and for the
+    /// calling process.
     fn differs_in(&self, file: &str) -> bool {
         let file_id = |pid: &str| {
             let file = fs::metadata(format!("/proc/{pid}/{file}"));

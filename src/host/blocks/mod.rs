@@ -43,7 +43,8 @@ pub struct IncludedFile {
     pub file: String,
     /// File contents.
     pub text: String,
-    /// If the file is not valid UTF-8 and was read as Latin-1: the first invalid line.
+    /// If the file is not valid UTF-8 and was read as Latin-1, the number of its first invalid
+    /// line.
     pub guessed_from_line: Option<u32>,
 }
 

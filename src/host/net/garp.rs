@@ -147,14 +147,15 @@ impl PacketSocket {
         ))
     }
 
-    /// Waits up to 20 ms for a frame and returns the sender if another host claims the address.
+    /// Waits up to 20 ms for a frame. If the frame is another host's claim to `ip`, returns that
+    /// host's MAC.
     pub fn claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let (mac, claimed) = parse_arp_sender(self.rx.next().ok()?)?;
         (claimed == ip && mac != self.mac).then_some(mac)
     }
 
-    /// Waits up to 20 ms for a frame and returns the sender if it is a probe for the address, as
-    /// sent by [`PacketSocket::ask`].
+    /// Waits up to 20 ms for a frame. If the frame is an ARP probe for `ip`, as sent by
+    /// [`PacketSocket::ask`], returns the sender's MAC.
     pub fn asker(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let frame = self.rx.next().ok()?;
         let (mac, sender) = parse_arp_sender(frame)?;

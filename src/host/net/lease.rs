@@ -1,13 +1,13 @@
-//! Leased addresses. Each is set with a lifetime of two seconds and renewed well before that. If
-//! renewals stop, the kernel removes the address without help from any process.
+//! Leased addresses. Each is added with a lifetime of two seconds and renewed well before it
+//! expires. If renewals stop, the kernel removes the address without help from any process.
 
 use super::link::{LinkError, RouteNetlink, fill_address_message, link_error};
 use super::types::NewAddress;
 
 /// Lifetime of an address without renewal, in seconds.
 pub const LIFETIME_S: u32 = 2;
-/// Upper bound on the time until the kernel removes an unrenewed address. It checks for expiry once
-/// a second, and later under load.
+/// Upper bound on the time until the kernel removes an unrenewed address. The kernel checks for
+/// expiry once a second, or less often under load.
 pub const MAX_EXPIRY_MS: u64 = 1000 * LIFETIME_S as u64 + 2000;
 /// Renewal interval, which allows three renewals to fail.
 pub const RENEW_MS: u64 = 500;

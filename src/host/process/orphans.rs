@@ -110,9 +110,9 @@ impl Marks for EnvMarker<'_> {
     }
 }
 
-/// Kills matching processes until none is found, and returns their number. For processes outside a
-/// control group. Reads the environment of every process on the host and waits 10 ms between scans,
-/// at most half a second in total.
+/// Kills matching processes until none is found, and returns their number. Use this for processes
+/// that are not in a control group. Reads the environment of every process on the host and waits 10
+/// ms between scans, at most half a second in total.
 pub fn kill_marked(marker: &(impl Marks + ?Sized)) -> usize {
     let (mut killed, mut empty_scans) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.

@@ -51,8 +51,8 @@ impl Secret {
                 .unwrap_or_default();
         let mut words = time.split_whitespace();
         let since_ms = words.next().and_then(|text| text.parse().ok());
-        // The timestamp file includes the digest, and is stale if the value has since been
-        // overwritten.
+        // The timestamp file also records the digest of the value. If that digest differs, the
+        // value has since been overwritten and the timestamp is stale.
         let same = words.next() == Some(digest.as_str());
         Some(Secret {
             rsc: rsc.to_owned(),

@@ -121,7 +121,8 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     // Send the first announcement before returning: a takeover that cannot be announced must fail.
     let mut socket = PacketSocket::open(link).map_err(|e| OcfError::error(e.to_string()))?;
     if let Err(e) = socket.announce(param.address.ip) {
-        // The link may have gone down, which `check_link_status=false` does not count as a failure.
+        // Sending fails if the link has gone down. With `check_link_status=false`, that is not an
+        // error.
         let now = netlink.seen(None).await?;
         let is_up = now
             .find_link(&link.name)

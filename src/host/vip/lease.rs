@@ -34,8 +34,8 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
             if !token.is_owned() {
                 return Ok(());
             }
-            // A dump may miss an entry while links change, so two dumps must confirm that it is
-            // gone.
+            // A netlink dump may miss an entry while links change, so two dumps must confirm that
+            // the address is gone.
             let snapshot = netlink.seen(None).await.ok();
             match snapshot.and_then(|snapshot| plan::address_to_renew(&param.address, &snapshot)) {
                 None if was_missing => return Ok(()),
@@ -43,7 +43,7 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
                 Some(address) => {
                     was_missing = false;
                     if !is_guard_dead(env) {
-                        // There are further attempts before the lease expires.
+                        // Ignore a failed renewal: more attempts follow before the lease expires.
                         drop(netlink.hold(&address).await);
                     } else if let Some(expiry) = short_lease_expiry(env) {
                         // The kernel takes up to four seconds to expire the address, but another

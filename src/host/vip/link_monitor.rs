@@ -65,7 +65,8 @@ pub(super) const METADATA: OcfMetadata = OcfMetadata {
     own: &["watch"],
 };
 
-/// The same agent under the type that imports have always generated for `track_interface`.
+/// The same agent under the name `ethmonitor`, the resource type that `crm import` generates for
+/// keepalived's `track_interface`.
 pub(super) const ETHMONITOR_METADATA: OcfMetadata = OcfMetadata {
     name: "ethmonitor",
     long: "Another name for ocf:systole:linkmonitor. crm import generates it for keepalived's \
@@ -210,7 +211,8 @@ async fn watch(env: &Env, params: &LinkParams<'_>) -> io::Result<()> {
             };
             due = Instant::now() + published.map_or(RETRY_INTERVAL, |_| REFRESH_INTERVAL);
         }
-        // While the link is down, the rule on the attribute stops the addresses.
+        // Report lost addresses only while the link is up. While it is down, the location rule on
+        // the attribute already stops the address resources.
         if let (Some(true), Some(node)) = (state, param(env, "CRM_meta_on_node")) {
             for resource in loss::take_lost(env, &netlink, params.interface).await {
                 let args = ["--fail", "--resource", &resource, "--node", node];
@@ -226,8 +228,8 @@ async fn watch(env: &Env, params: &LinkParams<'_>) -> io::Result<()> {
     }
 }
 
-/// Reads whether the interface is usable. A dump may miss an entry while links change, so a second
-/// one must confirm that it is not.
+/// Reads whether the interface is usable. A netlink dump may miss an entry while links change, so
+/// the interface counts as unusable only if two dumps agree.
 async fn read_state(netlink: &RouteNetlink, interface: &str) -> Option<bool> {
     for _ in 0..2 {
         if is_usable(&netlink.seen(None).await.ok()?, interface) {

@@ -32,7 +32,7 @@ pub(super) fn record(env: &Env, param: &VipParams, interface: &str) {
     };
     let path = directory(env).join(name);
     let text = format!("{} {interface}\n", param.address.ip);
-    // Without a record, the next monitor finds a loss.
+    // If the record cannot be written, the next monitor still detects a lost address.
     drop(announce::create_token_dir(&path).and_then(|()| fs::write(&path, text)));
 }
 
@@ -53,8 +53,8 @@ pub(super) async fn take_lost(env: &Env, netlink: &RouteNetlink, interface: &str
             Some((entry, ip.parse().ok().filter(|_| on == interface)?))
         })
         .collect();
-    // Confirm under the lock: a dump may miss an entry, and the stop of a subnet's primary address
-    // removes the others for a moment.
+    // Confirm a loss with a second netlink dump, under the address removal lock: a dump may miss an
+    // entry, and removing a subnet's primary address briefly removes its secondaries too.
     for is_confirmation in [false, true] {
         if missing.is_empty() {
             break;

@@ -62,8 +62,8 @@ pub(crate) struct VipParams {
     pub(crate) watch: bool,
 }
 
-/// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need:
-/// such a resource cannot have started, and a failed stop gets the node fenced.
+/// Parses the parameters of an action. `stop` ignores errors in parameters that it does not need: a
+/// resource with invalid parameters cannot have started, and a failed stop gets the node fenced.
 pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfError> {
     let raw = |name: &str| {
         env.get(&format!("OCF_RESKEY_{name}"))
@@ -148,7 +148,8 @@ pub(crate) fn parse_params(env: &Env, stopping: bool) -> Result<VipParams, OcfEr
 }
 
 impl AddressConfig {
-    /// Whether the address is IPv6 link-local, so that each interface may have it.
+    /// Whether the address is IPv6 link-local. Such an address can be on several interfaces at
+    /// once.
     pub(crate) fn is_link_local(&self) -> bool {
         matches!(self.ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
     }

@@ -59,7 +59,8 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         return response.error.map_or(Ok(query_status(env).await?), Err);
     }
-    // Waiting for a link that has just failed would delay the move to another node.
+    // If an earlier action failed on a link that is still unusable, fail at once: waiting for the
+    // link would delay the move to another node.
     if recovery::is_waiting(env)
         && let Some(fault) = link::find_fault(&param, &snapshot)
     {
@@ -178,7 +179,8 @@ async fn migrate_from(env: &Env) -> Result<(), OcfError> {
     let started = Mono::now();
     start(env).await?;
     let param = param::parse_params(env)?;
-    // After the master-down interval, an external peer has taken over, so hold a normal election.
+    // Inherit the master state only within the master-down interval. After that, an external peer
+    // has taken over, so the speaker joins a normal election.
     let timeout_ms = u64::from(param.missed) * u64::from(param.interval_ms);
     if source_state.as_deref() == Some("master") && Mono::now() < started.plus(timeout_ms) {
         request_speaker(env, &SpeakerRequest::Inherit).await?;

@@ -47,8 +47,8 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
                     updates += 1;
                     let is_new = value != published;
                     // Rate-limit the updates, or two peers alternating as master would cause a
-                    // cluster-wide write per advert. Also skip them after a stop, which removes
-                    // both attributes: neither may be set again.
+                    // cluster-wide write per advert. Skip updates once the speaker stops, because
+                    // `stop` removes both attributes and they must not be set again.
                     let is_due = Mono::now() >= next && statuses.has_changed().is_ok();
                     if is_due && (is_new || updates >= STATUS_REFRESH_EVERY) {
                         let succeeded = run_attrd_updater(&env, "#", &["-U", &value])

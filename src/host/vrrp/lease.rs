@@ -1,5 +1,5 @@
-//! Leased addresses of a speaker. Each has a lifetime of two seconds and is renewed well before
-//! that, so the kernel removes it if the speaker hangs or is killed.
+//! Leased addresses of a speaker. Each has a lifetime of two seconds and is renewed well before it
+//! expires. If the speaker hangs or is killed, the kernel removes the addresses.
 
 use rtnetlink::Handle;
 
@@ -88,8 +88,8 @@ impl AddressManager {
     }
 }
 
-/// Pairs each address with its interface index, and enables `promote_secondaries` so that one
-/// expiring keeps the others.
+/// Pairs each address with its interface index. Enables `promote_secondaries`, so that the expiry
+/// of a primary address does not remove the others.
 ///
 /// # Errors
 /// Names the missing interface.

@@ -87,8 +87,8 @@ impl LinkEvents {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let protocol = SockProtocol::NetlinkRoute;
         let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)?;
-        // Each lease renewal is reported as a new address, and would wake every speaker of the
-        // node. The filter reads in network byte order.
+        // Filter out `RTM_NEWADDR`: each lease renewal causes one, which would wake every speaker
+        // of the node. BPF loads values in network byte order, hence `to_be`.
         SockRef::from(&fd).attach_filter(&[
             SockFilter::new(LOAD_U16, 0, 0, MESSAGE_TYPE_OFFSET),
             SockFilter::new(JUMP_IF_EQUAL, 0, 1, libc::RTM_NEWADDR.to_be().into()),
@@ -105,7 +105,8 @@ impl LinkEvents {
         let mut ready = self.0.readable().await?;
         loop {
             match recv(self.0.get_ref(), &mut [0_u8; 1], RecvFlags::empty()) {
-                // An overrun only loses events that the query covers as well.
+                // Events lost in a buffer overrun do not matter: the caller queries the full state
+                // afterwards.
                 Ok(_) | Err(Errno::NOBUFS | Errno::INTR) => {}
                 Err(Errno::AGAIN) => break,
                 Err(error) => return Err(error.into()),

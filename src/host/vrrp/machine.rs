@@ -317,8 +317,8 @@ impl Machine {
     }
 
     fn join_election(&mut self, now_us: u64, effects: &mut Vec<Effect>) {
-        // On first start, wait only one interval: a master advertises within it, and the address
-        // probe covers a lost advert.
+        // On first start, wait only one interval. An existing master advertises within that time,
+        // and if its advert is lost, the address probe still detects it.
         let is_short = self.is_new && self.settings.ask;
         let intervals = if is_short { 1 } else { self.settings.missed };
         let delay_us = if self.is_new {
@@ -330,8 +330,8 @@ impl Machine {
         self.lower_adverts_us = None;
         self.master_interval_us = self.settings.interval_us;
         self.become_backup(now_us + delay_us, None, intervals);
-        // An existing master will have advertised by this time. Until then, the sync group must not
-        // take over either.
+        // If a master exists, its advert arrives by `defer_until_us`. Until then, the other members
+        // of the sync group must not take over either.
         self.defer_until_us = now_us + delay_us + self.settings.interval_us + self.skew_us();
         if self.settings.priority == u8::MAX
             && delay_us == 0
@@ -521,7 +521,8 @@ impl Machine {
             && !self.down_timer.master_resigned
             && !self.has_lower_priority_master(now_us);
         if should_probe && self.down_timer.probes_sent == 0 && now_us >= self.down_timer.down_us {
-            // This speaker stalled. Give a peer that took over meanwhile time to answer.
+            // The timer expired before any probe was sent, so this speaker must have stalled.
+            // Restart the probe window, so that a peer that took over meanwhile can answer.
             let window_us = self.down_timer.down_us - self.down_timer.first_probe_us;
             self.down_timer.first_probe_us = now_us;
             self.down_timer.down_us = now_us + window_us;

@@ -158,8 +158,8 @@ struct QueuedNotification {
 /// Handle to the notification thread.
 pub(super) struct ScriptNotifier {
     queue: mpsc::UnboundedSender<QueuedNotification>,
-    /// Whether a lower-priority notification is queued. These are coalesced, since adverts arrive
-    /// faster than scripts finish.
+    /// Whether a notification about a lower-priority advert is queued. At most one is queued at a
+    /// time, since adverts arrive faster than scripts finish.
     lower: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }

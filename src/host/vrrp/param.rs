@@ -197,8 +197,8 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
     })
 }
 
-/// Parses only the addresses, for removal. Errors are ignored, since such a resource cannot have
-/// started.
+/// Parses only the addresses, for removal. Errors are ignored, since a resource with invalid
+/// addresses cannot have started.
 pub(super) fn addresses_to_remove(env: &Env) -> Vec<VirtualAddress> {
     let raw = RawParams(env);
     ["addresses", "excluded"]

@@ -23,9 +23,11 @@ use crate::ocf::{self, Env};
 
 /// Agent action that runs the watcher.
 pub(super) const WATCH_ACTION: &str = "await-link";
-/// Interval for noticing a new source address or a newer watcher, and for retrying the cleanup.
+/// Interval at which the watcher checks for a new source address or a newer watcher, and retries
+/// the cleanup.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The cleanup fails while the daemon restarts, and for good if the resource was deleted.
+/// Maximum attempts to clean up the failures. The cleanup fails temporarily while the daemon
+/// restarts, and permanently if the resource was deleted.
 const MAX_CLEANUP_ATTEMPTS: u32 = 150;
 
 fn state_file(env: &Env, extension: &str) -> PathBuf {
@@ -35,7 +37,8 @@ fn state_file(env: &Env, extension: &str) -> PathBuf {
 /// Records that the current action fails because of a link.
 pub(super) fn record_fault(env: &Env) {
     let path = state_file(env, "fault");
-    // The action fails in any case; without the file, its failure needs a manual cleanup.
+    // Ignore write errors: the action fails anyway. Without the file, an operator has to clean up
+    // the failure manually.
     if let Some(dir) = path.parent() {
         let _ = fs::DirBuilder::new()
             .recursive(true)

@@ -45,8 +45,9 @@ impl AdvertSocket {
         from: IpAddr,
     ) -> io::Result<Self> {
         let group = param.peers.is_empty().then_some(param.group);
-        // Send from the virtual MAC, if any, so that switches learn its port. Unicast cannot: a peer
-        // with the same virtual MAC would not answer its address resolution.
+        // Send from the virtual MAC, if any, so that switches learn its port. Unicast adverts must
+        // use the parent interface: a peer with the same virtual MAC would not answer ARP or NDP
+        // requests from that MAC.
         let from_parent = param.vmac_xmit_base || group.is_none();
         let send_link = if from_parent { link } else { address_link };
         let (sender, receiver, ah_receiver) = match from {

@@ -77,7 +77,7 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     while *speaker.machine.state() != State::Ended {
         let wake_reason = tokio::select! {
             biased;
-            // Process a late advert before a timer that expired meanwhile.
+            // If an advert and the timer are both ready, process the advert first.
             () = speaker.wait_for_packets() => WakeReason::Packets,
             mac = speaker.wait_for_claim() => WakeReason::Claimed(mac),
             Some((request, reply)) = requests.recv() => WakeReason::Request(request, reply),
@@ -330,7 +330,7 @@ impl Speaker {
     }
 
     async fn on_timer(&mut self) {
-        // Process adverts that arrived during a stall before expired timers.
+        // First process any adverts that arrived during a stall, then the expired timers.
         self.receive_adverts().await;
         self.follow_sync_group().await;
         let now_us = boot_us();
@@ -396,7 +396,8 @@ impl Speaker {
 
     async fn reload(&mut self, env: Env) -> Result<(), OcfError> {
         let param = param::parse_params(&env)?;
-        // As on start, an address that is already on this host belongs to something else.
+        // As on start, reject a newly configured address that is already on this host: another
+        // program or resource owns it.
         if let Ok(snapshot) = self.address_manager.snapshot().await {
             let is_new = |ip: std::net::IpAddr| {
                 param.all_addresses().any(|a| a.ip == ip)
@@ -486,8 +487,8 @@ impl Speaker {
     async fn open_interface(&mut self) -> Result<(), String> {
         let name = &self.param.interface;
         let snapshot = match self.address_manager.snapshot().await {
-            // A dump may miss an entry while links change, so two dumps must confirm that it is
-            // gone.
+            // A netlink dump may miss an entry while links change, so confirm a link fault with a
+            // second dump.
             Ok(snapshot) if check_links(&self.param, &snapshot).is_err() => {
                 self.address_manager.snapshot().await
             }

@@ -157,7 +157,7 @@ impl AdvertValidator {
                 return Err(RejectReason::Replayed(auth_header.sequence, *last));
             }
         }
-        // RFC 3768 §7.1 exempts the address owner.
+        // RFC 3768 §7.1 exempts the address owner (priority 255) from the address list comparison.
         let is_trusted =
             advert.priority == u8::MAX || expected.trusts_master && self.master == Some(from);
         if !is_trusted && !same_addresses(&advert.addresses, &expected.addresses) {

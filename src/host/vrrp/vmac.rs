@@ -72,8 +72,8 @@ pub(super) async fn create(
     })?;
     let failed = |e: rtnetlink::Error| format!("failed to create interface {name}: {e}");
     let mac = vec![0, 0, 0x5e, 0, if is_v4 { 1 } else { 2 }, vrid];
-    // In private mode the kernel hides multicast frames from the virtual MAC from the parent, and
-    // with them the adverts of every peer that also uses it.
+    // Use VEPA mode. In private mode, the parent interface would not receive multicast frames whose
+    // source is the virtual MAC, and so would miss the adverts of every peer that uses that MAC.
     let link = LinkMacVlan::new(&name, parent.index, MacVlanMode::Vepa).address(mac);
     // If a killed speaker left the interface half configured, finish its setup.
     if let Err(error) = handle.link().add(link.build()).execute().await
@@ -97,9 +97,9 @@ pub(super) async fn create(
     handle.link().set(up).execute().await.map_err(failed)
 }
 
-/// Returns the interface's `rp_filter`. Strict mode (1) drops all its traffic, since the route to
-/// the clients uses the parent. The kernel applies the maximum of `all` and the interface, so only
-/// loose mode (2) overrides a strict `all`.
+/// Returns the `rp_filter` value for the virtual MAC interface. Strict mode (1) would drop all its
+/// traffic, since the route to the clients uses the parent. The kernel applies the higher of the
+/// `all` and per-interface values, so only loose mode (2) overrides a strict `all`.
 fn rp_filter_mode() -> &'static str {
     match fs::read_to_string("/proc/sys/net/ipv4/conf/all/rp_filter") {
         Ok(all) if all.trim() == "0" => "0",

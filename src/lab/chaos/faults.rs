@@ -197,8 +197,7 @@ impl ChaosTest<'_> {
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 let seed = self.random_below(u64::MAX);
-                // This may fail because the host is losing power, and with it its link, at this
-                // moment.
+                // This may fail if the host is losing power at this moment, which removes its link.
                 if let Some(impairment) = impairment
                     && let Err(e) = self.lab.roughen(&host, impairment, seed)
                 {

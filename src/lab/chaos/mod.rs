@@ -293,7 +293,7 @@ struct ChaosTest<'a> {
     started: Mono,
     /// Powered-off hosts, with the time each was first seen off.
     off_since: BTreeMap<String, Mono>,
-    /// Hosts whose daemon exited, with the time that was first seen.
+    /// Hosts whose daemon exited, with the time at which each exit was first seen.
     exited_since: BTreeMap<String, Mono>,
     /// Last time each host's disk was seen to reject writes.
     disk_failed_at: BTreeMap<String, Mono>,

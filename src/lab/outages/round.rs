@@ -35,7 +35,7 @@ pub(super) struct OutageTest<'a> {
     logs: LogTailer<'a>,
     /// Powered-off hosts, with the time each was first seen off.
     off_since: BTreeMap<String, Mono>,
-    /// Hosts whose daemon exited, with the time that was first seen.
+    /// Hosts whose daemon exited, with the time at which each exit was first seen.
     exited_since: BTreeMap<String, Mono>,
     /// Harm to healthy hosts observed in this round.
     harm: Vec<Harm>,

@@ -24,8 +24,8 @@ fn bad(text: &str) -> CheckResult {
     CheckResult::Bad(text.into())
 }
 
-/// Starts a server that sends each text in reply to input. With `greeting`, it sends the first
-/// immediately.
+/// Starts a server that replies to each read with the next entry of `texts`. With `greeting`, it
+/// sends the first entry as soon as a client connects.
 async fn server(greeting: bool, texts: &'static [&'static str]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -18,7 +18,7 @@ pub(super) async fn run_check(target: &CheckTarget, check: &UdpCheck) -> Result<
         .map_err(|error| os_error_text(&error))?;
     let mut buffer = vec![0; 65_536];
     let Some(reply) = &check.reply else {
-        // No reply normally means that the server is healthy.
+        // No reply is required, so a timeout passes; only an error, such as a closed port, fails.
         let limit = Duration::from_millis(target.timeout_ms);
         return match tokio::time::timeout(limit, socket.recv(&mut buffer)).await {
             Ok(Err(error)) => Err(os_error_text(&error)),
@@ -32,7 +32,8 @@ pub(super) async fn run_check(target: &CheckTarget, check: &UdpCheck) -> Result<
     }
 }
 
-/// Whether the reply matches. Hex digits are compared up to the shorter length.
+/// Whether the reply has an accepted length and the expected hex digits. If the reply and the
+/// pattern differ in length, the excess digits are not compared.
 fn reply_matches(reply: &ExpectedReply, actual: &[u8]) -> bool {
     let digits = actual.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     let (min, max) = reply.length;

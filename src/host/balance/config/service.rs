@@ -183,7 +183,8 @@ pub fn read(address: &str, config: &str) -> Result<VirtualServerConfig, BlockSyn
             inhibit: deferred.sorry_inhibit,
         });
     }
-    // A firewall mark covers every protocol.
+    // Warn about the default protocol only for address front ends: a firewall mark covers every
+    // protocol.
     let mut fronts = service.fronts.iter();
     if deferred.protocol.is_none() && fronts.any(|it| matches!(it, Frontend::Address(..))) {
         service.without_effect.push(

@@ -63,7 +63,7 @@ async fn shell(line: &str) -> String {
     output.stdout.text()
 }
 
-/// Starts a server that answers every request with its address or another name.
+/// Starts a server that answers every request with its own IP address.
 async fn serve(address: &str) {
     let name: SocketAddr = address.parse().unwrap();
     serve_as(address, name.ip().to_string()).await;
@@ -262,7 +262,8 @@ fn idle_timeouts_are_applied() {
             let remaining_s: u32 = remaining_s.unwrap().parse().unwrap();
             assert!((tcp_s - 3..=tcp_s).contains(&remaining_s), "{listing}");
             drop(client);
-            // The closed connection is still tracked and must not be mistaken for the next one.
+            // Conntrack still lists the closed connection. Check that it is no longer established,
+            // so that it cannot be mistaken for the next connection.
             tokio::time::sleep(Duration::from_millis(50)).await;
             let listing = shell("cat /proc/thread-self/net/nf_conntrack").await;
             assert!(!listing.contains("ESTABLISHED"), "{listing}");
@@ -571,8 +572,8 @@ fn direct_routing_servers_reply_directly() {
     assert_eq!(new, ["10.9.0.4"; 10]);
 }
 
-/// The address moves to a director that has no state for the connections. `CONNECTIONS` sets their
-/// number, for measurements.
+/// The address moves to a director that has no state for the connections. The environment variable
+/// `CONNECTIONS` sets the number of connections, for measurements.
 #[test]
 fn hashed_connections_survive_director_failover() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {

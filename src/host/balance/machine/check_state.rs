@@ -36,9 +36,9 @@ pub(super) struct CheckState {
 }
 
 impl CheckState {
-    /// Creates the state of a check. `number` staggers the first run. `previous` is the previous
-    /// process's result: `None` if unknown, `Some(None)` if the server was down, and otherwise the
-    /// weight adjustment.
+    /// Creates the state of a check. `number` staggers the first run. `previous` is the result
+    /// saved by the previous balancer process: `None` if unknown, `Some(None)` if the server was
+    /// down, and otherwise the weight adjustment.
     pub(super) fn new(now: Mono, check: Check, number: u64, previous: Option<Option<i64>>) -> Self {
         // Fibonacci hashing spreads any number of consecutive values evenly.
         let scattered = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
@@ -68,7 +68,7 @@ impl CheckState {
         self.due = Some(now.plus(self.check.times.pause_ms));
     }
 
-    /// Moves the next run forward to `due`.
+    /// Reschedules the next run to the earlier time `due`.
     pub(super) fn expedite(&mut self, due: Mono) {
         self.due = Some(due);
     }

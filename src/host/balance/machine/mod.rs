@@ -88,8 +88,9 @@ impl LocalAddress {
     }
 }
 
-/// Returns the addresses that this host has only as a real server, on an interface such as `lo`:
-/// another director balances them. A firewall mark may stand for any address.
+/// Returns the standby addresses: virtual addresses that this host holds only on an interface
+/// without ARP, such as `lo`. For these the host is just a real server, and another director does
+/// the balancing. With a firewall mark front end, any non-loopback address counts as virtual.
 pub(super) fn standby_addresses(fronts: &[Frontend], local: &[LocalAddress]) -> BTreeSet<IpAddr> {
     let is_virtual = |ip: IpAddr| {
         fronts.iter().any(|front| match front {
@@ -246,7 +247,7 @@ impl Machine {
     }
 
     /// Whether this host holds the virtual address on an externally reachable interface. `None` if
-    /// a firewall mark leaves that unknown.
+    /// the address is unknown because the front end is a firewall mark.
     pub fn has_address(&self, name: &str) -> Option<bool> {
         self.pools.get(name)?.has_address(&self.addresses)
     }

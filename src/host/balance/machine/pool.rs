@@ -146,7 +146,8 @@ impl Pool {
         // While the table is withheld from the kernel, changes to its contents need not emit an
         // `Effect::Table`.
         let is_same = |last: &(Table, bool)| *last == desired || !last.1 && !desired.1;
-        // The nftables rules exempt standby addresses, so they change when one of several moves.
+        // The nftables rules exempt standby addresses, so reinstall the table when the set of
+        // standby addresses changes, even if the table itself is the same.
         let standby = standby_addresses(&service.fronts, addresses);
         let has_moved = desired.1 && standby != self.standby;
         self.standby = standby;
@@ -198,7 +199,8 @@ impl Pool {
         self.service.suspend && is_local == Some(false)
     }
 
-    /// Whether client traffic arrives at this host. `None` if a firewall mark leaves that unknown.
+    /// Whether client traffic arrives at this host. `None` if the virtual address is unknown
+    /// because the front end is a firewall mark.
     pub(super) fn has_address(&self, addresses: &[LocalAddress]) -> Option<bool> {
         self.has_address_matching(addresses, |local| !local.is_silent)
     }
@@ -253,7 +255,8 @@ impl Pool {
     fn desired_table(&self, name: &str) -> Table {
         let service = &self.service;
         let sorry = service.sorry.as_ref();
-        // The sorry server replaces all others, which may only keep existing connections.
+        // Without quorum, the sorry server gets all new connections; the real servers at most keep
+        // their existing ones.
         let is_replaced = !self.quorum && sorry.is_some();
         let mut servers = Vec::new();
         for (real, state) in service.servers.iter().zip(&self.states) {

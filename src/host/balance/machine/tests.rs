@@ -151,7 +151,8 @@ fn quorum_changes_with_hysteresis() {
         harness.output(),
         "web: call /rs down\nweb: table 10.0.0.2=1 10.0.0.3=1\nweb: tell 1 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=1 10.0.0.3:80=1"
     );
-    // A weight of 1 is below it. Without a sorry server, the remaining servers keep serving.
+    // A total weight of 1 is below 3 - 1, so quorum is lost. Without a sorry server, the remaining
+    // servers keep serving.
     harness.failing = vec!["10.0.0.1:", "10.0.0.2:"];
     harness.advance(2000);
     assert_eq!(

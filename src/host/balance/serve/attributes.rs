@@ -29,7 +29,8 @@ pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>
     let mut refresh = Instant::now() + REFRESH_INTERVAL;
     loop {
         if Instant::now() >= refresh {
-            // Deletions need no refresh.
+            // Forget the published values so that they are sent again. Deletions need not be
+            // resent.
             published.retain(|_, value| value.is_none());
             refresh = Instant::now() + REFRESH_INTERVAL;
         }

@@ -30,7 +30,7 @@ type DesiredSync = Option<(SyncDaemon, SyncRoles)>;
 #[derive(Debug, Default)]
 pub(super) struct ConnectionSync {
     desired: DesiredSync,
-    /// The virtual server whose settings apply, and those with conflicting settings.
+    /// The virtual server whose settings apply. `conflicting` lists those with other settings.
     first: String,
     conflicting: Vec<String>,
     task: Option<(watch::Sender<DesiredSync>, watch::Receiver<Option<String>>)>,

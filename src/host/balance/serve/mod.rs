@@ -311,7 +311,8 @@ impl BalancerProcess {
         if let Some(service) = self.services.get_mut(name) {
             service.is_stopping = true;
         }
-        // A repeated stop is a no-op here; the background task retries the removal.
+        // On a repeated stop, the state machine ignores this event; the background task retries the
+        // removal by itself.
         self.step(Event::Unwanted {
             name: name.to_owned(),
         });
@@ -438,7 +439,8 @@ impl BalancerProcess {
     }
 
     async fn plane(&mut self, choice: DataPlaneChoice) -> Result<Arc<DataPlane>, OcfError> {
-        // Detecting nftables runs `nft`, which would stall the main loop for every virtual server.
+        // Reuse the nftables data plane if it is already known. Detecting it again would run `nft`
+        // and stall the main loop, which all virtual servers share.
         if let Some(nftables) = self.planes.get("nftables") {
             let is_chosen = match choice {
                 DataPlaneChoice::Nftables => true,

@@ -45,7 +45,8 @@ impl StatusTracker {
         &self.status
     }
 
-    /// Records a new configuration, given as its table with all servers up.
+    /// Records which features of a new configuration the data plane lacks. `table` is the
+    /// configuration's kernel table with all servers up.
     pub(super) fn on_configured(&mut self, table: Option<&Table>) {
         let unsupported = table.map(|table| self.plane.unsupported(table));
         self.status.lacks = unsupported.unwrap_or_default();
@@ -139,7 +140,8 @@ impl StatusTracker {
 }
 
 /// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
-/// real servers also hold it and would divert clients by answering.
+/// the real servers also hold the address, and one that answers ARP diverts clients from the
+/// director.
 async fn find_duplicate_address(table: &Table) -> Option<String> {
     let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
     for frontend in &table.fronts {

@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// starve the health checks and the heartbeats to agents.
 static TABLE_OPERATIONS: Semaphore = Semaphore::const_new(4);
 
-/// A table to install or remove, with a sequence number to wait for.
+/// The sequence number of an update, and the table to install (`true`) or remove (`false`).
 type TableUpdate = (u64, Option<(Table, bool)>);
 /// Sequence number and result of the last update.
 type UpdateResult = (u64, Result<(), OcfError>);

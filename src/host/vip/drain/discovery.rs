@@ -172,7 +172,7 @@ impl NdpSocket {
         let SocketAddr::V6(at) = from else {
             return None;
         };
-        // Only an on-link sender has a link-local address.
+        // Require a link-local source address, which shows that the sender is on this link.
         let is_query = parsed.kind == SOLICITATION && at.ip().is_unicast_link_local();
         (is_query && parsed.drain_address == Some(self.ip)).then_some(QuerySender {
             mac: parsed.mac,

@@ -103,8 +103,8 @@ pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
 }
 
 /// Renders the table, which replaces any older one. While the address is in the set `moved`,
-/// packets go to the keepers unless they open a connection or belong to one in the set `ours`.
-/// Entries in `ours` expire later than the one in `moved`.
+/// packets go to the keepers, except those of new connections and of connections that started on
+/// this host (the set `ours`). Entries in `ours` expire later than the address in `moved`.
 fn render_table(
     ip: IpAddr,
     nic: &str,

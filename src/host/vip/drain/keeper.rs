@@ -27,7 +27,7 @@ const CHECK_INTERVAL_MS: u64 = 1000;
 /// Startup timeout of the keeper.
 const STARTUP_TIMEOUT_MS: u64 = 2000;
 /// Written to the state file once the keeper is ready. Until then the file holds an interface name,
-/// and this value is not a valid one.
+/// which can never equal this marker.
 const READY_MARKER: &str = "/ready";
 
 /// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
@@ -112,7 +112,7 @@ fn loopback_address(lo: &LinkInfo, ip: IpAddr) -> NewAddress {
         prefix: if ip.is_ipv4() { 32 } else { 128 },
         label: None,
         broadcast: None,
-        // New outgoing connections must not use it as their source.
+        // Deprecate the address, so that new outgoing connections do not use it as their source.
         preferred_s: Some(0),
         valid_s: None,
         proto: None,
@@ -189,11 +189,12 @@ pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::
     let mut next_check = started.plus(MIN_LIFETIME_MS);
     while Mono::now() < deadline {
         if let Some(sender) = socket.recv_query() {
-            // An unanswered query is repeated.
+            // Ignore a send error: the new host repeats an unanswered query.
             drop(socket.send_reply(&sender));
         }
         if !is_same_file(&path, &state) {
-            // The address has returned to this host, and the agent that started it has cleaned up.
+            // The address has returned to this host, and the agent that added it back has already
+            // cleaned up after this keeper.
             return Ok(());
         }
         if Mono::now() >= next_check {

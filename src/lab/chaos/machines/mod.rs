@@ -38,8 +38,9 @@ struct RealCluster<'a> {
     args: &'a Args,
     shell: RemoteShell,
     hosts: Vec<String>,
-    /// Cluster communication ports, and one address per member.
+    /// Cluster communication ports.
     ports: String,
+    /// One address per cluster member.
     addresses: BTreeMap<String, String>,
     /// Single-instance resources, the targets of `fail-resource`.
     resources: Vec<String>,

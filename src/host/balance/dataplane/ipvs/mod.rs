@@ -26,8 +26,9 @@ use diff::{IpvsOperation, ServiceWithDests};
 use message::{Command, Message, Service};
 
 const SYSCTL_DIR: &str = "/proc/sys/net/ipv4/vs";
-/// Sysctls that end connections and persistence entries of removed or drained servers, and accept
-/// connections that started on another director (spec keepalived §5.3).
+/// Sysctls that make IPVS expire the connections of removed servers, expire the persistence entries
+/// of drained servers, and accept connections that started on another director (spec keepalived
+/// §5.3).
 const REQUIRED_SYSCTLS: [&str; 3] = [
     "expire_nodest_conn",
     "expire_quiescent_template",

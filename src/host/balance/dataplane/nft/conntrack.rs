@@ -61,8 +61,8 @@ impl TrackedConnection {
         })
     }
 
-    /// Whether the connection is addressed to this virtual server. Firewall marks are not reported,
-    /// so they cannot be matched.
+    /// Whether the connection is addressed to this virtual server. A firewall mark front end never
+    /// matches, because conntrack entries do not include the packet's mark.
     fn belongs_to(&self, table: &Table) -> bool {
         let protocol = match table.protocol {
             Protocol::Tcp => 6,

@@ -293,7 +293,8 @@ impl RuleBuilder<'_> {
             let open = connection_set_name(server);
             let mut lines = Vec::new();
             if is_tcp {
-                // The final ACK follows the FIN and must not refresh the entry.
+                // Only packets with SYN or data refresh the entry. Otherwise the final ACK, which
+                // follows the FIN, would undo the short timeout of a closed connection.
                 let (has_data, closing) =
                     ("tcp flags & (syn|psh) != 0", "tcp flags & (fin|rst) != 0");
                 lines.push(format!("{has_data} update @{open} {{ {key} }}"));
@@ -380,8 +381,8 @@ impl RuleBuilder<'_> {
         if verb == "jump" && self.servers.iter().any(|s| s.upper > 0) {
             lines.extend(live().map(|s| format!("jump {}", server_object_name(chain, s))));
         }
-        // No server is available: reject immediately, as IPVS does. A nat chain is skipped unless
-        // some rule enables connection tracking.
+        // No server is available: reject immediately, as IPVS does. With NAT, the `ct state` match
+        // enables connection tracking, without which the kernel skips nat chains.
         let new = if verb == "jump" { "ct state new " } else { "" };
         lines.push(format!("{new}meta l4proto tcp reject with tcp reset"));
         lines.push(format!("{new}reject"));
@@ -527,7 +528,7 @@ impl RuleBuilder<'_> {
     }
 }
 
-/// Builds a conntrack timeout policy whose name contains its values.
+/// Builds a conntrack timeout policy. Its name is derived from the timeout values.
 fn timeout_policy(table: &Table, family: Family) -> Option<(String, String)> {
     let Timeouts {
         tcp_s,
