@@ -59,8 +59,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Idle connection timeouts",
-        "Timeouts in seconds, in keepalived's lvs_timeouts syntax: tcp 900 tcpfin 120 udp 300. \
-         IPVS has one setting for all virtual servers of a node.",
+        "Idle connection timeouts in seconds, in keepalived's lvs_timeouts syntax: tcp 900 tcpfin \
+         120 udp 300. With IPVS, all virtual servers of a node share the same timeouts.",
     )
     .reloadable(),
     parameter(

@@ -60,7 +60,7 @@ pub static WITHDRAWN: LabeledMetric<1, u64> = LabeledMetric::counters(
 /// Node losses by node and type of proof.
 pub static NODE_LOSSES: LabeledMetric<2, u64> = LabeledMetric::counters(
     "systole_node_losses",
-    "Number of node losses observed by this node that were proven, allowing recovery to start.",
+    "Number of proven node losses seen by this node. Recovery starts only once a loss is proven.",
     ["node", "proof"],
 );
 

@@ -370,7 +370,7 @@ async fn await_dad(
                 continue;
             }
             Some(_) => "duplicate address detection timed out; check the link, or set nodad=true",
-            None => "it disappeared during duplicate address detection",
+            None => "disappeared during duplicate address detection",
         };
         remove(netlink, param).await?;
         return Err(OcfError::error(format!(

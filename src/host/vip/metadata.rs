@@ -105,7 +105,8 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("200"),
         "Milliseconds between announcements",
-        "Interval between the announcements of a burst. Each is an ARP request and an ARP reply, or one unsolicited neighbour advertisement.",
+        "Interval between the announcements of a burst. An announcement is an ARP request and an \
+         ARP reply for IPv4, or one unsolicited neighbour advertisement for IPv6.",
     ).reloadable(),
     parameter(
         "arp_count",
@@ -190,7 +191,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         Some("forever"),
         "Preferred lifetime",
-        "Seconds, or forever. 0 keeps the address from being chosen as source of outgoing connections.",
+        "Preferred lifetime of the address in seconds, or forever. With 0, the kernel does not \
+         choose the address as the source of outgoing connections.",
     ),
     parameter(
         "network_namespace",

@@ -24,21 +24,21 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Network interface",
-        "The interface that connects to the other speakers and carries the addresses.",
+        "The interface that connects to the other VRRP routers and carries the addresses.",
     ).required(),
     parameter(
         "vrid",
         "integer",
         None,
         "Virtual router ID",
-        "From 1 to 255; keepalived calls it virtual_router_id.",
+        "Virtual router ID, from 1 to 255. keepalived calls it virtual_router_id.",
     ).required(),
     parameter(
         "version",
         "integer",
         Some("2"),
         "VRRP version",
-        "2 or 3, the same on all speakers. Defaults to 3 with IPv6.",
+        "VRRP version: 2 or 3. Must be the same on all speakers. Defaults to 3 with IPv6.",
     ),
     parameter(
         "source",
@@ -53,7 +53,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Multicast group",
-        "Defaults to 224.0.0.18, or ff02::12 with IPv6.",
+        "Multicast group for adverts. Defaults to 224.0.0.18, or ff02::12 with IPv6.",
     ),
     parameter(
         "peers",
@@ -68,14 +68,14 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("255"),
         "Time to live of adverts",
-        "Defaults to 64 for IPv6 unicast peers, as in keepalived.",
+        "TTL of outgoing adverts. Defaults to 64 for IPv6 unicast peers, as in keepalived.",
     ),
     parameter(
         "min_ttl",
         "integer",
         Some("255"),
         "Minimum accepted TTL",
-        "Defaults to 0 with unicast peers.",
+        "Adverts with a lower TTL are dropped. Defaults to 0 with unicast peers.",
     ),
     parameter(
         "max_ttl",
@@ -98,22 +98,26 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Send adverts from the real interface",
-        "With vmac, adverts use the host's own MAC. Required if keepalived has vmac_xmit_base. \
-         Unicast adverts always do.",
+        "If true, adverts use the host's own MAC even with vmac, as unicast adverts always do. \
+         Required if keepalived has vmac_xmit_base.",
     ),
     parameter(
         "addresses",
         "string",
         None,
         "Addresses of the virtual router",
-        "For example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label eth1:a'. All speakers must list the same addresses, in any order. IPv4 or IPv6, not both. A link failure of a dev is a fault, unless the address has no_track.",
+        "The virtual addresses, for example '192.0.2.100/24, 192.0.2.101/24 dev eth1 label \
+         eth1:a'. All speakers must list the same addresses, in any order. Use IPv4 or IPv6, not \
+         both. A link failure on an interface given with dev puts the speaker in the fault state, \
+         unless the address has no_track.",
     ).reloadable(),
     parameter(
         "excluded",
         "string",
         None,
         "Addresses excluded from adverts",
-        "Added and removed with the other addresses; may be of either IP version.",
+        "Addresses that are added and removed with the others, but not listed in adverts. They may \
+         be of either IP version.",
     ).reloadable(),
     parameter(
         "priority",
@@ -128,14 +132,16 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         Some("1"),
         "Seconds between adverts",
-        "Whole seconds with version 2, the same on all speakers; 0.01 to 40.95 with version 3.",
+        "Seconds between adverts. With version 2, it must be a whole number and the same on all \
+         speakers. With version 3, it may be from 0.01 to 40.95.",
     ).reloadable(),
     parameter(
         "missed",
         "integer",
         Some("3"),
         "Missed adverts before the master is considered down",
-        "Must be the same on all speakers; keepalived calls it down_timer_adverts.",
+        "Number of missed adverts after which the master is considered down. Must be the same on \
+         all speakers. keepalived calls it down_timer_adverts.",
     ).reloadable(),
     parameter(
         "preempt",
@@ -149,8 +155,8 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("0"),
         "Seconds to wait before preempting",
-        "Counted from the lower-priority master's first advert. Does not apply if that master \
-         stops sending adverts.",
+        "Seconds to wait before preempting a lower-priority master, counted from its first advert. \
+         Does not apply if that master stops sending adverts.",
     ).reloadable(),
     parameter(
         "auth_type",
@@ -165,7 +171,7 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Password",
-        "With pass, only the first 8 characters are used.",
+        "Authentication password. With auth_type=pass, only the first 8 characters are used.",
     ).reloadable(),
     parameter(
         "together",
@@ -190,16 +196,18 @@ const PARAMETERS: &[Parameter] = &[
         "integer",
         Some("0"),
         "Seconds for which a new speaker only listens",
-        "For interfaces that pass no packets at first, such as some bonds. Applies to every start \
-         of the speaker, including after a node failure. keepalived calls it vrrp_startup_delay.",
+        "Seconds for which a new speaker only listens. Use it for interfaces that pass no packets \
+         at first, such as some bonds. Applies to every start of the speaker, including after a \
+         node failure. keepalived calls it vrrp_startup_delay.",
     ).reloadable(),
     parameter(
         "checksum",
         "string",
         Some("auto"),
         "Checksum variant for version 3 with IPv4",
-        "auto follows the other speaker; pseudo matches keepalived; plain matches RFC 9568 and \
-         most routers; group matches keepalived up to 1.3.6.",
+        "Checksum variant for version 3 with IPv4: auto uses the same variant as the peer; pseudo \
+         matches keepalived; plain matches RFC 9568 and most routers; group matches keepalived up \
+         to 1.3.6.",
     ).reloadable(),
     parameter(
         "ask",
@@ -222,14 +230,16 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("false"),
         "Send no advert in reply to a lower-priority one",
-        "If true, a master that receives a lower-priority advert only announces the addresses again.",
+        "If true, a master that receives a lower-priority advert announces the addresses again, \
+         but does not reply with an advert.",
     ).reloadable(),
     parameter(
         "higher_prio_send_advert",
         "boolean",
         Some("false"),
         "Send a last advert before yielding to a higher priority",
-        "This makes the new master announce the addresses again.",
+        "If true, a master sends one more advert before it yields to a higher priority. That \
+         advert makes the new master announce the addresses again.",
     ).reloadable(),
     parameter(
         "arp_count",
@@ -310,8 +320,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "FIFO notified of every state change",
-        "Receives the four arguments of notify as a line, and is created if missing. Writes never \
-         block.",
+        "FIFO that receives one line per state change, with the four arguments of the notify \
+         script. It is created if missing. Writes never block.",
     ).reloadable(),
     parameter(
         "notify_user",
@@ -325,7 +335,8 @@ const PARAMETERS: &[Parameter] = &[
         "string",
         None,
         "Name passed to notify scripts",
-        "For example 'INSTANCE VI_1' or 'GROUP G1'. Defaults to INSTANCE and the resource name.",
+        "Type and name passed to notify scripts, for example 'INSTANCE VI_1' or 'GROUP G1'. \
+         Defaults to INSTANCE and the resource name.",
     ).reloadable(),
 ];
 

@@ -81,8 +81,8 @@ impl ConnectionSync {
     pub(super) fn problem(&self, name: &str) -> Option<String> {
         if self.conflicting.iter().any(|other| other == name) {
             return Some(format!(
-                "parameter sync: a node has only one sync configuration, and {} has different \
-                 settings; use the same value for both",
+                "parameter sync: a node has only one sync configuration, and virtual server {} has \
+                 different settings; use the same value for both",
                 self.first
             ));
         }

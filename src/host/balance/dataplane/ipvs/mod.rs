@@ -290,7 +290,7 @@ fn operation_error(step: &IpvsOperation, error: &io::Error) -> DataPlaneError {
         return DataPlaneError::Refused {
             what: step.to_string(),
             cause: format!(
-                "this kernel has no scheduler {}{engine}; choose another one, or plane=nftables",
+                "this kernel has no scheduler {}{engine}; choose another, or set plane=nftables",
                 service.scheduler
             ),
         };
