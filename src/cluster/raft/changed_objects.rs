@@ -91,8 +91,8 @@ impl AffectedObject {
     }
 }
 
-/// Returns the objects created below a path: the element itself, or the contents of a section or
-/// option set.
+/// Returns the objects that are added when `element` is created under `parent`: the element itself
+/// or, if it is a section or an option set, its contents.
 fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Element)> {
     let child_path = format!("{parent}/{}", element.tag());
     let is_section = parent == CONFIGURATION_PATH || child_path == CONFIGURATION_PATH;
@@ -110,7 +110,8 @@ fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Elemen
     vec![(parent.to_owned(), element)]
 }
 
-/// Returns the element's object id, if an element with this parent path is an object.
+/// Returns the element's object id, or `None` if the element, placed under `parent`, is not an
+/// object.
 fn own_object_id(parent: &str, element: &Element) -> Option<String> {
     let option = parent.contains("/crm_config/") && element.is("nvpair");
     if option {

@@ -63,8 +63,8 @@ impl State {
     }
 }
 
-/// Applies a level upgrade. The entry lists each member's level, so a member that joined in the
-/// meantime is detected.
+/// Applies a level upgrade. The entry lists each member's supported level, so the upgrade is
+/// rejected if a member has joined since the leader collected that list.
 pub(super) fn apply_level_upgrade(
     state: &mut State,
     level: Level,

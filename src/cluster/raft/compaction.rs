@@ -1,5 +1,5 @@
-//! Log compaction by size. openraft takes snapshots by entry count only, and a restart that has to
-//! check and replay hundreds of large entries outlasts the node's lease.
+//! Log compaction by size. openraft takes snapshots by entry count only, but checking and replaying
+//! hundreds of large entries would make a restart take longer than the node's lease.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 use super::handle::{Inner, Raft};
 use super::types::Error;
 
-/// A snapshot is taken once the entries after the last one exceed this size. The same amount of log
-/// from before the snapshot is kept for lagging followers.
+/// A snapshot is taken once the log written since the previous snapshot exceeds this size. The same
+/// amount of log from before the snapshot is kept for lagging followers.
 const COMPACTION_THRESHOLD_BYTES: usize = 4 << 20;
 /// How long to wait for a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -56,7 +56,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Takes a snapshot, and purges the entries before it that exceed
+    /// Takes a snapshot and purges the entries that it covers, except for the most recent
     /// [`COMPACTION_THRESHOLD_BYTES`].
     async fn compact(&self) -> Result<(), Error> {
         let stopped = |e: openraft::error::Fatal<_>| Error::Stopped(e.to_string());

@@ -2,8 +2,8 @@
 //! change is part of the replicated state, so the rollback happens even if the shell, node or
 //! leader that started it is gone.
 //!
-//! Other changes made in the meantime are kept. Only if they depend on the rolled-back change is
-//! the whole previous configuration restored, with the current nodes.
+//! A rollback keeps other changes made in the meantime. If those depend on the rolled-back change,
+//! it restores the whole previous configuration instead, except for the `<nodes>` section.
 
 use serde::{Deserialize, Serialize};
 

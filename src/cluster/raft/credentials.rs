@@ -1,5 +1,5 @@
-//! Replicated key state: the certificate that each member uses, and the trusted CAs. Certificates
-//! are exchanged on connections; this state revokes the older ones.
+//! Replicated key state: the certificate that each member uses, and the trusted CAs. Nodes present
+//! their certificates when they connect; this state serves to revoke superseded certificates.
 //!
 //! ```text
 //!   CA rotation:   add the   every member     members get certificates   drop the
@@ -173,7 +173,8 @@ mod tests {
         apply(&mut state, &uses(2, 0, "a")).expect("applied");
         apply(&mut state, &add("a", "lost")).expect("rotation started");
         apply(&mut state, &trusts(1, &["a", "lost"])).expect("applied");
-        // Not all members trust it yet, so it has issued no certificates and can be replaced.
+        // Not all members trust the new CA yet, so it has issued no certificates and can be
+        // replaced.
         apply(&mut state, &add("a", "b")).expect("the rotation restarts");
         apply(&mut state, &trusts(1, &["a", "b"])).expect("applied");
         assert_eq!(state.signing(), Some(&record("a")), "2 does not know b");

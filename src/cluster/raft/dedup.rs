@@ -32,7 +32,8 @@ pub(super) struct ClientResponses {
     pub(super) newest: u64,
     #[serde(rename = "answers")]
     pub(super) responses: BTreeMap<u64, WriteResponse>,
-    /// Writes up to this sequence number may have been applied and evicted.
+    /// Writes up to this sequence number may have been applied even if no response is cached,
+    /// because their responses may have been evicted.
     pub(super) floor: u64,
 }
 
@@ -89,8 +90,8 @@ impl Dedup {
     }
 }
 
-/// Returns the outcome truncated to a bounded size. Older releases cache more of a rejection; the
-/// exit status and reason are the same.
+/// Returns the outcome truncated to a bounded size. Older releases cache more details of a rejected
+/// write, but the same exit status and reason.
 fn truncate_outcome(outcome: &Outcome) -> Outcome {
     let is_too_long = |element: &Element| compact(element).len() > MAX_RESPONSE_BYTES;
     match outcome {

@@ -15,8 +15,8 @@ use crate::terms::NodeId;
 
 impl Inner {
     /// Returns the last log id to assume for a candidate when deciding on a vote. If this node is
-    /// being demoted and the candidate has the joint entry, its log counts as at least as long as
-    /// this node's.
+    /// being demoted and the candidate has the joint entry, the candidate's log is treated as at
+    /// least as long as this node's.
     pub(super) async fn credited_log(&self, candidate: Option<LogId>) -> Option<LogId> {
         let (me, metrics) = (self.me, self.metrics());
         let mut voters = metrics.membership_config.membership().voter_ids();

@@ -16,7 +16,7 @@ pub(crate) struct DiskProgress {
 struct DiskState {
     /// Index of the last durable entry.
     durable: Option<u64>,
-    /// Time since which a write has been pending without progress.
+    /// When the pending writes last made progress; `None` if no write is pending.
     busy_since: Option<Mono>,
     /// Error of a failed write that was already reported as successful.
     failed: Option<String>,

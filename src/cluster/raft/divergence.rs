@@ -14,13 +14,15 @@ use super::two_node::Phase;
 use super::type_config::{LogId, Vote, term_of};
 use super::types::Error;
 
-/// The marker in the data directory: the incarnation that it applies to, then the reason.
+/// Name of the marker file in the data directory. The file holds the node incarnation that
+/// diverged, followed by the reason.
 const DIVERGENCE_MARKER_FILE: &str = "raft.diverged";
 
 /// A log position as `(term, index)`.
 type Position = (u64, u64);
 
-/// Returns whether two positions cannot be in one log, in which terms never decrease.
+/// Returns whether two positions cannot belong to the same log, given that terms never decrease
+/// along a log.
 fn conflicts(a: Position, b: Position) -> bool {
     let (older, newer) = (a.min(b), a.max(b));
     older.0 < newer.0 && older.1 >= newer.1
@@ -51,8 +53,8 @@ impl Inner {
         // An installed snapshot is applied without being recorded as committed.
         let committed = self.store.committed().map(position).unwrap_or_default();
         let committed = committed.max((state.term.0, state.index));
-        // A deposed leader's log may differ. The highest term is read after `committed`, so it is
-        // at least the term of that entry.
+        // Skip a deposed leader, whose log may legitimately differ. The highest term is read after
+        // `committed`, so it is at least the term of the committed entry.
         if leader.leader_id.term < self.log.highest_term().load(Ordering::SeqCst) {
             return Ok(());
         }

@@ -28,7 +28,7 @@ pub(crate) struct ElectionInput {
     /// Number of voters with a lower id than this node, excluding the leader. It staggers the
     /// election timeouts.
     pub(crate) rank: u64,
-    /// When a leader was last heard, or a pre-vote was last granted to another node.
+    /// When this node last heard from a leader or granted a pre-vote to another node.
     pub(crate) last_contact: Mono,
     /// Time until which this node neither leads nor campaigns.
     pub(crate) resigned_until: Mono,
@@ -146,9 +146,9 @@ impl ElectionTimers {
     }
 }
 
-/// Returns whether to grant a pre-vote. It is granted only if this node hears no leader either, and
-/// has not recently granted one to another node or itself. Otherwise the second voter to time out
-/// would depose the first, which has just become leader.
+/// Returns whether to grant a pre-vote. This node grants it only if it has not heard from a leader
+/// recently, and has not recently granted a pre-vote to another node or itself. Without the latter
+/// condition, the second voter to time out would depose the first, which has just become leader.
 pub(crate) fn should_grant_pre_vote(
     timing: &Timing,
     now: Mono,

@@ -405,8 +405,8 @@ impl Raft {
         self.inner.leadership.subscribe()
     }
 
-    /// Returns the highest known term. It is raised before a vote in that term is persisted or
-    /// sent; commands from older terms are rejected from then on.
+    /// Returns the highest known term. The value is raised before a vote in that term is persisted
+    /// or sent; commands from older terms are rejected from then on.
     pub fn highest_term(&self) -> Arc<AtomicU64> {
         self.inner.log.highest_term()
     }
@@ -452,7 +452,7 @@ impl Raft {
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter. Returns once another node
-    /// leads. If none takes over in time, fails, and this node remains the leader.
+    /// leads. If no node takes over in time, the call fails and this node remains the leader.
     ///
     /// # Errors
     /// `Refused` with the reason.
@@ -476,7 +476,7 @@ impl Raft {
                 (Reply::Refused(why), RecordEncoding::Json)
             }
         };
-        // Reply in the encoding of the request, which the sender must support.
+        // Reply in the encoding of the request, since the sender is known to support that encoding.
         encode(encoding, &reply, &[])
     }
 
@@ -752,7 +752,8 @@ impl Inner {
                     return Reply::Refused(why);
                 }
                 self.record_leader_contact();
-                // Check first: openraft purges the log for a snapshot before it is validated.
+                // Check the format here, because openraft purges the log before the state machine
+                // validates the snapshot.
                 if let Err(why) = super::snapshot::check_format(raw) {
                     if !self.snapshot_rejection_logged.swap(true, Ordering::Relaxed) {
                         tracing::error!(

@@ -45,13 +45,14 @@ impl InstanceSlot {
             *self.core.lock().unwrap_or_else(PoisonError::into_inner) = core;
             self.generation.send_modify(|generation| *generation += 1);
         } else {
-            // Callers waiting for a successor see the old, stopped instance.
+            // If the restart failed, callers that wait for a successor get the old, stopped
+            // instance.
             self.generation.send_modify(|generation| *generation -= 1);
         }
     }
 
-    /// Waits for the successor of the stopped instance with this generation number, if there is
-    /// one.
+    /// Waits for the instance that replaces generation `stopped`, if that generation is being
+    /// replaced.
     pub(super) async fn wait_for_successor(&self, stopped: u64) -> Option<(RaftInstance, u64)> {
         let mut generation = self.generation.subscribe();
         let now = generation

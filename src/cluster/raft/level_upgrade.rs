@@ -50,7 +50,7 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
         if state.level() >= Level::OURS {
             return;
         }
-        // The daemon of a member that has just joined is about to start, so poll again soon.
+        // If a member has just joined, its daemon will start shortly, so poll again soon.
         if std::mem::replace(&mut members, state.members.len()) != state.members.len() {
             pause = INITIAL_LEVEL_POLL_INTERVAL;
         }

@@ -26,7 +26,7 @@ impl Raft {
         if id == self.inner.me {
             return true;
         }
-        // Every release replies to this, if only with an error, and in every two-node phase.
+        // Every release replies to this message in every two-node phase, if only with an error.
         let probe = Message::SupportedLevel(Level::OURS);
         let reply = send_request(
             self.inner.ungated_transport.as_ref(),

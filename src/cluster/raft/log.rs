@@ -52,8 +52,8 @@ struct Shared {
     /// The size of each entry in the log, cached or not.
     sizes: BTreeMap<u64, usize>,
     /// Index of the latest membership entry, and whether every quorum of that membership includes a
-    /// node other than the leader. `None` if unknown: the leader then waits for its own disk before
-    /// it replicates, which is slower but safe.
+    /// follower. `None` if unknown: the leader then waits for its own disk before it replicates,
+    /// which is slower but safe.
     latest_membership: Option<(u64, bool)>,
 }
 
@@ -200,8 +200,8 @@ impl Shared {
                 && vote.leader_id.voted_for == Some(me)
                 && term == Some(vote.leader_id.term)
         };
-        // A batch that includes a membership entry changes the quorum, so it waits for the disk as
-        // usual.
+        // A batch that includes a membership entry changes the quorum, so it is reported as flushed
+        // only once it is on disk.
         let needs_peers = |(at, others): (u64, bool)| others && at < from;
         self.vote.as_ref().is_some_and(is_leader) && self.latest_membership.is_some_and(needs_peers)
     }

@@ -26,8 +26,8 @@ const MAX_SUBSCRIBER_LAG: usize = 1024;
 /// The state machine. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Machine {
-    /// The openraft instance that this clone serves. A stopped instance must not apply entries that
-    /// its successor applies.
+    /// Identifies the openraft instance that this clone serves, so that a stopped instance cannot
+    /// apply entries that its successor also applies.
     epoch: u64,
     store: Store,
     shared: Arc<Mutex<Shared>>,
@@ -134,8 +134,8 @@ impl Shared {
     }
 }
 
-/// Runs slow work on a large document, moving this thread's other tasks (including the daemon's
-/// leases) to another worker.
+/// Runs slow work, such as processing a large CIB. Tokio first moves this thread's other tasks
+/// (including lease renewal) to another worker thread.
 fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::current().runtime_flavor() {
         tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),

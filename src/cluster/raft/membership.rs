@@ -209,7 +209,8 @@ mod tests {
     }
 
     /// Explores every assignment of roles to four nodes, every old and new set of voters, and every
-    /// leader. A handover continues with each node that could win the election.
+    /// leader. After a leadership transfer, the search continues with each node that could win the
+    /// election.
     #[test]
     fn every_change_of_voters_ends_with_a_voting_leader() {
         let all = ids("1 2 3 4");

@@ -33,8 +33,8 @@ use crate::terms::NodeId;
 /// Backoff before retrying an unreachable node.
 const UNREACHABLE_BACKOFF_MS: u64 = 100;
 
-/// A message of at least this size stays in flight beyond openraft's timeout of one lease period.
-/// Otherwise it would never get through, and would block all later entries.
+/// A message of at least this size is not cancelled when openraft's timeout (one lease period)
+/// expires. Otherwise a slow transfer would never complete, and would block all later entries.
 const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 
 /// Delay before resending a rejected snapshot, for example to a node that must be upgraded first.
@@ -69,7 +69,8 @@ pub(crate) enum Message {
     SupportedLevel(Level),
 }
 
-/// Pre-vote request. It keeps a node that only lost its own connection from disrupting the cluster.
+/// Pre-vote request. Pre-voting prevents a node that was merely disconnected from deposing a
+/// healthy leader.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PreVoteRequest {
     pub(crate) term: u64,
@@ -470,7 +471,8 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             reply = sent => reply,
         };
         match reply {
-            // Wait first: openraft would resend it immediately, and it would be rejected again.
+            // Wait before returning the error: openraft would resend the snapshot immediately, and
+            // the follower would reject it again.
             Ok(Ok(refused @ Reply::Refused(_))) => tokio::select! {
                 closed = cancel => Err(closed.into()),
                 () = tokio::time::sleep(REJECTED_SNAPSHOT_DELAY) => Err(self.unexpected_reply(&refused).into()),

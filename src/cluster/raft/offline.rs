@@ -26,7 +26,8 @@ impl Store {
     /// Fails if the store is missing, corrupt or from a newer release.
     #[doc(hidden)]
     pub fn read_state(dir: &Path, scratch: &Path) -> Result<State, Error> {
-        // The tail file comes first: a copy that is ahead of the database would indicate lost data.
+        // Copy the tail file first: if its copy were newer than the copy of the database, the store
+        // would appear to have lost data.
         for name in [TAIL_FILE, DATABASE_FILE] {
             let file = dir.join(name);
             if name == DATABASE_FILE || file.exists() {
@@ -65,8 +66,8 @@ impl Store {
         Ok(state)
     }
 
-    /// Gives the newly created store of a cluster's first node the history of an earlier cluster,
-    /// as a snapshot of an otherwise empty state.
+    /// Imports the configuration history of an earlier cluster into the newly created store of a
+    /// cluster's first node. The history is written as a snapshot of an otherwise empty state.
     ///
     /// The entries lose their full configurations, so that no undo or rollback can start the
     /// earlier cluster's resources.

@@ -10,7 +10,8 @@ use crate::cib::Cib;
 use crate::terms::NodeId;
 use crate::xml::Element;
 
-/// The error for any other write that would change the record.
+/// The error for a write that would change the record but comes from neither the coordinator nor an
+/// executor.
 pub(super) const RECORD_PROTECTED_ERROR: &str = "nothing was changed: only the cluster can change the ownership \
     record; to release the resources of a node that is powered off, run `crm node clearstate NODE`";
 
@@ -38,7 +39,8 @@ pub(super) fn has_record_changed(before: &Cib, after: &Cib) -> bool {
 }
 
 impl State {
-    /// Returns whether the record is in use. Older releases apply writes without these checks.
+    /// Returns whether the cluster level enables the ownership record. Below that level, members
+    /// may run older releases, which apply writes without this module's checks.
     pub(super) fn tracks_ownership(&self) -> bool {
         self.level() >= Level::OWNERSHIP
     }

@@ -25,10 +25,10 @@ const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// Name of an empty record in every upgraded store. The first release cannot read such a store: its
-/// error message quotes the name of the unreadable record and advises deleting the data. This name
-/// puts the correct advice into that message. That release reads records in name order, and this
-/// name sorts first.
+/// Key of an empty record that is added to every upgraded store as a warning after a downgrade. The
+/// first release cannot read an upgraded store. It reports the key of the first unreadable record
+/// and wrongly advises deleting the data. This key sorts first, so that error message also shows
+/// the correct advice.
 const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
 /// Size of redb's page cache. `log.rs` caches recent log entries separately.
@@ -384,9 +384,9 @@ fn is_system_error(error: &std::io::Error) -> bool {
 /// redb's file format version.
 const REDB_FORMAT_VERSION: u8 = 3;
 
-/// Returns the file's redb format version if it is not the supported one. redb checks it before any
-/// digest, so a single flipped bit would make the file look newer; both copies must therefore
-/// agree.
+/// Returns the file's redb format version if it is not the supported one. redb checks the version
+/// before any digest, so a single flipped bit would make the file look newer. The version is
+/// therefore reported only if both copies in the file header agree.
 fn unsupported_redb_version(path: &Path) -> Option<u8> {
     const OFFSETS: [u64; 2] = [64, 192];
     let file = File::open(path).ok()?;

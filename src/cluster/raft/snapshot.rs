@@ -163,7 +163,7 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), SnapshotReadError>
 mod tests {
     use super::*;
 
-    /// The format number decides, regardless of the other content.
+    /// The format number alone marks a snapshot as newer, regardless of the other content.
     #[test]
     fn newer_snapshot_is_reported_as_newer() {
         let json = br#"{"format": 7, "cib": ["another", "layout"]}"#;

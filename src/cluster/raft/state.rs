@@ -53,7 +53,7 @@ pub struct State {
     pub history: Arc<History>,
     /// The unconfirmed change, if any.
     pub trial: Option<Arc<UnconfirmedChange>>,
-    /// Whether two-node mode is on: of two voters, the one that has fenced the other continues
+    /// Whether two-node mode is on: when one of two voters has fenced the other, it continues
     /// alone.
     pub two_node: bool,
     /// The certificate that each member uses.
@@ -156,7 +156,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             let now_s = token.expires_s;
             let tokens = Arc::make_mut(&mut state.tokens);
             // Expired tokens are kept so that an error can say "expired" instead of "unknown". Drop
-            // those that expire a week or more before the new one.
+            // the tokens that expire at least a week before the new token does.
             tokens.retain(|_, old| old.expires_s + 7 * 86_400 > now_s);
             tokens.insert(token.hash.clone(), token.clone());
             done()
@@ -239,8 +239,8 @@ impl State {
     }
 }
 
-/// Applies a change that must be confirmed. Only one may be pending, because the rollback target of
-/// a second is unknown until the first is resolved.
+/// Applies a change that must be confirmed. Only one such change may be pending: the configuration
+/// to which a second change would roll back is unknown until the first is confirmed or rolled back.
 fn apply_unconfirmed(
     state: &mut State,
     command: &Command,
@@ -478,8 +478,8 @@ fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<
     apply_cib(state, &command)
 }
 
-/// Returns the command that creates a new member's node entry in the CIB. An entry with the same
-/// name but another id is taken over, so its configuration applies to the new node.
+/// Returns the command that creates a new member's node entry in the CIB. An existing entry with
+/// the same name but another id is reused, so its configuration applies to the new node.
 fn node_entry_command(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let id = member.id.to_string();
     let nodes = cib.section("nodes").into_iter().flat_map(Element::children);

@@ -72,7 +72,7 @@ pub(crate) struct Contents {
     /// The latest membership entry in the log, as returned by `membership_needs_peers`.
     pub(crate) latest_membership: Option<(u64, bool)>,
     pub(crate) snapshot: Option<(SnapshotMeta, Vec<u8>)>,
-    /// Proof of the peer's death from the last time this node became, or was about to become, the
+    /// The latest stored proof that the peer was down. It is written before this node becomes the
     /// sole voter.
     pub(crate) peer_dead: Option<TwoNodeRecord>,
 }
@@ -86,7 +86,8 @@ pub(crate) enum Write {
     /// Deletes the entries up to and including this one.
     Purge(LogId),
     Snapshot(SnapshotMeta, Arc<Vec<u8>>),
-    /// Writes only what every commit includes: the commit index and the store's encoding.
+    /// Writes only what every database commit includes: the Raft commit index and the store's
+    /// encoding.
     Committed,
     /// Persists the proof of the peer's death before acting on it (`two_node`).
     Proof(TwoNodeRecord),
@@ -114,11 +115,13 @@ struct Inner {
     db: Mutex<Option<Arc<Database>>>,
     jobs: Mutex<Option<mpsc::Sender<(Write, WriteCallback)>>>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
-    /// The commit index, persisted with the next commit. Losing it only delays startup.
+    /// The Raft commit index, persisted with the next database commit. Losing it only delays
+    /// startup.
     committed: Arc<Mutex<Option<LogId>>>,
     /// Whether records are encoded as protobuf, now or from the next commit on.
     uses_protobuf: Arc<AtomicBool>,
-    /// Why the snapshot that deferred writes are waiting for was rejected (`write_order.rs`).
+    /// The reason why a snapshot was rejected. Deferred writes that wait for that snapshot fail
+    /// with this error (`write_order.rs`).
     snapshot_rejection: Arc<Mutex<Option<Error>>>,
     #[cfg(test)]
     faults: Arc<tests::DiskFaults>,
@@ -330,7 +333,7 @@ impl Store {
         self.write(Write::Committed, Box::new(|_| {}));
     }
 
-    /// Records the commit index, to be persisted with the next commit.
+    /// Records the Raft commit index, to be persisted with the next database commit.
     pub(crate) fn set_committed(&self, committed: Option<LogId>) {
         *self.inner.committed.lock().expect("no panic while held") = committed;
     }
@@ -480,8 +483,8 @@ impl Writer {
         let took_us = clock::boot_us().saturating_sub(began_us);
         counts::DISK_SYNC.took(Duration::from_micros(took_us));
         (self.commit_number, self.encoding) = (self.commit_number + 1, encoding);
-        // The tail file only helps at the next start; a full disk must not stop a node whose log
-        // was written.
+        // Only log a failure: the tail file is not needed until the next start, and a full disk
+        // must not stop a node whose log write succeeded.
         if let Err(e) = write_tail(&self.tail, self.incarnation, self.commit_number) {
             tracing::warn!(path = TAIL_FILE, error = %e, "failed to write {TAIL_FILE}: {e}");
         }

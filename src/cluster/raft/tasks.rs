@@ -85,7 +85,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 /// Stops Raft when a leader's disk write fails after it was reported to openraft as flushed
-/// (`log.rs`). openraft sees the error only on its next write, so this triggers one.
+/// (`log.rs`). openraft sees the error only on its next write, so this task triggers a write.
 pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let failed = tokio::select! {
@@ -208,7 +208,8 @@ impl Inner {
         *self.last_vote_grant.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
 
-    /// Returns when this node last granted a pre-vote, if the recipient matches `to`.
+    /// Returns the time of this node's latest pre-vote grant, if `to` returns true for the node
+    /// that received it.
     fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
         let last_grant = *self.last_vote_grant.lock().expect("no panic while held");
         last_grant.filter(|(id, _)| to(*id)).map(|(_, at)| at)
@@ -219,8 +220,8 @@ impl Inner {
         self.majority_ack_time_in(&self.metrics())
     }
 
-    /// Returns a copy of the metrics. Borrowing a watch channel twice deadlocks behind a waiting
-    /// writer.
+    /// Returns a copy of the metrics rather than a borrow, because a second borrow of a watch
+    /// channel deadlocks if a writer is waiting for the first.
     pub(super) fn metrics(&self) -> Metrics {
         self.core().metrics().borrow().clone()
     }
@@ -235,8 +236,8 @@ impl Inner {
     }
 
     /// Publishes leadership to the rest of the daemon. This node counts as leader only once a
-    /// majority has accepted an entry of its term, and only while a majority responds: all earlier
-    /// committed entries are then applied locally.
+    /// majority has accepted an entry of its term, which ensures that all earlier committed entries
+    /// are applied locally. It stops counting as leader when a majority no longer responds.
     fn publish_leadership(&self) {
         let metrics = self.metrics();
         let is_overdue = self.is_leader_overdue(&metrics);

@@ -51,7 +51,8 @@ fn passes_openraft_storage_suite() {
     Suite::test_all(Builder).expect("passes");
 }
 
-/// A storage error stops Raft and with it the daemon, which a panic in one task would not.
+/// A violation must be reported as a storage error, which stops Raft and the daemon. A panic would
+/// stop only one task.
 #[tokio::test]
 async fn terms_and_applied_entries_never_go_back() {
     let (_dir, mut log, mut machine) = Builder.build().await.expect("created");

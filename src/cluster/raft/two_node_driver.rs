@@ -38,13 +38,14 @@ pub enum TwoNodeRequest {
         number: u64,
         /// The node to fence.
         peer: NodeId,
-        /// Whether the peer was the leader, which gives it priority if both nodes are alive.
+        /// Whether the peer was the leader. If both nodes are alive and try to fence each other,
+        /// the leader has priority.
         led: bool,
     },
 }
 
-/// A loss of the peer that made this node the sole voter. Covers only losses since this daemon
-/// started.
+/// A peer loss after which this node became the sole voter. Only losses since this daemon started
+/// are recorded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerLoss {
     /// Sequence number of the loss.
@@ -217,9 +218,9 @@ impl Raft {
         two_node.loss_timeout_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the same incarnation of the
-    /// peer responds again. If the request can still be cancelled, report it to
-    /// [`Self::peer_fenced`] as failed.
+    /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the peer has started
+    /// responding again without having restarted. The caller should cancel the request if it still
+    /// can, and then report it to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
         self.inner
             .two_node
@@ -228,8 +229,8 @@ impl Raft {
             .withdrawable_request()
     }
 
-    /// Reports the result of fencing the peer: the device or user that fenced it, or why success is
-    /// not certain. `human` is true for a manual confirmation.
+    /// Reports the result of fencing the peer: the device or user that fenced it, or the reason why
+    /// fencing may have failed. `human` is true for a manual confirmation.
     pub fn peer_fenced(&self, number: u64, result: Result<String, String>, human: bool) {
         let proof = |by| match human {
             true => PeerDownProof::Human(by),
@@ -293,7 +294,7 @@ impl Raft {
     }
 
     /// Returns the lost peer and the proof of its death while this node is alone. Returns `None`
-    /// once a new incarnation of the peer is heard.
+    /// once a message from a new incarnation of the peer arrives.
     pub fn lost_peer(&self) -> Option<PeerLoss> {
         let protocol = self.inner.two_node.lock_state();
         let proof = protocol.proof.as_ref()?;
@@ -329,8 +330,8 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
             continue;
         }
         let now = Mono::now();
-        // A stalled loop could not hear the peer, so that time does not count toward the loss
-        // timeout.
+        // While this loop was stalled, it could not poll the peer, so the stall does not count
+        // toward the loss timeout.
         let gap_ms = now.since(std::mem::replace(&mut last, now));
         let stalled_ms = if gap_ms > inner.min_peer_timeout_ms() / 2 {
             gap_ms
@@ -349,7 +350,7 @@ impl Inner {
     }
 
     /// Returns the minimum peer timeout: a leader lease plus an election timeout. Raft's own timers
-    /// can cause a shorter silence.
+    /// can make a healthy peer appear unresponsive for up to that long.
     fn min_peer_timeout_ms(&self) -> u64 {
         self.config.timing.lease_ms + self.config.timing.election_ms
     }

@@ -100,8 +100,8 @@ pub enum ClusterChange {
         addresses: Vec<SocketAddr>,
         /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
-        /// The highest level that the node supports. Written, and enforced, only if all members run
-        /// a release that supports this field.
+        /// The highest level that the node supports. The field is written and checked only if all
+        /// members run a release that knows it.
         #[serde(default, skip_serializing_if = "Level::is_first")]
         speaks: Level,
     },
@@ -337,7 +337,8 @@ pub enum KeyChange {
     },
     /// Adds a new CA alongside the current one.
     AddAuthority {
-        /// The current CA, which is not in the state before the first rotation.
+        /// The current CA. It is included because the replicated state lists no CA before the first
+        /// rotation.
         present: AuthorityRecord,
         /// The new CA.
         new: AuthorityRecord,
@@ -355,8 +356,8 @@ pub enum KeyChange {
 pub struct Level(pub u32);
 
 impl Level {
-    /// The level of releases that predate levels, and of clusters that included a node of such a
-    /// release.
+    /// The initial level. It applies to releases that predate cluster levels, and to a cluster with
+    /// members of such a release until its level is raised.
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
     pub const NUMBERED: Self = Self(2);
@@ -450,7 +451,8 @@ pub struct Timing {
     pub lease_ms: u64,
     /// Election timeout: a voter that hears no leader for this long starts a pre-vote.
     pub election_ms: u64,
-    /// Extra delay for each further voter (by id), so that they do not all campaign at once.
+    /// Delay added to a voter's election timeout for each voter with a lower id, so that the voters
+    /// do not all campaign at once.
     pub stagger_ms: u64,
     /// Time after which a write without a response is reported as having an unknown outcome.
     pub write_deadline_ms: u64,

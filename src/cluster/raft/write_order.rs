@@ -1,8 +1,8 @@
 //! Write ordering: which writes may go to disk now, and which must wait for a snapshot.
 //!
-//! openraft purges the log as soon as it has handed over a snapshot from the leader, and continues
-//! with the entries after it. The disk must always hold a snapshot and the log after it without a
-//! gap.
+//! openraft purges the log as soon as it has passed the leader's snapshot to the state machine, and
+//! then appends the entries that follow the snapshot. The disk must always hold a snapshot and the
+//! log after it without a gap.
 //!
 //! ```text
 //!   on disk        snapshot 40   log 41 .. 60
@@ -14,7 +14,8 @@ use super::store::{Write, WriteCallback};
 use super::type_config::LogId;
 use super::types::Error;
 
-/// Extent of the snapshot and log on disk, including all writes released so far.
+/// Defers writes that would leave a gap on disk. Tracks where the snapshot and the log will end
+/// once all writes passed on so far are complete.
 #[derive(Default)]
 pub(super) struct WriteSequencer {
     /// The last entry that the stored snapshot covers.
@@ -153,7 +154,7 @@ mod tests {
         Write::Append(vec![(index, Vec::new())])
     }
 
-    /// Describes the disk writes that this write releases.
+    /// Submits a write and describes the writes that may now go to disk.
     fn released_writes(sequencer: &mut WriteSequencer, write: Write) -> String {
         let mut ready = Vec::new();
         sequencer.submit(write, Box::new(|_| {}), &mut ready);

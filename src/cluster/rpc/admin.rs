@@ -52,7 +52,7 @@ pub async fn serve(
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the listener was dropped, which also means stop.
+            // An error means that the listener handle was dropped; stop in that case too.
             let _ = stopped.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()
@@ -288,8 +288,8 @@ fn permission_denied_error(socket: &str) -> Error {
     }
 }
 
-/// Builds the error for an oversized request. It is checked before sending, because the daemon
-/// would just close the connection.
+/// Builds the error for an oversized request. The client checks the size before sending, because
+/// the daemon would just close the connection.
 fn request_too_large_error(bytes: usize) -> Error {
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     Error::Refused {

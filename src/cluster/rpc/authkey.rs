@@ -1,5 +1,6 @@
 //! `/etc/pacemaker/authkey`: the only host file that every bundle container sees. The cluster and a
-//! newly started container authenticate each other with it (see `container_enrollment.rs`).
+//! newly started container use this file to authenticate each other (see
+//! `container_enrollment.rs`).
 //!
 //! The cluster creates the file if it is missing. Its secret is derived from the cluster CA's key.
 //! Every member that runs resources has that key, so all write the same file and nothing needs

@@ -31,7 +31,7 @@ pub struct AuthorizationError {
     uid: u32,
     user: String,
     why: &'static str,
-    /// Remedies other than running as root.
+    /// Text that suggests remedies other than running as root.
     hint: String,
 }
 
@@ -62,7 +62,7 @@ impl Caller {
 }
 
 /// Authorizes a request. With ACLs disabled, the admin group has full access. With ACLs enabled,
-/// its members have only the permissions that the ACLs grant, like all other users.
+/// members of that group have only the permissions that the ACLs grant, like all other users.
 ///
 /// # Errors
 /// Names the user and the possible remedies.

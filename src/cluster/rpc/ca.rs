@@ -33,7 +33,8 @@ pub struct CertificateSpec {
     pub cluster: Uuid,
     /// The node id.
     pub node: NodeId,
-    /// Increases with each new certificate of a node, which revokes the older ones.
+    /// The certificate's generation. It increases with each new certificate of a node; certificates
+    /// of earlier generations are revoked.
     pub generation: u64,
     /// Expiry in Unix seconds, rounded up to a whole day. `None` means practically no expiry.
     pub until_s: Option<i64>,

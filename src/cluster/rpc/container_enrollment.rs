@@ -1,7 +1,8 @@
 //! Enrollment of a container that the cluster has just started. Each start uses a fresh copy of the
 //! image, so the container has neither key nor name, only the authkey (`authkey.rs`) mounted from
-//! its host. It generates a key and listens. The member that hosts its connection connects as it
-//! would to any remote node, and finds a peer that speaks only this protocol:
+//! its host. The container generates a key and listens. The member that hosts the container's
+//! remote connection connects as it would to any remote node, but the container accepts only this
+//! protocol:
 //!
 //! ```text
 //!   member                                        container
@@ -11,8 +12,8 @@
 //!     │ ── name, certificate, CAs ─────────────────► │  stores them and listens as that remote node
 //! ```
 //!
-//! From then on it is an ordinary remote node: both sides present certificates, and the container's
-//! contains its name.
+//! From then on the container is an ordinary remote node: both sides present certificates, and the
+//! container's certificate contains its node name.
 //!
 //! Threat model: a proof is bound to one TLS connection, so it cannot be relayed or replayed.
 //! - Impersonating a *member* to a container requires a member certificate. (An operator-supplied
@@ -98,8 +99,8 @@ pub struct EnrollmentParams {
     pub secrets: Vec<Secret>,
 }
 
-/// Connects to a container and sends it the certificate that `sign` issues for its request. Returns
-/// false if no container there is waiting for one.
+/// Connects to a container, passes its signing request to `sign`, and sends it the resulting
+/// certificate. Returns false if no container at the address is waiting for enrollment.
 ///
 /// # Errors
 /// Fails if the peer cannot be authenticated or the exchange breaks off.

@@ -65,8 +65,8 @@ pub struct NodeHealthReport {
     pub in_vain: Vec<String>,
     /// The last applied log index and the digest of the resulting CIB.
     pub cib: Option<(u64, String)>,
-    /// Why the node is not watching its slot on the configured SBD disks; `None` if it is, or has
-    /// none.
+    /// Why the node is not watching its slot on the configured SBD disks; `None` if it is watching
+    /// the slot or has no SBD disks.
     pub disks_unread: Option<String>,
     /// Suggested `node.toml` settings, if Debian's `sbd` configuration lists disks but this node's
     /// settings do not.

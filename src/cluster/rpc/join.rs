@@ -496,8 +496,8 @@ pub(super) async fn send_join_request(
             Err(e) => failed.push(describe_rpc_failure(*address, &e)),
         }
     }
-    // Only the cluster's clock decides expiry, so this is just a hint. The cluster may no longer
-    // exist.
+    // No member responded, and an old token's cluster may no longer exist. Mention the expiry only
+    // as a hint, because the cluster's clock decides whether a token has expired.
     let late_s = clock::wall_s() - token.expires_s;
     if late_s >= 0 {
         failed.push(format!(

@@ -29,8 +29,8 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// Uses `dir` for everything, which allows several daemons on one machine, or the default
-    /// locations.
+    /// Places all files in `dir`, or in the default locations if `dir` is `None`. Separate
+    /// directories allow several daemons on one machine.
     pub fn new(dir: Option<PathBuf>) -> Self {
         match dir {
             Some(dir) => Self {
@@ -79,8 +79,8 @@ impl Paths {
         self.is_default().then(|| SETTINGS_FILE.into())
     }
 
-    /// Whether the default locations are used, even if they were passed explicitly, as when the
-    /// daemon starts its guard process.
+    /// Whether these paths are the default locations. Also true if the defaults were passed
+    /// explicitly, as the daemon does when it starts its guard process.
     fn is_default(&self) -> bool {
         self.data == Self::new(None).data
     }
@@ -92,8 +92,8 @@ const AGENT_STATE_DIR: &str = "/run/resource-agents";
 /// The administrator's settings file.
 pub(super) const SETTINGS_FILE: &str = "/etc/systole/systole.toml";
 
-/// The administrator's settings. Each overrides the same setting in `node.toml`, where the first
-/// release kept them.
+/// The administrator's settings. Each overrides the setting of the same name in `node.toml`, which
+/// is where the first release stored these settings.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Settings {
     /// `fast`, `normal` or `wan`.
@@ -503,7 +503,7 @@ mod tests {
         }
     }
 
-    /// The reference page is generated from the man page.
+    /// The man page must be complete, because the settings reference is generated from it.
     #[test]
     fn man_page_is_a_complete_reference_of_keys_and_defaults() {
         let settings = every_setting();

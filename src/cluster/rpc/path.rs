@@ -43,8 +43,8 @@ const REPEAT_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The HTTP/2 flow control window. A ping queues behind this much data and must be answered within
 /// [`UNACKED_TIMEOUT`], even on a 2 Mbit/s link.
 pub(super) const HTTP2_WINDOW_BYTES: u32 = 128 << 10;
-/// Size above which a message is expected to be slow and to delay those behind it, so a late
-/// response is no reason to try another path.
+/// Size above which a message counts as large. A large message is slow and delays the messages
+/// behind it, so a late response is then no reason to try another path.
 const LARGE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// The TLS parameters for mutual authentication with a peer.
@@ -359,8 +359,8 @@ async fn connect_tls(
     TlsConnector::from(config).connect(name, stream).await
 }
 
-/// Connects, starting further attempts while the first is pending. The kernel repeats a lost SYN
-/// only after a second, which would add that second to every interruption of the network.
+/// Connects, starting further attempts while the first is pending. The kernel retransmits a lost
+/// SYN only after one second, which would prolong every network outage by that much.
 async fn dial(address: SocketAddr) -> std::io::Result<TcpStream> {
     let mut attempts = FuturesUnordered::new();
     loop {

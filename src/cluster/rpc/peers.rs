@@ -1,7 +1,7 @@
-//! Connections to the other nodes. Each peer has one path per address, in its order of preference,
-//! and the first working path is used. If a response is late and the path is unresponsive, the
-//! request is also sent over the next path and the first response wins. Losing a network therefore
-//! costs less time than the failure detector's timeout.
+//! Connections to the other nodes. There is one path to each address of a peer. The first working
+//! path, in the peer's order of preference, is used. If a response is late and the path is
+//! unresponsive, the request is also sent over the next path and the first response wins. Failover
+//! to another network therefore completes before the failure detector times out.
 //!
 //! Duplicate requests are harmless: Raft messages are idempotent, and calls carry an id by which
 //! the receiver deduplicates them (`server.rs`).
@@ -70,7 +70,7 @@ impl Peers {
         }
     }
 
-    /// Whether the old connections are no longer in use.
+    /// Whether the connections from before the last key renewal are no longer in use.
     pub fn are_renewed(&self) -> bool {
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         by_node.values_mut().all(|peer| {

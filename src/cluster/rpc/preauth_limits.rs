@@ -14,7 +14,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// Maximum number of concurrent unauthenticated connections. Further ones wait.
 const MAX_PREAUTH_CONNECTIONS: usize = 16;
-/// Maximum number of bytes read per connection. A join request has about 1,500.
+/// Maximum number of bytes read per connection. A join request is about 1,500 bytes.
 const MAX_PREAUTH_BYTES: usize = 64 << 10;
 /// Time allowed for sending the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,7 +54,7 @@ pub(super) struct PreauthBudget {
 }
 
 impl PreauthBudget {
-    /// Returns the handle through which requests are limited to one.
+    /// Returns the permit that limits this connection to one request.
     pub(super) fn request_permit(&self) -> SingleRequestPermit {
         SingleRequestPermit(Arc::clone(&self.has_requested))
     }

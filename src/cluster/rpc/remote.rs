@@ -1,6 +1,6 @@
-//! The connection between a member and the executor on a remote node. The member connects with its
-//! member certificate, and the remote node presents one with its name. Both then send an ordered
-//! stream of typed messages until either side disconnects.
+//! The connection between a member and the executor on a remote node. The member presents its
+//! member certificate, and the remote node presents a certificate that contains its node name. Both
+//! then send an ordered stream of typed messages until either side disconnects.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -81,8 +81,8 @@ pub enum ToRemote {
     Authkey(String),
     /// A command for the executor.
     Execute(Box<Command>),
-    /// Whether the pending history entry with this id, which the executor writes before it starts a
-    /// resource, was committed by a majority.
+    /// Reports whether a majority committed the pending history entry with this id. The executor
+    /// writes such an entry before it starts a resource.
     Pending(i64, bool),
     /// Acknowledges that reports up to this number are committed and need not be resent.
     Taken(u64),
@@ -213,8 +213,8 @@ fn unknown_request_response(message: &serde_json::Value) -> Option<ToRemote> {
     Some(ToRemote::Answer(number, Box::new(response)))
 }
 
-/// Decodes a frame. The outer error holds a message that this release does not know; the inner one
-/// reports a malformed frame.
+/// Decodes a frame. Returns `Err` with the raw JSON if this release does not know the message, and
+/// `Ok(Err(_))` if the frame is malformed.
 fn decode_known_message<T: DeserializeOwned>(
     frame: &Frame,
 ) -> Result<Result<T, String>, serde_json::Value> {
@@ -452,7 +452,7 @@ pub async fn serve_remote(
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the listener was dropped, which also means stop.
+            // An error means that the listener handle was dropped; stop in that case too.
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()

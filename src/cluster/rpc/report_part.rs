@@ -41,7 +41,7 @@ pub struct ReportPartSpec {
     pub search: bool,
     /// Additional log files.
     pub logs: Vec<String>,
-    /// Additional names whose values are masked.
+    /// Additional parameter names whose values are masked in the report.
     pub masks: Vec<String>,
     /// Additional patterns to search the logs for.
     pub patterns: Vec<String>,

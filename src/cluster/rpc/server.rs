@@ -34,11 +34,11 @@ use crate::terms::NodeId;
 
 /// The handshake timeout.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of concurrent handshakes. A new one evicts the oldest: a member's handshake is
-/// quick, and idle connections must not block it.
+/// Maximum number of concurrent handshakes. At the limit, a new handshake evicts the oldest, so
+/// that idle connections cannot lock out members, whose handshakes finish quickly.
 pub(super) const MAX_CONCURRENT_HANDSHAKES: usize = 256;
-/// Keepalive interval and timeout for detecting dead connections. A machine that loses power does
-/// not close them.
+/// Keepalive interval and timeout for detecting dead connections, such as those of a machine that
+/// lost power.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry interval for binding an unavailable address.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -110,7 +110,7 @@ pub async fn serve(
     let mut stopping = stopped;
     tokio::spawn(async move {
         let end = async move {
-            // An error means that the listener was dropped, which also means stop.
+            // An error means that the listener handle was dropped; stop in that case too.
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let served = Server::builder()

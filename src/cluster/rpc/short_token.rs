@@ -1,11 +1,11 @@
 //! Short join tokens: an address and a code that an operator can read and type.
 //!
-//! A code has 80 random bits. The token's secret is derived from it with a slow key derivation
-//! function, so the cluster stores it like any other token. A joining node that has only the code
-//! requests the rest of the token from the member at the address. Both know the secret's hash, and
-//! neither sends it. The joining node authenticates its request with it, so a member gives an
-//! unauthenticated peer nothing to attack offline. The member authenticates its entire response, so
-//! a man in the middle cannot substitute another CA.
+//! A code has 80 random bits. A slow key derivation function turns the code into the token's
+//! secret, so the cluster can store a short token like any other. A joining node that has only the
+//! code requests the rest of the token from the member at the address. Both nodes know the secret's
+//! hash, and neither sends it. The joining node authenticates its request with that hash, so an
+//! unauthenticated peer receives nothing that it could attack offline. The member authenticates its
+//! entire response, so a man in the middle cannot substitute another CA.
 
 use std::net::SocketAddr;
 use std::str::FromStr;

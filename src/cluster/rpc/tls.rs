@@ -49,7 +49,7 @@ pub(super) fn cluster_name(cluster: Uuid) -> String {
     format!("{cluster}.systole")
 }
 
-/// The certificate name that encodes its generation.
+/// The name in a certificate that encodes the certificate's generation.
 pub(super) fn generation_name(cluster: Uuid, generation: u64) -> String {
     format!("generation-{generation}.{cluster}.systole")
 }

@@ -384,7 +384,7 @@ impl UnconfirmedChangeInfo {
 pub struct ChangeNotice {
     /// The log index.
     pub index: u64,
-    /// Version of the CIB after it.
+    /// The CIB version after the change.
     pub version: String,
     /// The patch; none when the whole CIB must be read again.
     pub patch: Option<String>,
@@ -400,7 +400,7 @@ pub struct Caller {
     /// The user's groups, by name.
     pub groups: Vec<String>,
     /// Whether the user is root, in the admin group, or the daemon's own user. With ACLs enabled,
-    /// the group alone grants nothing.
+    /// membership in the admin group alone grants no permissions.
     pub admin: bool,
     /// Whether the daemon runs as this user.
     #[serde(default)]

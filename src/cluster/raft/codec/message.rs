@@ -30,7 +30,7 @@ impl Protobuf for Message {
                 vote: Some(rpc.vote.to_message()),
                 last: rpc.last_log_id.as_ref().map(Protobuf::to_message),
             }),
-            // The size is left at 0; the recipient sees it from the data.
+            // The size is left at 0; the recipient takes it from the length of the snapshot data.
             Self::Snapshot(vote, meta) => Proto::Snapshot(store::Snapshot {
                 vote: Some(vote.to_message()),
                 head: Some((meta.clone(), 0).to_message()),

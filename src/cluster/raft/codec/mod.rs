@@ -1,6 +1,6 @@
 //! Protobuf encoding of the Raft types (`proto/store.proto`), used on disk and between nodes from
-//! level 2 on. Older and newer releases can both read it: openraft's types and ours may change, but
-//! the messages are only extended.
+//! level 2 on. Older and newer releases can both read this encoding: the Rust types may change, but
+//! the protobuf messages are only ever extended.
 //!
 //! Inputs: values of this module and of openraft to store or send; encoded bytes.
 //! Outputs: bytes; decoded values, or an error naming what this release does not know. Unknown

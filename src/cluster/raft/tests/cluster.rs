@@ -412,7 +412,8 @@ async fn commit_waits_for_the_leaders_disk_and_a_stalled_leader_is_replaced() {
     cluster
         .wait_until("the others have the entry", is_replicated)
         .await;
-    // Long enough for their acknowledgements to arrive, and far too short for an election.
+    // Wait long enough for the followers' acknowledgements to arrive, but far less than an election
+    // timeout.
     sleep(Duration::from_millis(300)).await;
     let incremented = Some("1".to_owned());
     assert!(

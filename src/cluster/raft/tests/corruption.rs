@@ -181,8 +181,8 @@ async fn unclean_shutdown_loses_nothing() {
     assert!(text.contains("log: Some((0, 2))"), "{text}");
 }
 
-/// openraft purges the log after handing over a snapshot, without waiting until the snapshot is on
-/// disk.
+/// openraft purges the log after passing a snapshot to the state machine, without waiting until the
+/// snapshot is on disk.
 #[tokio::test]
 async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     use openraft::storage::RaftLogStorage;

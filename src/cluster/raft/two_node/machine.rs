@@ -1,6 +1,6 @@
 //! State machine that decides which of two voters may continue alone. Both have every acknowledged
-//! write, so either could. It must never happen that both continue, or that one continues without
-//! the writes that the other acknowledged alone.
+//! write, so either could. The two nodes must never both continue alone, and a node must never
+//! continue without the writes that its peer acknowledged as the sole voter.
 //!
 //! ```text
 //!            start: both vote                      start: sole voter
@@ -15,16 +15,18 @@
 //! (the peer's log is newer, or it continues alone)
 //! ```
 //!
-//! - *Fencing applies to one incarnation of the peer.* Once another incarnation is heard, the
-//!   result of a pending attempt is ignored: the peer may have restarted after it.
+//! - *Fencing applies to one incarnation of the peer.* Once a message from another incarnation
+//!   arrives, the result of a pending attempt is ignored: the peer may have restarted after being
+//!   fenced.
 //! - *Raft traffic is blocked during a fencing attempt.* A peer that is about to be declared dead
 //!   must not take part in anything meanwhile.
-//! - *A starting node waits* for a response from its peer or for an operator. It may have been
-//!   fenced, and the peer may have continued alone. A proof from before a crash is void, because an
-//!   operator may since have confirmed that this node is off, so that the peer continued alone.
+//! - *A starting node waits* for a response from its peer or for an operator. The node may have
+//!   been fenced, and the peer may have continued alone. A stored proof that the peer was down is
+//!   void after a crash: an operator may since have confirmed that this node is off, allowing the
+//!   peer to continue alone.
 //! - *Only a node with the latest membership entry may fence.* A returning peer still has its old
-//!   log, in which it is a voter too. Until it receives the new entry, it lacks the writes
-//!   acknowledged without it.
+//!   log, in which it is a voter too. Until that peer receives the latest membership entry, it
+//!   lacks the writes that were acknowledged in its absence.
 //! - *A sole voter continues after a restart*: its peer cannot get a majority without contacting
 //!   it.
 
@@ -40,7 +42,7 @@ pub struct Machine {
     voting_status: VotingStatus,
     membership_position: LogPosition,
     phase: Phase,
-    /// The latest incarnation of the peer that was heard.
+    /// The peer's incarnation, as of its latest message.
     peer: Option<u64>,
     /// The peer's incarnation that is being fenced, and the number of the attempt.
     target: (Option<u64>, u64),
@@ -100,12 +102,12 @@ impl Machine {
         self.phase
     }
 
-    /// Returns the latest incarnation of the peer that was heard.
+    /// Returns the peer's incarnation, as of its latest message.
     pub fn peer_incarnation(&self) -> Option<u64> {
         self.peer
     }
 
-    /// Returns the number of the pending fencing request if its target responds again.
+    /// Returns the number of the pending fencing request if the peer has started responding again.
     pub(crate) fn withdrawable_request(&self) -> Option<u64> {
         self.peer_responding.then_some(self.target.1)
     }
@@ -194,7 +196,8 @@ impl Machine {
         self.apply_peer_state(hello, is_new_incarnation, effects);
     }
 
-    /// Applies the peer's reported state to a node that is not alone.
+    /// Updates the phase from the peer's reported state. Called only while this node is not the
+    /// sole voter.
     fn apply_peer_state(
         &mut self,
         hello: Hello,
@@ -202,7 +205,8 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         if hello.state == ReportedState::Leaving {
-            // Only a node that may fence the peer may accept its shutdown notice as proof.
+            // Accept the peer's shutdown notice as proof that it is down only if this node would
+            // also be allowed to fence it.
             if self.phase == Phase::Together {
                 self.declare_peer_dead(PeerDownProof::Left, effects);
             }
@@ -251,7 +255,8 @@ impl Machine {
         self.phase = next;
     }
 
-    /// Handles a second sole voter, which means that an operator wrongly confirmed a node as off.
+    /// Handles a split brain: both nodes are sole voters, which means that an operator wrongly
+    /// confirmed a node as off.
     fn on_split_brain(&mut self, hello: Hello, effects: &mut Vec<Effect>) {
         if hello.state == ReportedState::Sole
             && hello.membership_position > self.membership_position
@@ -347,9 +352,9 @@ impl Machine {
     }
 }
 
-/// Returns the term in which a node becomes the sole voter: higher than any that it or its peer is
-/// known to have seen. If the peer has campaigned since they lost contact, the peer's term may be
-/// higher still; the sole voter then re-elects itself when it learns of that term.
+/// Returns the term in which a node becomes the sole voter: a term higher than any that either node
+/// is known to have seen. If the peer has campaigned since they lost contact, the peer's term may
+/// be higher still; the sole voter then re-elects itself when it learns of that term.
 pub fn next_term(mine: u64, peers: u64) -> u64 {
     match seeded(Bug::TwoNodeOldTerm) {
         true => mine,

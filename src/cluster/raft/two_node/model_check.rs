@@ -3,12 +3,12 @@
 //! results, ...); everything else happens in any order.
 //!
 //! Properties checked in every state:
-//! - a leading sole voter is the only node that runs resources, except those it assigned to its
-//!   learner;
+//! - while a sole voter leads, its peer (a learner) runs only the resources that this leader
+//!   assigned to it;
 //! - the two nodes are never both sole voters on disk;
 //! - the leader has every acknowledged write;
 //! - once faults stop, both nodes become voters with equal logs, and writes are acknowledged;
-//! - a node that may fence its peer and succeeds leads alone, as does a sole voter that restarts.
+//! - a node can lead as the sole voter after it has fenced its peer, and again after a restart.
 
 use std::collections::BTreeSet;
 
@@ -127,9 +127,10 @@ struct FencingAttempt {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct World {
     nodes: [Node; 2],
-    /// Whether the link from this node to the other is down.
+    /// For each node, whether its link to the other node is down.
     cut: [bool; 2],
-    /// A response in flight to this node, with the incarnation that it is for.
+    /// For each node, the response in flight to it and the incarnation to which that response is
+    /// addressed.
     responses: [Option<(u8, Hello)>; 2],
     fencing_attempts: [Vec<FencingAttempt>; 2],
     acked: u8,
@@ -147,7 +148,7 @@ enum Step {
     PowerOff(usize, usize),
     FencingSucceeded(usize, usize),
     FencingUnknown(usize, usize),
-    /// An attempt that nobody waits for any more never takes effect.
+    /// A fencing attempt that its requester has abandoned is dropped without taking effect.
     FencingDropped(usize, usize),
     /// The peer responds again, and the request is cancelled before the device acts.
     Withdraw(usize, usize),
@@ -331,7 +332,8 @@ impl World {
             return;
         };
         let mut effects = Vec::new();
-        // Only a confirmation can be rejected, and then it has no effects.
+        // Ignore the error: only a manual confirmation can be rejected, and a rejected event has no
+        // effects.
         let _ = machine.step(event, &mut effects);
         for effect in effects {
             match effect {

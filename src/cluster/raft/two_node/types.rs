@@ -30,7 +30,7 @@ pub enum VotingStatus {
 /// The state that a node reports to its peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ReportedState {
-    /// Nothing relevant to two-node mode.
+    /// The sender is in none of the states below.
     Other,
     /// Both nodes vote.
     Both,
@@ -61,9 +61,9 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// Returns the message to send while the membership entry is not yet on disk. A crash could
-    /// lose the entry, and a peer that relied on it would fence a node that then restarts as the
-    /// sole voter.
+    /// Returns the message to send while the latest membership entry is not yet on disk: it reports
+    /// `Other` instead of `Both`. A crash could still lose that entry. A peer that relied on `Both`
+    /// could then fence this node, which would restart as a second sole voter.
     pub fn before_durable(self) -> Self {
         match self.state {
             ReportedState::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
@@ -123,7 +123,7 @@ pub enum Event {
     Fenced {
         /// Number of the attempt.
         number: u64,
-        /// The proof, or why success is not certain.
+        /// The proof that the peer is down, or the reason why fencing may have failed.
         result: Result<PeerDownProof, String>,
     },
     /// An operator confirmed that the peer is off and has not run as the sole voter since the last
@@ -241,8 +241,8 @@ impl TwoNodeStatus {
     }
 }
 
-/// The record that is persisted before a node becomes the sole voter, and again together with the
-/// entry that makes it so.
+/// The record that is persisted before a node becomes the sole voter, and again with the membership
+/// entry that makes it the sole voter.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TwoNodeRecord {
     pub(crate) peer: NodeId,

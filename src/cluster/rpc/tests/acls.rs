@@ -170,7 +170,8 @@ fn full_read_or_write_acl_authorizes_dependent_requests() {
     let (carl, eve) = (user("carl", &["ops"]), user("eve", &["haclient"]));
     assert_eq!(permitted(&reads, &carl), [true, false, false]);
     assert_eq!(permitted(&writes, &carl), [true, true, false]);
-    // A denied element that is absent now may exist in the history.
+    // Any deny permission blocks these requests: even if it matches no element now, it may match
+    // one in the history.
     assert_eq!(permitted(&denied, &eve), [false; 3]);
 }
 
@@ -220,7 +221,8 @@ async fn preview_reveals_no_more_than_a_query() {
         assert!(!text.contains(SECRET), "{text}");
     }
 
-    // A difference between rejection and no-op would reveal whether a guess was right.
+    // If a rejected write and a no-op write got different responses, a user could test guesses of a
+    // hidden value.
     let secret = |value: &str| format!(r#"<nvpair id="p" value="{value}"/>"#);
     for dry_run in [true, false] {
         let mut responses = Vec::new();

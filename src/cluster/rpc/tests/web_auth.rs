@@ -69,7 +69,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     let ca_secret = TokenRegistry::new_authority(SHARED_SECRET.into(), now_ms);
     ca_secret.write(&secrets).expect("writable");
 
-    // She may read everything but passwords, and write one resource.
+    // The token's creator may read everything but passwords, and write one resource.
     let AdminResponse::Xml(text) = send(&node, &sealed(Scope::Read), query()).await else {
         panic!("expected the query to be allowed");
     };
@@ -95,7 +95,7 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     let why = refusal(send(&node, &forged, query()).await);
     assert!(why.contains("systole token --web"), "{why}");
 
-    // Another member revoked it.
+    // Another member revokes the token.
     let mut ledger = TokenLedger::default();
     ledger.end("grafana".into(), now_ms, now_ms / 1000 + 60);
     let ledger = TokenRegistry::new_register(2, &ledger);

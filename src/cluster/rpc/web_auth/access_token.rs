@@ -41,7 +41,7 @@ pub struct AccessTokenClaims {
     pub made_ms: i64,
     /// Expiry in Unix seconds.
     pub until_s: i64,
-    /// The latest expiry that a renewal can reach.
+    /// The time beyond which renewals cannot extend the token, in Unix seconds.
     last_s: i64,
 }
 

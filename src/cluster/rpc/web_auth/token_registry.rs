@@ -1,5 +1,5 @@
-//! Replicated web authentication state besides the key: issued API tokens and revocations. Each
-//! member writes its own token ledger and reads all of them.
+//! Replicated records of issued API tokens and of revocations. Each member writes its own records
+//! to a token ledger, and reads the ledgers of all members.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,8 @@ use crate::clock;
 use crate::process::secrets::Secret;
 use crate::rpc::{AdminRequest, Caller};
 
-/// The owner name of these secrets. It is not a valid XML id, so no resource can have it.
+/// The pseudo resource id under which the web authentication secrets are stored. It is not a valid
+/// XML id, so no real resource can have it.
 pub const OWNER: &str = "@web";
 /// Secret name for the web CA's key and certificate. The token signing key is derived from it.
 const WEB_CA_SECRET: &str = "authority";

@@ -312,8 +312,8 @@ pub fn matches_host(names: &[String], host: &str) -> bool {
     })
 }
 
-/// Reads the custom certificate and key. Only the daemon can, because keys are readable only by
-/// root.
+/// Reads the custom certificate and key. Only the daemon can do this, because the key file is
+/// readable only by root.
 ///
 /// # Errors
 /// Fails if a setting or file is missing.

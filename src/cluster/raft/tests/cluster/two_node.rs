@@ -281,7 +281,7 @@ async fn the_peer_is_fenced_only_after_the_loss_timeout_and_can_return_before_th
         .lock()
         .expect("lock not poisoned")
         .insert(TWO);
-    // Longer than Raft's own timers.
+    // Wait until the peer has been unresponsive for longer than Raft's own timeouts.
     let silent = || one.two_node().is_some_and(|now| now.silent_ms > 3000);
     cluster.wait_until("the peer is unresponsive", silent).await;
     assert_eq!([phase(&one), phase(&two)], [Some(Phase::Together); 2]);
