@@ -342,8 +342,8 @@ impl PeerConnection {
                     peer = %self.to,
                     "node {} is missing log entries that it had acknowledged: its disk was rolled \
                      back, for example by restoring a VM snapshot. The entries are being resent, \
-                     but any that were stored only there and on a node that has since failed are \
-                     lost: check `crm cib log` on another node. Never restore a member's disk; \
+                     but an entry is lost if its only other copy was on a node that has since \
+                     failed: check `crm cib log` on another node. Never restore a member's disk; \
                      join the node again instead",
                     self.to
                 );

@@ -492,7 +492,7 @@ pub enum Error {
     NoLeader(u64),
     /// The write timed out. It may have been applied, or may still be.
     #[error(
-        "no answer within {0} ms: whether the write takes effect is unknown; check the CIB before \
+        "no answer within {0} ms: the write may or may not take effect; check the CIB before \
          retrying"
     )]
     Unknown(u64),

@@ -138,7 +138,7 @@ impl Authkey {
             return Err(Error::Config {
                 path: path.display().to_string(),
                 detail: format!(
-                    "{} bytes are too short for a secret: remove the file from all nodes, and the \
+                    "the secret is too short ({} bytes): remove the file from all nodes, and the \
                      cluster will generate one",
                     bytes.len()
                 ),
@@ -252,7 +252,7 @@ mod tests {
         let short = ensure_authkey(&path, "")
             .expect_err("too short")
             .to_string();
-        assert!(short.contains("authkey: 6 bytes are too short"), "{short}");
+        assert!(short.contains("too short (6 bytes)"), "{short}");
     }
 
     #[test]

@@ -175,9 +175,9 @@ async fn enroll_container_at(
     let request = verified.ok_or_else(|| Error::Refused {
         exit: CrmExit::INSUFFICIENT_PRIV,
         message: format!(
-            "{address} is not {name}, or its host has a different {AUTHKEY} than this node: copy \
-             the same file to all nodes, or remove it from all of them so that the cluster \
-             generates one"
+            "the container at {address} is not {name}, or its host has a different {AUTHKEY} than \
+             this node: copy the same file to all nodes, or remove it from all of them so that the \
+             cluster generates one"
         ),
     })?;
     let certificate = sign(&request).map_err(Error::Tls)?;

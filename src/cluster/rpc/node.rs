@@ -313,7 +313,7 @@ impl NodeConfig {
         }
         self.watchdog.is_none().then_some(
             "[sbd] requires a [watchdog], which resets this node when its disks and peers are \
-             unreachable: add [watchdog] and device = \"/dev/watchdog\" before it",
+             unreachable: add a [watchdog] section with device = \"/dev/watchdog\"",
         )
     }
 

@@ -263,9 +263,9 @@ impl Machine {
         {
             self.phase = Phase::Superseded;
             effects.push(Effect::Say(
-                "stopping: the peer continued alone after this node did, so this node's data is \
-                 obsolete; remove this node from the cluster, move its data directory aside and \
-                 join again"
+                "stopping: both nodes became the sole voter and the peer did so more recently, \
+                 so this node's data is obsolete; remove this node from the cluster, move its \
+                 data directory aside and join again"
                     .into(),
             ));
         }

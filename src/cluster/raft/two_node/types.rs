@@ -232,9 +232,9 @@ impl TwoNodeStatus {
                 )
             }
             Phase::Superseded => format!(
-                "stopped permanently: {peer} continued alone after this node did, so this node's \
-                 data is obsolete; remove this node on {peer} (`crm cluster remove`), move its \
-                 data directory aside and join again"
+                "stopped permanently: both nodes became the sole voter and {peer} did so more \
+                 recently, so this node's data is obsolete; remove this node on {peer} (`crm \
+                 cluster remove`), move its data directory aside and join again"
             ),
             Phase::Leaving => "this node is shutting down".into(),
         }
