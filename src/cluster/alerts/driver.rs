@@ -247,7 +247,7 @@ fn process_spec(config: &Config, call: &AlertCall) -> ProcessSpec {
     spec
 }
 
-/// Whether `path` is directly inside the bundled agent directory (no path traversal).
+/// Whether `path` is directly inside the bundled agent directory, which rules out path traversal.
 fn is_bundled_agent(config: &Config, path: &Path) -> bool {
     path.parent() == Some(config.own.as_path())
 }

@@ -3,8 +3,8 @@
 use super::config::AlertRecipient;
 use super::types::{AlertEvent, AlertKind, Moment};
 
-/// Builds the environment of one call. Parameters come first so that they cannot override event
-/// variables.
+/// Builds the environment of one call. The alert's parameters come first, so that they cannot
+/// override the `CRM_alert_*` variables.
 pub(super) fn build_environment(
     receiver: &AlertRecipient,
     event: &AlertEvent,

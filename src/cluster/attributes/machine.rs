@@ -1,6 +1,6 @@
 //! Attribute manager of one node. Every node holds all values. Each value carries the logical
-//! timestamp of its last change and the greater one wins, so no leader or log has to order changes.
-//! One node, the *writer*, copies the values to the CIB.
+//! timestamp of its last change. The value with the greater timestamp wins, so no leader or log has
+//! to order changes. One node, the *writer*, copies the values to the CIB.
 //!
 //! ```text
 //!   tool ──► this node ──► every other node        (cells; resent until delivered)
@@ -31,7 +31,7 @@ use super::writer::{CibAttributeCache, Writer};
 pub struct CurrentTime {
     /// Monotonic time, for dampening and timeouts.
     pub mono: Mono,
-    /// Milliseconds since 1970, for stamps.
+    /// Unix time in milliseconds, for logical timestamps.
     pub wall_ms: u64,
 }
 
@@ -83,8 +83,8 @@ pub struct AttributeManager {
     clock: u64,
     pub(super) attributes: BTreeMap<String, Attribute>,
     members: BTreeMap<NodeId, NodeName>,
-    /// Witnesses, which have no entry in the status section. One may become the writer, so they
-    /// receive all updates.
+    /// Witnesses, which have no entry in the status section. They still receive all updates,
+    /// because a witness may become the writer.
     witnesses: BTreeSet<NodeId>,
     online: BTreeSet<NodeId>,
     /// Incarnation last reported by each peer.
@@ -178,7 +178,8 @@ impl AttributeManager {
             }
             Event::Writer(is_writer) => {
                 if is_writer && !self.writer.is_writer {
-                    // Skip the remaining dampening of changes that waited for the previous writer.
+                    // Write the changes that waited for the previous writer now, without further
+                    // dampening.
                     self.clear_dampening_timers();
                 }
                 self.writer.is_writer = is_writer;
@@ -310,7 +311,7 @@ impl AttributeManager {
             .chain(self.cib_values.hosts_of(name))
             .filter(|h| all || **h == host)
             .collect();
-        // The in-memory value is newer than the one in the CIB.
+        // Prefer the in-memory value, which is at least as new as the one in the CIB.
         let value = |host: &NodeName| {
             let held = existing.and_then(|a| a.values.get(host));
             held.map(|(value, _)| value.clone().unwrap_or_default())
@@ -413,8 +414,8 @@ impl AttributeManager {
         });
     }
 
-    /// Whether the value is held in memory. Fail counts are not (executors update them directly in
-    /// the CIB), nor are values of offline nodes.
+    /// Whether the value is held in memory. Two kinds of values exist only in the CIB: fail counts,
+    /// which executors update there directly, and the values of offline nodes.
     fn is_held_in_memory(&self, name: &str, identity: &NodeIdentity) -> bool {
         if name.starts_with("fail-count-") || name.starts_with("last-failure-") {
             return false;
@@ -665,7 +666,8 @@ impl AttributeManager {
         {
             self.drop_values(&name);
         }
-        // If the peer is not yet known to be online, the values are sent once it is.
+        // A peer that is not yet known to be online gets this node's values later, when it comes
+        // online.
         if message.want && self.online.contains(&from) {
             let keys = self.own_keys();
             self.outboxes.entry(from).or_default().keys.extend(keys);

@@ -433,7 +433,8 @@ fn names_with_one_xml_id_keep_separate_values() {
     pending.extend(writes(&node.set("a/b", Some("2"))));
     let after = settle(&mut node, pending);
     assert_eq!(values(&after), [Some("1".into()), Some("2".into())]);
-    // The remaining pair keeps its numbered id when the plain one becomes free.
+    // The remaining nvpair keeps its id with the numeric suffix, even when the id without a suffix
+    // becomes free.
     let pending = writes(&node.set("a.b", None));
     settle(&mut node, pending);
     let pending = writes(&node.set("a/b", Some("3")));

@@ -119,7 +119,7 @@ pub enum AttributeRejection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct LogicalTimestamp(pub u64, pub NodeId);
 
-/// Settings of an attribute, shared by all nodes.
+/// Logical timestamp of the last change to these settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct AttributeSettings {
     /// Whether the attribute is kept out of the CIB.
@@ -135,7 +135,7 @@ pub struct AttributeSettings {
 /// The value of one attribute of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttributeCell {
-    /// Attribute name.
+    /// Logical timestamp of the last change to the value.
     pub name: String,
     /// Attribute settings.
     pub kind: AttributeSettings,
@@ -152,7 +152,7 @@ pub struct AttributeCell {
 pub struct Message {
     /// Start time of the sender, which identifies its incarnation.
     pub born: u64,
-    /// Requests the receiver's own values.
+    /// Asks the receiver to send back its own attribute values.
     pub want: bool,
     /// Requests that dampened values be written now.
     pub refresh: bool,
@@ -177,8 +177,8 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB changed.
     Cib(Cib),
-    /// The CIB as it was before a daemon reload. A leader that runs an older release drops this
-    /// node's values, so they are restored from this copy.
+    /// The CIB as it was before a daemon reload. During the reload, a leader that runs an older
+    /// release deletes this node's values, so the node restores them from this copy.
     Restore(crate::cib::Cib),
     /// The cluster membership changed.
     Members {

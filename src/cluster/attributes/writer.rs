@@ -122,8 +122,8 @@ const RETRY_DELAY_MS: u64 = 2_000;
 impl AttributeManager {
     /// Returns the commands that set or delete a value. Several attribute names can map to the same
     /// XML id, so an existing nvpair keeps its id, and a new one gets a numeric suffix if its id is
-    /// taken. If concurrent writes choose the same id, the overwritten value no longer matches the
-    /// CIB and is written again.
+    /// taken. If concurrent writes choose the same id, one overwrites the other; the writer then
+    /// finds the lost value missing from the CIB and writes it again.
     pub(super) fn set_commands(
         &self,
         identity: &NodeIdentity,

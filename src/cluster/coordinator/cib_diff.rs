@@ -99,9 +99,9 @@ fn compare_transient(
     if same {
         return;
     }
-    // A node writes its feature set attribute right after joining, which would abort the transition
-    // triggered by the join. The attribute has no effect unless a rule refers to it, so ignore it
-    // otherwise.
+    // A node writes its feature set attribute right after joining. That write would abort the
+    // transition that the join triggered. The attribute matters only if a rule refers to it, so
+    // ignore it if no rule does.
     let uses_feature_set = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
     if !configuration.is_some_and(|c| c.descendants().any(uses_feature_set)) {
         (old, new) = (

@@ -119,7 +119,8 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
 }
 
 /// Starts a dedicated thread for the policy engine, because tokio's blocking pool may be stuck on a
-/// hung disk. The queue holds at most one request per change of `CommandAuthority`.
+/// hung disk. The request queue stays short: the coordinator waits for each plan, and requests
+/// another one early only when its `CommandAuthority` changes.
 fn start_planner(
     planner: Planner,
     events: mpsc::UnboundedSender<Event>,

@@ -12,9 +12,10 @@
 //!                                                   or was reset (proof: watchdog)
 //! ```
 //!
-//! A node's lease-expiry policy is the one it reported when the lease was granted, not the one in
-//! the current CIB, because a frozen node does not read the CIB. The reported policy is stored in
-//! the `node_state` for the next leader.
+//! A node's lease-expiry policy says whether it stops its resources when its lease expires. The
+//! coordinator uses the policy that the node reported when the lease was granted, not the current
+//! CIB options, because a frozen node does not read the CIB. The reported policy is stored in the
+//! `node_state` for the next leader.
 
 use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
@@ -83,8 +84,8 @@ pub(super) fn is_bound_by_lease(state: &Element) -> bool {
     state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
 }
 
-/// Whether the node has been unfenced since it joined, which means that its fence devices cut off
-/// storage rather than power.
+/// Whether the node has been unfenced since it joined. If so, its fence devices cut off its storage
+/// rather than its power.
 pub(super) fn is_unfenced(state: &Element) -> bool {
     let attributes = state.child("transient_attributes").into_iter();
     attributes
@@ -190,8 +191,9 @@ pub(super) fn matches_desired(
     }
 }
 
-/// Whether this incarnation has requested a shutdown. `expected="down"` does not show that: the
-/// shutdown of the previous incarnation may be recorded after this one has joined.
+/// Whether this incarnation has requested a shutdown. `expected="down"` is not evidence of such a
+/// request: the previous incarnation's shutdown may be recorded after the current incarnation has
+/// joined.
 pub(super) fn has_requested_shutdown(state: &Element) -> bool {
     let transient = state.children_named("transient_attributes");
     let sets = transient.flat_map(|all| all.children_named("instance_attributes"));
@@ -257,8 +259,9 @@ pub(super) fn membership_commands(
             if recorded_incarnation != Some(incarnation.to_string().as_str())
                 && !seeded(Bug::KeepOldHistory)
             {
-                // New daemon incarnation: the node must be probed again, even if startup probes are
-                // disabled, and also after fencing, which may have been a manual confirmation.
+                // The daemon has a new incarnation, so the node must be probed again. This applies
+                // even if startup probes are disabled, and even after fencing, because the fencing
+                // may have been only a manual confirmation.
                 let id = id.to_string();
                 commands.push(erase_status_element(&id, "lrm"));
                 if !keeps_attributes {
@@ -314,8 +317,8 @@ pub(super) fn is_known_dead(state: &Element) -> bool {
         && state.get("expected") == Some("down")
 }
 
-/// Returns the commands that record a node as fenced, and the fenced incarnation as its latest.
-/// // rules/cluster §12.1
+/// Returns the commands that record a node as fenced and record the fenced incarnation as the
+/// node's latest incarnation. // rules/cluster §12.1
 pub(super) fn fenced_commands(
     id: &str,
     name: &NodeName,
@@ -367,8 +370,8 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
 }
 
 /// Like [`fenced_commands`], for a remote node. A remote node is not a cluster member, so the
-/// policy engine checks its `node_fenced` attribute instead. Writes still pending on the node that
-/// hosts its connection predate the fencing and must not be applied afterwards.
+/// policy engine checks its `node_fenced` attribute instead. The node that hosts its connection may
+/// still have writes pending from before the fencing; those writes must not be applied afterwards.
 /// // rules/input §18.1; ARCHITECTURE.md, promise 4
 pub(super) fn remote_fenced_commands(name: &NodeName, delegate: &str, now_s: i64) -> Vec<Command> {
     let state = remote_down_state(name)
@@ -379,9 +382,9 @@ pub(super) fn remote_fenced_commands(name: &NodeName, delegate: &str, now_s: i64
     commands
 }
 
-/// Returns the commands that mark a guest node as down. Stopping its container counts as fencing in
-/// the graph, with no action to execute. Its resources must not appear active while the container
-/// stays stopped.
+/// Returns the commands that mark a guest node as down. In the graph, stopping the guest's
+/// container counts as fencing the guest, so no fence agent runs. The guest's resources must not
+/// appear active while the container stays stopped.
 pub(super) fn guest_down_commands(name: &NodeName) -> Vec<Command> {
     reset_state_commands(name, remote_down_state(name))
 }

@@ -96,11 +96,11 @@ pub struct CoordinatorMachine {
     checks_ownership: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
-    /// Ownership entries, as (node, resource), whose resource was probed again because the entry
-    /// blocked an action.
+    /// Ownership entries, as (node, resource), that blocked an action and whose resource was
+    /// therefore probed again.
     probed_again: BTreeSet<(String, String)>,
-    /// IP address resources whose ownership was released while their node was only suspected, not
-    /// yet lost, as (node, resource).
+    /// IP address resources, as (node, resource), whose ownership was released while their node was
+    /// suspected but not yet lost.
     evicted: BTreeSet<(NodeId, String)>,
     /// How each node's incarnation began.
     startups: BTreeMap<NodeId, Startup>,
@@ -135,9 +135,9 @@ struct Transition {
     fencing_targets: BTreeMap<ActionId, FencingTarget>,
 }
 
-/// The incarnation that a fencing action targets. Fencing ends every incarnation seen before it was
-/// requested, so a node that restarted and became unresponsive before its new incarnation was
-/// recorded is fenced only once.
+/// The incarnation that a fencing action targets. Successful fencing ends every incarnation that
+/// was seen before the fencing was requested. A node is therefore fenced only once, even if it
+/// restarted and became unresponsive again before the CIB recorded its new incarnation.
 #[derive(Debug, Clone, Copy, Default)]
 struct FencingTarget {
     /// The latest incarnation seen.
@@ -322,8 +322,9 @@ impl CoordinatorMachine {
         self.repeats.reset();
         self.abandoned.clear();
         self.scan_foreign_operations();
-        // The failure detector reports all peers again after the authority changes. That a node's
-        // lease expired long ago proves nothing about its current lease.
+        // Discard the peer states; the failure detector reports them all again after the authority
+        // changes. An old report that a node's lease expired proves nothing about the node's
+        // current lease.
         self.peers.clear();
         self.incarnations.clear();
         self.fenced_incarnations.clear();
@@ -443,8 +444,9 @@ impl CoordinatorMachine {
         elapsed
     }
 
-    /// Handles a policy engine panic. The same input may panic on every node, but it may also have
-    /// changed by the next attempt.
+    /// Handles a policy engine panic by retrying, and by handing over leadership if the panic
+    /// persists. The same input may cause a panic on every node, but the input may have changed by
+    /// the next attempt.
     fn on_plan_failed(&mut self, now: Mono, plan: u64, reason: String, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
             return;
@@ -516,8 +518,9 @@ impl CoordinatorMachine {
         };
         let per_node = usize::try_from(options::integer(&self.cib, "node-action-limit"));
         let limits = ConcurrencyLimits {
-            // Without quorum, exempt stops from the limits: stop budgets (the time allowed after
-            // lease expiry) assume that independent resources stop in parallel.
+            // Without quorum, exempt stops from the concurrency limits. The time allowed for
+            // stopping after lease expiry (the stop budget) assumes that independent resources stop
+            // in parallel.
             exempts_stops: matches!(self.authority, CommandAuthority::Alone(_)),
             batch: usize::try_from(t.execution.graph.batch_limit).unwrap_or(0),
             per_node: match per_node {

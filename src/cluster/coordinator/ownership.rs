@@ -7,10 +7,10 @@
 //! </ownership></status>
 //! ```
 //!
-//! A node writes its entry in the same transaction as the pending entry of a start, and removes it
-//! with the result of a stop or probe. Otherwise only the coordinator removes it, and only with
-//! proof that the resource has stopped. Unlike the operation history, the record survives cleanups,
-//! restarts and client writes.
+//! A node adds its `<owner>` entry in the transaction that records a start as pending, and removes
+//! the entry in the transaction that records the result of a stop or probe. Apart from the node,
+//! only the coordinator removes an entry, and only with proof that the resource has stopped. Unlike
+//! the operation history, the record survives cleanups, restarts and client writes.
 
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,8 @@ pub struct ExpiryCommitment {
     pub on_loss: LeaseExpiryAction,
     /// The stop budget: the action is complete this many milliseconds after lease expiry.
     pub budget_ms: u64,
-    /// The short lease of an independent address, in milliseconds from the last renewal. It applies
+    /// The length of the short lease, in milliseconds from the last renewal. Set only for an IP
+    /// address that depends on no other kind of resource; such an address uses the short lease
     /// instead of the run lease.
     pub short_lease_ms: Option<u64>,
 }
@@ -143,8 +144,8 @@ impl<'a> OwnershipEntry<'a> {
         self.commitment().is_none() && self.is_pending()
     }
 
-    /// Whether the node is a migration target that is reset on lease expiry, because its guard
-    /// process then stops sending watchdog keepalives.
+    /// Whether the node is a migration target that has committed to a watchdog reset on lease
+    /// expiry. Its guard process causes the reset by no longer sending watchdog keepalives.
     pub fn resets_on_loss(self) -> bool {
         self.is_incoming() && self.attribute("reset-for") == self.attribute("pending")
     }
@@ -254,10 +255,10 @@ pub(super) fn release_all(node_id: &str) -> Command {
     Command::new(Op::DeleteAll, Target::XPath(xpath), None)
 }
 
-/// Returns the writes that mark a lost node's lease-expiry commitments as fulfilled. Its watchdog
-/// makes this safe: the node has either fulfilled them or been reset. Resources that keep running
-/// on lease expiry are not released, because they do not stop the node from sending watchdog
-/// keepalives.
+/// Returns the writes that mark a lost node's lease-expiry commitments as fulfilled. This is safe
+/// because the node has a watchdog: it has either fulfilled the commitments or been reset.
+/// Resources that keep running on lease expiry are not released, because the node may go on sending
+/// watchdog keepalives while they run.
 pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &OwnershipEntry<'_>| {
         let on_loss = owner.commitment().map(|it| it.on_loss);

@@ -11,9 +11,9 @@ use crate::graph::{Action, Task};
 use crate::terms::{NodeName, Verb};
 use crate::xml::Element;
 
-/// Returns a remote node on which the resource may be active although this action starts it
-/// elsewhere. By the time a start is dispatched, all stops ordered before it have completed and are
-/// in the history.
+/// If this action starts or promotes a resource, returns any other remote node on which that
+/// resource may still be active. By the time a start is dispatched, all stops ordered before it
+/// have completed and are in the history.
 pub(super) fn possibly_active_remote(cib: &Cib, action: &Action) -> Option<NodeName> {
     let (rsc, node) = (action.rsc.as_ref()?, action.node.as_ref()?);
     let starts = matches!(action.task, Task::Resource(Verb::Start | Verb::Promote));

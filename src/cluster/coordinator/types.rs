@@ -169,8 +169,8 @@ pub enum NodeLevelAction {
     Shutdown,
     /// Delete a resource's history.
     Forget(String),
-    /// Report the outcome of an operation that is recorded as pending. The coordinator that ordered
-    /// it may be gone, and the command may never have arrived.
+    /// Report the outcome of an operation that is recorded as pending. The coordinator that
+    /// requested it may be gone, and the command may never have arrived.
     Account(OpKey),
 }
 
@@ -186,11 +186,11 @@ pub enum Effect {
         /// Number that the transition will have.
         transition: i64,
     },
-    /// Acknowledges an `Event::Authority`. Later effects were decided under that authority, earlier
-    /// ones were not.
+    /// Acknowledges an `Event::Authority`. Effects after this one were decided under the new
+    /// authority, and effects before it under the previous authority.
     Heard,
-    /// Later commands to this node target this incarnation, or none if the node is down. Earlier
-    /// commands were decided for a previous incarnation.
+    /// Sets the incarnation that later commands to this node target; `None` if the node is down.
+    /// Commands emitted before this effect were meant for a previous incarnation.
     Life(NodeId, Option<u64>),
     /// Send an action to a node. Retried until the node accepts it or is lost.
     Order(NodeId, Arc<ActionCommand>),

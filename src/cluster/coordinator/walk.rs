@@ -10,8 +10,8 @@ use crate::terms::Verb;
 /// A priority above that of every synapse: an abort with this priority starts no further actions.
 pub(super) const ABORT_ALL_PRIORITY: i64 = 1_000_000;
 
-/// Completion state of a synapse. `GraphExecution::in_flight` tells whether an open one has
-/// started.
+/// Completion state of a synapse. An `Open` synapse has started if it is listed in
+/// `GraphExecution::in_flight`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SynapseState {
     Open,
@@ -29,7 +29,7 @@ pub(super) struct GraphExecution {
     in_flight: BTreeMap<usize, Mono>,
     /// Inputs not yet done, per synapse.
     open_inputs: Vec<usize>,
-    /// Synapses that wait for an action.
+    /// For each action, the synapses that wait for it.
     dependents: BTreeMap<ActionId, Vec<usize>>,
     by_action: BTreeMap<ActionId, usize>,
     /// Ready synapses in dispatch order, which is independent of the order of results.
@@ -101,9 +101,9 @@ impl GraphExecution {
         }
     }
 
-    /// Returns the next ready action that is within the limits, has at least priority
-    /// `min_priority`, activates none of the `held` resources, and is not `blocked`. It is in
-    /// flight from now until `deadline(action)`.
+    /// Starts and returns the next ready action that fits within the limits, has at least priority
+    /// `min_priority`, activates none of the `held` resources, and is not `blocked`. The action is
+    /// then in flight, and is overdue after `deadline(action)`.
     pub(super) fn begin_next(
         &mut self,
         limits: &ConcurrencyLimits,
@@ -151,9 +151,10 @@ impl GraphExecution {
             .map(|candidate| &self.graph.synapses[candidate.synapse].action)
     }
 
-    /// Whether a probe of any instance of this resource is in flight or ready. The probe may find a
-    /// promoted instance left over from before a daemon restart. The graph orders a probe only
-    /// before the start of the same instance.
+    /// Whether a probe of any instance of this resource is in flight or ready. A promotion must
+    /// wait for such a probe, which may find an instance that is still promoted from before a
+    /// daemon restart. The graph does not ensure that: it orders a probe only before the start of
+    /// the same instance.
     fn has_pending_probe(&self, action: &Action) -> bool {
         let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
         let resource = base(action);

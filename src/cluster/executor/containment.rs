@@ -1,10 +1,10 @@
 //! Determines whether a resource is *contained*: whether killing its cgroup stops it.
 //!
-//! Processes in the cgroup do not prove that: an agent may leave a helper there and have another
-//! daemon run the service. So a resource does not count as contained while a process that was
-//! created outside the cgroup during its start is alive, or while the cgroup holds a client of
-//! another supervisor. An unrelated process can cause a false negative, which only makes a failover
-//! slower.
+//! Finding processes in the cgroup does not prove containment: an agent may leave a helper there
+//! and have another daemon run the service. So a resource does not count as contained in two cases:
+//! a process that appeared outside the cgroup during the resource's start is still alive, or the
+//! cgroup holds a client of another supervisor, such as `docker run`. An unrelated process can
+//! cause a false negative, which only makes a failover slower.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::XattrFlags;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Programs that stay in the foreground for a service which runs in another cgroup.
+/// Client programs, such as `docker`, that stay in the foreground while the actual service runs in
+/// another cgroup.
 const DELEGATING_CLIENTS: [&str; 14] = [
     "conmon",
     "crun",
@@ -39,7 +40,7 @@ const VERIFIED_XATTR: &str = "user.systole.contained";
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
 
-/// Time since boot, on the clock of process start times.
+/// Time since boot in clock ticks, the unit in which `/proc` gives process start times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticks(pub(super) u64);
 
@@ -64,7 +65,8 @@ pub(super) struct Process {
     started: Ticks,
 }
 
-/// The state of the resource that owns a process's cgroup, during the start under examination.
+/// For a process that appeared in another resource's cgroup while the examined resource was
+/// starting: the state of that other resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CgroupOwnerState {
     /// The resource was also starting, which accounts for any new process in its cgroup.
@@ -148,8 +150,9 @@ impl ProcessTable {
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
             outsiders.extend(self.process(pid).filter(|it| match owner {
                 Some(CgroupOwnerState::Starting) => false,
-                // A process with the same name as its parent is a worker of the running resource.
-                // Any other may be the service being started, run by a supervisor.
+                // A process with the same name as its parent is assumed to be a worker of the
+                // resource that was already running. Any other process may be the starting service
+                // itself, spawned by a supervisor in that cgroup.
                 Some(CgroupOwnerState::Running) => {
                     self.process(it.parent).is_none_or(|p| p.name != it.name)
                 }

@@ -181,9 +181,10 @@ const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
 /// on the daemon while the daemon blocks on the loop.
 ///
-/// `newest_term` is the newest Raft term that this node knows, raised before the node responds to a
-/// vote request for that term. It is checked before any operation starts, so that rejecting a
-/// deposed coordinator does not depend on an event arriving before the election ends.
+/// `newest_term` is the newest Raft term that this node knows. The node raises it before responding
+/// to a vote request for that term. The executor checks it before starting any operation, and so
+/// rejects a deposed coordinator's commands even if the event that announces the new term arrives
+/// only after the election.
 pub fn start_with_term(
     config: Config,
     newest_term: Arc<AtomicU64>,
@@ -192,8 +193,8 @@ pub fn start_with_term(
     start_with_agent_registry(config, newest_term, registry_dir)
 }
 
-/// Like `start_with_term`, with the directory in which running agents are registered. Each run
-/// writes there, so it should not be on a disk.
+/// Like `start_with_term`, but also takes the directory in which running agents are registered.
+/// Every agent run writes to that directory, so it should be on a memory-backed file system.
 #[doc(hidden)]
 pub fn start_with_agent_registry(
     config: Config,
@@ -454,8 +455,8 @@ impl ExecutorDriver {
         let observed = local.begin_observation(&call, group.as_ref());
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
         tokio::spawn(async move {
-            // These actions leave no processes that need a control group, and joining one takes
-            // time.
+            // Short-lived actions leave no processes behind, so they skip the cost of joining a
+            // control group.
             let is_short_lived = matches!(call.task, Verb::Monitor | Verb::Notify | Verb::Stop);
             let (is_stop, run_group) = (
                 call.task == Verb::Stop,
@@ -560,10 +561,10 @@ pub fn kill_leftover_processes(
             );
         }
     }
-    // Processes started by a stop or monitor are in no control group. Search once for all
-    // resources, because each search reads the environment of every process. Anything that another
-    // daemon or the kernel runs for a resource is not found; `crm doctor` warns about that when
-    // there is no fencing.
+    // Processes started by a stop or monitor are in no control group. Find them by their
+    // environment, in one search for all resources, because a search reads the environment of every
+    // process. The search misses anything that another daemon or the kernel runs for a resource;
+    // `crm doctor` warns about such resources when there is no fencing.
     let resources = resource_ids.len();
     let killed = process::kill_marked(&process::EnvMarker {
         all: (ocf::NODE_MARKER_VARIABLE, node.as_str()),
@@ -746,8 +747,9 @@ pub async fn run_agent_with_output(
     (outcome, RunOutput::new(output, secrets))
 }
 
-/// Returns the outcome of an operation on a remote node connection that is run by the guard or a
-/// tool. Connections exist only in the daemon, so these callers always find it stopped.
+/// Returns the outcome that the guard process or a tool gets for an operation on a remote node
+/// connection. Connections exist only inside the daemon, so these callers always see the connection
+/// as stopped.
 fn connection_outcome(task: &Verb) -> Outcome {
     match task {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),
@@ -776,7 +778,8 @@ fn reload_task(metadata: Option<&Metadata>) -> Verb {
 }
 
 fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outcome {
-    // A missing agent implies that the resource is not running, which a probe or stop may report.
+    // Report a missing agent as "not installed". For a probe or stop, that result means that the
+    // resource is not running.
     let (status, rc) = match error {
         AgentLookupError::Missing(_) | AgentLookupError::BadName(_) => {
             (ExecStatus::NotInstalled, OcfExit::NOT_INSTALLED)

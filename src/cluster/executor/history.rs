@@ -34,8 +34,8 @@ pub(super) struct CachedResourceHistory {
     found_by_probe: Option<Execution>,
     /// Results of recurring operations since the last state-changing operation, newest first.
     recurring: Vec<Execution>,
-    /// Parameters (without `CRM_meta_*`) of the last start, whatever its result, or of the last
-    /// reload or monitor that found the resource running.
+    /// The parameters (without `CRM_meta_*`) that a stop must use. They come from the last start,
+    /// whatever its result, or from the last reload or monitor that found the resource running.
     params: Option<Vec<(String, String)>>,
     /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this
     /// also covers probe results, starts in progress, and leftovers of a failed start.
@@ -76,7 +76,8 @@ impl CachedResourceHistory {
         match (&command.op.task, is_running) {
             (Verb::Stop, true) => self.may_run = MayRun::No,
             (Verb::Monitor, _) if outcome.rc.0 == 7 => self.may_run = MayRun::No,
-            // A notification may follow the stop.
+            // A failed monitor or a notification leaves the state unchanged. In particular, a
+            // notification can run after the stop.
             (Verb::Monitor, false) | (Verb::Notify, _) => {}
             _ => self.may_run = self.teardown_call(command),
         }
@@ -105,7 +106,7 @@ impl CachedResourceHistory {
             .params
             .clone()
             .unwrap_or_else(|| without_meta_attributes(&command.params));
-        // Clone agents use these to decide how to stop.
+        // Clone agents use the clone meta attributes to decide how to stop.
         let is_clone_meta = |(name, _): &&(String, String)| {
             let meta = name.strip_prefix("CRM_meta_").unwrap_or_default();
             CLONE_META.contains(&meta)
@@ -127,8 +128,8 @@ impl CachedResourceHistory {
         })
     }
 
-    /// Notifies the guard if the state has changed. Fence devices have nothing to stop, and a
-    /// connection ends with its daemon.
+    /// Notifies the guard if the state has changed. Fence devices are skipped because they have
+    /// nothing to stop, and remote node connections because they end with the daemon.
     pub(super) fn notify_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
         if self.may_run == self.sent_to_guard {
             return;
@@ -173,9 +174,9 @@ impl CachedResourceHistory {
         }
     }
 
-    /// Whether the CIB history entry with the operation's own id holds a result of this command. A
-    /// failure is recorded in the resource's `last_failure` entry instead, so the operation's own
-    /// entry may still belong to an earlier command.
+    /// Whether the recurring operation's CIB history entry holds a result of this command. Failures
+    /// go to the resource's `last_failure` entry instead, so after a failure the operation's entry
+    /// may still hold the result of an earlier command.
     pub(super) fn has_recorded(&self, command: &OperationCommand, call_id: i64) -> bool {
         let is_same_call =
             |recorded: &Execution| recorded.call_id == call_id && recorded.key == command.key;
@@ -188,7 +189,8 @@ impl CachedResourceHistory {
     }
 
     /// Returns the current results, in an order in which they can be written. A failure older than
-    /// the last success is omitted: it has been recovered and may have been cleaned up.
+    /// the last success is omitted: the resource has recovered, and the failure may have been
+    /// cleaned up.
     pub(super) fn current_results(&self) -> impl Iterator<Item = &Execution> {
         let done = self.done.as_ref().map_or(0, |done| done.call_id);
         self.failed

@@ -14,8 +14,9 @@ use crate::terms::{ExecStatus, RscId, Verb};
 /// The parent cgroup of systemd services.
 const SYSTEM_SLICE: &str = "/sys/fs/cgroup/system.slice";
 
-/// A stray process that outlives a start by this many seconds counts as part of the service
-/// permanently, even after it exits, because its supervisor may replace it with another.
+/// If a process outside the cgroup is still alive this many seconds after the start, it is assumed
+/// to be part of the service. The resource then counts as not contained even after that process
+/// exits, because a supervisor may replace the process.
 const STRAY_PROCESS_GRACE_S: u64 = 10;
 
 /// The resources that may be running on this node and their containment. Shared between the

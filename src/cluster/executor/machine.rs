@@ -14,9 +14,10 @@
 //! coordinator and cannot be deposed: it must stop its resources even while other nodes hold
 //! elections.
 //!
-//! A stop does not wait for its pending entry, so only this node knows about it until the entry is
-//! committed. A start that a newer coordinator orders here in the meantime was planned without that
-//! knowledge and may depend on the stopped resource, so it is rejected and replanned.
+//! A stop does not wait for its pending entry, so until the entry is committed only this node knows
+//! about the stop. If a newer coordinator requests a start on this node in the meantime, it planned
+//! that start without knowing about the stop, and the start may depend on the stopped resource. The
+//! executor therefore rejects the start, and the coordinator replans.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -73,8 +74,8 @@ pub struct Machine {
     /// Expiry of the run lease, after which no resource may be started; `None` if no lease applies,
     /// as when this node acts without quorum.
     lease: Option<Mono>,
-    /// Whether this node acts without quorum. Its commands are then its own, and the terms of other
-    /// nodes are ignored.
+    /// Whether this node acts without quorum. All commands then come from this node's own
+    /// coordinator, and the terms of other nodes are ignored.
     is_isolated: bool,
 }
 
@@ -129,7 +130,8 @@ impl Machine {
             }
             Event::Alone => {
                 self.is_isolated = true;
-                // Earlier plans no longer apply, and all known results are reported again below.
+                // Stop tracking unrecorded stops: the cluster's plans no longer apply, and all
+                // known results are reported again below.
                 self.unrecorded_stops.clear();
                 self.drop_queued_commands(effects);
                 self.report_known_results(effects);
@@ -272,8 +274,9 @@ impl Machine {
         if in_progress {
             return;
         }
-        // Do not resend a failure, which would be counted twice. Do not resend a result if a newer
-        // operation is pending: it uses the same CIB id, and its entry must not be overwritten.
+        // Do not resend a failure, which would be counted twice. Do not resend a result while a
+        // newer operation is pending: both use the same CIB id, so the result would overwrite the
+        // pending entry.
         let replaced = |result: &Execution| {
             let newer = |rsc: &Resource| rsc.has_pending_after(result.call_id);
             result.op.interval_ms == 0 && resource.is_some_and(newer)
@@ -345,9 +348,9 @@ impl Machine {
         rsc.queue.push_back(op);
     }
 
-    /// Handles a stop's pending entry being committed or lost. Commands planned without knowledge
-    /// of the stop are rejected only now, because replanning any sooner would have produced the
-    /// same commands.
+    /// Called when a stop's pending entry has been committed or lost. Rejects the commands that
+    /// were planned without knowledge of the stop. Rejecting them any sooner would not help,
+    /// because the coordinator would have planned the same commands again.
     fn on_pending_stop_settled(&mut self, call: i64, effects: &mut Vec<Effect>) {
         if self.unrecorded_stops.remove(&call).is_none() || !self.unrecorded_stops.is_empty() {
             return;
@@ -416,9 +419,9 @@ impl Machine {
         }
     }
 
-    /// Clears a resource's state and ends its recurring operations. Operations whose result is
-    /// still awaited are kept and recorded, whether ordered before or after the history was
-    /// deleted. Every command thus gets a result, and nothing that ran goes unrecorded.
+    /// Clears a resource's state and ends its recurring operations. An operation that has not
+    /// reported a result yet is kept, whether it was requested before or after the history was
+    /// deleted. Every command thus gets a result, and every agent run is recorded.
     fn clear_resource(&mut self, rsc: RscId, by: TransitionKey, effects: &mut Vec<Effect>) {
         if let Some(resource) = self.resources.get_mut(&rsc) {
             resource.history = CachedResourceHistory::default();
@@ -671,8 +674,8 @@ impl Machine {
                 return;
             }
             changed_s = recurring.changed_s;
-            // If a duplicate command was merged during the run, report the result under its key,
-            // although the run used the old parameters.
+            // If a duplicate command was merged during the run, report the result under the new
+            // command's key, although the run used the old parameters.
             reported.0.key = recurring.command.key.clone();
             reported.1 = recurring.call_id;
         }

@@ -214,8 +214,8 @@ pub enum Event {
     /// A newer term was seen, for example in a vote request. Older commands are rejected from now
     /// on.
     TermSeen(Term),
-    /// The pending entry of this call is on disk on a majority, or in the overlay of a node without
-    /// quorum.
+    /// The pending entry of this call is on disk on a majority, or, on a node without quorum, is in
+    /// its local CIB (the overlay).
     PendingWritten(i64),
     /// The pending entry of this call could not be written: the operation must not run.
     PendingLost(i64),
@@ -225,8 +225,8 @@ pub enum Event {
     Metadata(AgentName, Option<Arc<Metadata>>),
     /// The lease expiry, until which this node may start resources.
     Lease(Mono),
-    /// The node now acts without quorum, using a CIB that may lack recent local results, so report
-    /// all known results. Queued cluster commands that need a lease are dropped.
+    /// The node now acts without quorum. Its local CIB may lack recent results, so the executor
+    /// reports all known results again. It also drops the queued commands that need a lease.
     Alone,
     /// This node is shutting down and rejects further starts.
     Leaving,
@@ -268,9 +268,9 @@ pub enum Effect {
     Refused(OpKey, CommandRejection),
     /// Kill all processes that a resource's agents left behind.
     KillGroup(RscId),
-    /// A resource may be running from now on, and this invocation stops it. The guard process must
-    /// be told before the agent run that follows this effect starts, because the daemon may die
-    /// during that run.
+    /// A resource may be running from now on, and this invocation stops it. The driver must notify
+    /// the guard process before it starts the resource's next agent, because the daemon may die
+    /// while that agent runs.
     MayRun(Invocation),
     /// A resource is known to be stopped on this node.
     Gone(RscId),
@@ -539,8 +539,8 @@ pub struct Metadata {
 pub struct Parameter {
     /// The parameter name.
     pub name: String,
-    /// Legacy flag for "a change requires a restart". Its proper meaning is "must differ between
-    /// resources".
+    /// The `unique` flag. It properly means that the value must differ between resources, but older
+    /// agents use it to mean that a change requires a restart.
     pub unique: bool,
     /// Whether a change can be applied without a restart.
     pub reloadable: bool,

@@ -78,8 +78,8 @@ pub(super) async fn run_until(
     (result, output)
 }
 
-/// Returns the reason why the agent must not run, if any. The check may read disks; a hung disk
-/// counts as unreadable.
+/// Runs the `fence_sbd` safety check and returns the reason why the agent must not run, if any. The
+/// check may read disks; a hung disk counts as unreadable.
 async fn reason_not_to_run(run: &AgentRun) -> Option<String> {
     if run.agent != sbd_check::AGENT || run.target.is_none() {
         return None;

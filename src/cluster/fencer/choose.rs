@@ -85,7 +85,7 @@ impl PeerSelector<'_> {
     }
 }
 
-/// Returns any peer's response about a device.
+/// Returns a device's capability as reported by any one of the peers.
 pub(super) fn find_capability<'a>(
     responses: &'a PeerCapabilities,
     device: &RscId,

@@ -60,7 +60,7 @@ impl Device {
         })
     }
 
-    /// Whether no host check is configured, so that falling back to another one is allowed.
+    /// Whether `pcmk_host_check` is unset, which allows a fallback to another kind of host check.
     pub(super) fn has_default_host_check(&self) -> bool {
         self.param("pcmk_host_check").is_none()
     }

@@ -124,8 +124,8 @@ const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// unbounded: it holds a few messages per operation and peer, and the loop must not block on the
 /// daemon while the daemon blocks on the loop.
 ///
-/// `newest_term` is the newest Raft term that this node knows, raised before the node responds to a
-/// vote request for that term.
+/// `newest_term` is the newest Raft term that this node knows. The node raises it before responding
+/// to a vote request for that term.
 pub fn start_with_term(
     config: Config,
     newest_term: Arc<AtomicU64>,

@@ -32,7 +32,7 @@ impl History {
         completed
     }
 
-    /// Fails the open operations of owners that have left, and returns them.
+    /// Fails the open operations whose owning node has left the cluster, and returns them.
     pub(super) fn fail_orphaned(
         &mut self,
         present: &BTreeSet<NodeName>,

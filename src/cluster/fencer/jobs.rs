@@ -93,7 +93,7 @@ struct Job {
     timeout_ms: u64,
     not_before: Mono,
     attempts_left: u32,
-    /// The latest backoff: its end and its nominal length.
+    /// The latest retry backoff, as (end time, nominal length in milliseconds).
     backoff: Option<(Mono, u64)>,
     began: Option<Mono>,
     run: Option<RunId>,
@@ -446,8 +446,8 @@ impl Jobs {
                 Err(Failure::Failed(reason.to_owned()))
             }
             (_, Ok(0)) => Ok(0),
-            // The device responds and reports its outlet as off. That must not fail its monitor:
-            // the device is needed to fence the node that is down.
+            // The device responds and reports its outlet as off. The monitor must still succeed,
+            // because the device is needed to fence the node that is down.
             (JobKind::Call { .. }, Ok(EXIT_POWERED_OFF)) => Ok(0),
             (_, Ok(code)) => Err(Failure::Failed(format_failure_reason(job, code, output))),
             (_, Err(Failure::TimedOut(_))) if seeded(Bug::FenceTimeoutIsSuccess) => Ok(0),
@@ -480,8 +480,8 @@ impl Jobs {
         self.finish(now, job, result, output, out);
     }
 
-    /// Whether an SBD job's success is void because its target has since reported that it no longer
-    /// reads the shared disks.
+    /// Whether the target of an SBD job has since reported that it no longer reads the shared
+    /// disks. The agent's success then proves nothing.
     fn has_target_lost_disks(&self, job: usize) -> bool {
         let Job {
             device,
@@ -741,7 +741,8 @@ impl Jobs {
             let job = &mut self.jobs[at];
             job.fenced_target.clone_from(&fenced_target);
             let began = *job.began.get_or_insert(now.mono);
-            // The requester waits 20% longer than the device's timeout, measured from its request.
+            // Limit a fencing run to the time that the requester still waits: 120% of the device's
+            // timeout, measured from the request.
             let remaining_ms = match job.kind {
                 JobKind::Fence { .. } => {
                     let until = job.not_before.plus(job.timeout_ms * 6 / 5);

@@ -19,8 +19,8 @@ use super::types::{
     OpId, OperationUpdate, Outcome, PeerRequestId, PriorityDelay, Record, Request, State,
 };
 
-/// [`Request::client`] of the operations that [`Event::Withdraw`] cancels: those that fence an
-/// unresponsive node.
+/// The [`Request::client`] names whose operations fence an unresponsive node. [`Event::Withdraw`]
+/// cancels only the operations of these clients.
 const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = ["coordinator", "two-node"];
 
 /// The fencer of one node.
@@ -368,8 +368,8 @@ impl Machine {
                 if self.reject_if_stale_term(&from, query.ask, query.term, out) {
                     return;
                 }
-                // If this node is the target, the requester needs only its fencer incarnation, so
-                // respond at once, without a device lookup.
+                // If this node is the target, the requester needs only this node's fencer
+                // incarnation, so respond at once, without a device lookup.
                 if query.target == self.me && query.action.kills() {
                     let response = FencerResponse::Capable(self.jobs.incarnation, Vec::new());
                     return out.send(&from, Message::Answer(query.ask, response));

@@ -286,9 +286,9 @@ impl Operation {
         }
     }
 
-    /// Queries the target again for its fencer incarnation, which the self-fence command must carry
-    /// to be accepted. A target that has responded and no longer renews its lease is not queried:
-    /// it may have been reset already.
+    /// Queries the target again for its fencer incarnation. The target accepts a self-fence command
+    /// only if it carries that incarnation. The query is skipped if the target has already
+    /// responded and no longer renews its lease, because it may have been reset since.
     fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         let is_unanswered =
@@ -424,7 +424,8 @@ impl Operation {
         required.map(|c| c.device.clone()).collect()
     }
 
-    /// Whether there is a device, and a node to run each one that is required.
+    /// Whether unfencing is possible: at least one device is usable, and every required device has
+    /// a node that can run it.
     fn can_unfence(&self) -> bool {
         let required = self.unfencing_devices();
         self.select_peer(None).is_some()
@@ -716,7 +717,8 @@ impl Operation {
 
     fn fail_exhausted(&mut self, text: &str) {
         let failure = match self.last_failure.take() {
-            // A timeout stays an unknown result: a device may have fenced the node after all.
+            // Keep a timeout as a timeout, whose result is unknown: the device may have fenced the
+            // node after all.
             Some(Failure::TimedOut(reason)) => Failure::TimedOut(format!("{text} ({reason})")),
             Some(reason) => Failure::Failed(format!("{text} ({reason})")),
             None => Failure::Failed(text.to_owned()),

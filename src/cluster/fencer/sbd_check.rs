@@ -57,8 +57,8 @@ pub(super) fn rejection_reason(
     })
 }
 
-/// Whether the agent writes to the disks that the node reads. Either side may fail to reach some,
-/// as long as a majority is known to match.
+/// Whether the agent writes to the same disks that the target node reads. Some disks may be
+/// unreadable for the agent or the target, as long as a majority of the disks is known to match.
 fn disks_match(read: Disks, written: &[Option<Uuid>]) -> bool {
     let mut known: Vec<Uuid> = written.iter().copied().flatten().collect();
     known.sort_unstable();

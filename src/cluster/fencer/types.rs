@@ -83,10 +83,10 @@ impl std::fmt::Display for OpId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PeerRequestId(pub u64);
 
-/// A fencer incarnation. The devices that a fencer offers in response to a query are valid only
-/// within one incarnation. A new one begins when the daemon starts and when the node loses its run
-/// lease. A request to run a device names the incarnation that offered it. Any other incarnation
-/// rejects the request, however late it arrives.
+/// A fencer incarnation. A new incarnation begins when the daemon starts and when the node loses
+/// its run lease. A fencer's response to a device query is valid only within the incarnation that
+/// sent it. Each request to run a device names that incarnation, and a fencer with a different
+/// incarnation rejects the request, so that a delayed request cannot run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencerIncarnation(pub u64);
 
@@ -247,8 +247,8 @@ pub struct Outcome {
 pub struct OperationUpdate {
     /// The operation's history record.
     pub record: Record,
-    /// Cancels this operation's [`DeviceRunRequest`] with this id. Older peers ignore the field and
-    /// finish the run.
+    /// If set, cancels the operation's [`DeviceRunRequest`] that has this request id. Peers of
+    /// older releases ignore the field and finish the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancel: Option<PeerRequestId>,
 }
@@ -533,9 +533,10 @@ pub enum Event {
     /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`].
     /// May be sent at any rate: the fencer starts at most one query per second and node.
     QueryPower(NodeName),
-    /// The node is responding again: cancel the coordinator's operations against it. A running
-    /// agent is not retried, and its result is reported. A topology level in which a device has
-    /// already acted is completed, and so is an operation that another client also waits for.
+    /// The node is responding again: cancel the coordinator's operations against it. An agent that
+    /// is already running finishes and its result is reported, but it is not retried. Fencing
+    /// continues in two cases: to complete a topology level in which a device has already acted,
+    /// and when another client also waits for the operation.
     Withdraw(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.

@@ -5,7 +5,8 @@
 
 use crate::clock::Mono;
 
-/// How long after the wait a target may still renew its lease before the operation fails.
+/// How long a target may keep renewing its lease beyond the watchdog wait time before the fencing
+/// operation fails.
 const RENEWAL_GRACE_MS: u64 = 15_000;
 /// Interval at which the self-fence command is repeated.
 const RESEND_INTERVAL_MS: u64 = 1_000;

@@ -39,8 +39,9 @@ impl AuthorityInputs {
         let term = self.leadership.term;
         let is_isolated = match self.held {
             Some(held) => !held,
-            // This daemon has never held a lease. After the timeout, no lease covers the resources
-            // that an earlier daemon left running.
+            // This daemon has never held a lease. Once the timeout has passed, any lease of an
+            // earlier daemon has expired, so the resources that it left running are no longer
+            // covered.
             None => now.since(self.started) >= self.first_lease_timeout_ms,
         };
         if is_isolated && self.undecided && !self.leaving_without_cluster {

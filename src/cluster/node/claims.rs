@@ -60,8 +60,8 @@ impl OwnershipClaims<'_> {
         let owner = match execution.op.task {
             Verb::Start | Verb::MigrateFrom => self.claim(rsc),
             Verb::Promote => self.claim(rsc).with("role", ownership::PROMOTED),
-            // Claim the resource for the migration target: it may arrive there without the target's
-            // executor knowing.
+            // Claim the resource on behalf of the migration target, because the resource may arrive
+            // there before the target's executor knows about the migration.
             Verb::MigrateTo => {
                 let (_, target) = execution.migrate.as_ref()?;
                 let states = NodeState::all(self.cib);
@@ -136,7 +136,7 @@ impl OwnershipClaims<'_> {
     }
 }
 
-/// Returns the ownership claims that a write makes for migration targets that have a watchdog, as
+/// Returns the claims in `write` that are made on behalf of a migration target with a watchdog, as
 /// (node id, resource).
 #[doc(hidden)]
 pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {

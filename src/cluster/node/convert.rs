@@ -30,8 +30,8 @@ pub(crate) fn startup_event(id: NodeId, Startup { boot, resumed }: Startup) -> c
     coordinator::Event::Started(id, coordinator::Startup { boot, resumed })
 }
 
-/// Whether resources keep running without a lease. The CIB must allow it, and the leader that
-/// granted the lease must have known that.
+/// Whether resources keep running without a lease. The CIB must allow it, and the leader must have
+/// known about that setting when it granted the lease (`may_keep`).
 pub(crate) fn keeps_running_without_lease(cib: &Cib, may_keep: bool) -> bool {
     may_keep && devices::runs_without_quorum(cib)
 }
@@ -46,8 +46,8 @@ pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> 
     }
 }
 
-/// Whether the local CIB shows that this incarnation has joined. Only then does the node's history
-/// describe this incarnation: an earlier one may have been fenced since and its resources recovered
+/// Whether the local CIB shows that this incarnation has joined. Until then, the node's history
+/// describes an earlier incarnation, which may have been fenced and had its resources recovered
 /// elsewhere.
 pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
     let Some(incarnation) = incarnation.map(|incarnation| incarnation.to_string()) else {

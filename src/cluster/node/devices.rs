@@ -86,11 +86,11 @@ pub(crate) fn can_be_fenced_by_peer<'a>(
     others.any(|other| usable_devices(cib, other, input).any(can_fence))
 }
 
-/// Returns, per node, the maximum time from becoming unresponsive to being reset by its watchdog:
-/// the rest of its lease plus the configured timeout, or plus the node's own watchdog timeout if
-/// that is longer. Excludes nodes without a watchdog, and nodes that keep their resources without a
-/// lease, since these keep feeding their watchdog. Empty while `stonith-watchdog-timeout` is
-/// disabled. // rules/cluster §16.9; rules/safety §2
+/// Returns, per node, the maximum time from becoming unresponsive to being reset by its watchdog.
+/// That time is the rest of the node's lease plus the longer of the configured timeout and the
+/// node's own watchdog timeout. Nodes without a watchdog are excluded. So are nodes that keep their
+/// resources running without a lease, because they keep feeding their watchdog. Empty while
+/// `stonith-watchdog-timeout` is disabled. // rules/cluster §16.9; rules/safety §2
 pub(crate) fn watchdog_deadlines(
     cib: &Cib,
     lease_ms: impl Fn(&NodeName) -> u64,

@@ -282,7 +282,8 @@ impl Machine {
         }
     }
 
-    /// Handles a change of the replicated CIB. A node without quorum reads it once it has rejoined.
+    /// Handles a change of the replicated CIB. A node without quorum ignores the change and reads
+    /// the replicated CIB once it has rejoined.
     fn on_replicated_cib(&mut self, now: &Now, index: u64, cib: Cib, effects: &mut Vec<Effect>) {
         self.index = index;
         if !self.uses_overlay {
@@ -319,8 +320,9 @@ impl Machine {
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
-    /// Returns how long a fencing target may still hold a lease, with a margin. With `now`, the
-    /// lease module's current value is used; otherwise the maximum lease length.
+    /// Returns a function that gives how long a fencing target may still hold a lease, including
+    /// the clock drift margin. If `now` is given, the function uses the lease module's current
+    /// estimate; otherwise it uses the maximum lease length.
     fn remaining_lease_lookup<'a>(
         &'a self,
         now: Option<&'a Now>,
@@ -457,8 +459,8 @@ impl Machine {
         }
     }
 
-    /// Stops the local resources for a shutdown without the cluster. If the overlay is already in
-    /// use, it is updated too, since it might let the resources keep running.
+    /// Stops the local resources for a shutdown without the cluster. An overlay that is already in
+    /// use is updated too, because its `no-quorum-policy` might let the resources keep running.
     fn shut_down_without_cluster(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.authority_inputs.leaving_without_cluster = true;
         // If the cluster becomes reachable again, it must not start anything here.

@@ -2,8 +2,8 @@
 //! ownership record. Pure.
 //!
 //! The majority relies on the recorded commitments, so the guard's plan is at least as strict as
-//! every commitment that is recorded or being written. A stricter commitment takes effect in the
-//! guard before it is written, a weaker one only after.
+//! every commitment that is recorded or being written. The guard therefore receives a stricter
+//! commitment before that commitment is written, and a weaker commitment only after it is written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,14 +31,15 @@ pub struct StopStep {
     /// run, so only a watchdog reset is certain to stop the resource.
     #[serde(default)]
     pub is_incoming: bool,
-    /// Whether the step was derived from a CIB that may lag behind the ownership record. It must
-    /// then not weaken a step that the guard received from an earlier daemon.
+    /// Whether the step was derived from a CIB that may lag behind the ownership record. Such a
+    /// step must not weaken a step that the guard received from an earlier daemon.
     #[serde(default)]
     pub is_provisional: bool,
 }
 
 impl StopStep {
-    /// Returns the step that the guard applies when it receives this one while it holds `earlier`.
+    /// Returns the step that the guard applies if it already holds `earlier` and then receives
+    /// `self`.
     pub fn merged_after(mut self, earlier: Option<&Self>) -> Self {
         let keeps_earlier = self.is_provisional && !seeded(Bug::PlanWeakened);
         if let Some(earlier) = earlier.filter(|_| keeps_earlier) {
@@ -87,8 +88,8 @@ impl StopPlanner {
         }
         let mut plan = StopPlan::new();
         for (id, rule) in &self.rules.rules {
-            // Even without an ownership entry, a claim with the initial commitment may be in
-            // flight.
+            // If the resource has no ownership entry, assume its initial commitment: a write that
+            // creates the entry may be in flight.
             let relied_on = recorded
                 .remove(id)
                 .or_else(|| self.rules.initial_commitment(id.as_str()));

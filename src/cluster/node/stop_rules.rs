@@ -21,8 +21,8 @@ pub const KILL_RESERVE_MS: u64 = 200;
 /// The time to remove an address, as (base, extra per address on the node).
 const ADDRESS_REMOVAL_MS: (u64, u64) = (140, 10);
 
-/// Agents whose resources are kernel state or children of another daemon, whatever helper
-/// processes they leave in our cgroup.
+/// Agents whose resources never count as contained, even if they leave helper processes in the
+/// resource's cgroup. The actual service is kernel state or a child of another daemon.
 pub const NEVER_CONTAINED_AGENTS: [&str; 17] = [
     "docker",
     "docker-compose",
@@ -62,11 +62,12 @@ pub(crate) struct NodeProtection {
 enum Containment {
     /// A virtual IP address: removing it takes milliseconds.
     Address,
-    /// By killing its processes.
+    /// The resource can always be stopped by killing its processes.
     Always,
-    /// By killing its processes, if the executor has observed that its cgroup holds the service.
+    /// The resource can be stopped by killing its processes, provided that the executor has seen
+    /// the service run inside the resource's cgroup.
     IfObserved,
-    /// Only by its agent.
+    /// Only the resource's agent can stop it.
     Never,
 }
 
@@ -134,8 +135,8 @@ impl StopRules {
         }
     }
 
-    /// Returns the commitment for a resource that is about to start. It is not yet known to be
-    /// contained, and none of its dependents are running yet.
+    /// Returns the commitment for a resource that is about to start. The commitment assumes that
+    /// the resource is not contained and that none of its dependents are running yet.
     pub(crate) fn initial_commitment(&self, resource: &str) -> Option<ExpiryCommitment> {
         let rule = self.rules.get(&RscId::from(resource))?;
         Some(self.commitment(rule, rule.own_budget_ms(false), 1))
@@ -319,9 +320,9 @@ fn add_orderings(facts: &Facts, constraints: &Constraints, rules: &mut BTreeMap<
     }
 }
 
-/// Clears `is_independent` for addresses that are grouped, colocated or ordered with a resource
-/// that is not an independent address, directly or through another address. Depending on an
-/// anonymous, non-promotable clone does not count, because the clone already runs on other nodes.
+/// Clears `is_independent` for each IP address that is tied to another kind of resource by a group,
+/// colocation or ordering, either directly or through another address. Depending on an anonymous,
+/// non-promotable clone does not count, because the clone already runs on other nodes.
 fn mark_independent_addresses(
     facts: &Facts,
     constraints: &Constraints,

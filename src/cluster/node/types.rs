@@ -160,7 +160,7 @@ pub enum Effect {
     TermForRemotes(Term),
     /// Sets whether commands from other nodes are accepted.
     TakeOrders(bool),
-    /// Later commands to this node target this incarnation, or none if the node is down.
+    /// Sets the incarnation that later commands to this node target; `None` if the node is down.
     Life(NodeId, Option<u64>),
     /// A command for another member, or for a remote node connected to it. Retried until accepted.
     Order {
@@ -179,9 +179,9 @@ pub enum Effect {
     Dismiss(NodeId, Term),
     /// This node may shut down.
     MayLeave,
-    /// Tell the coordinator (the local one, without quorum) that an action will not be executed.
-    /// Sent after a delay, because the coordinator may reissue the same command and must not do so
-    /// in a tight loop.
+    /// Tell the coordinator that an action will not be executed. A node without quorum tells its
+    /// own coordinator. Sent after a delay, because the coordinator may reissue the same command
+    /// and must not do so in a tight loop.
     NotDone {
         /// The action.
         key: TransitionKey,

@@ -1,9 +1,10 @@
 //! Heartbeats as UDP datagrams. After an interruption TCP waits for its retransmission timer or for
-//! a new handshake; a datagram gets through at once. One is sent in addition to the TCP copies
-//! whenever the previous heartbeat is unanswered. Where UDP is blocked, TCP alone works.
+//! a new handshake; a datagram gets through at once. Whenever the previous heartbeat is unanswered,
+//! the next one is sent as a datagram as well as over TCP. Where UDP is blocked, TCP alone works.
 //!
-//! The keys are exported from a TLS connection between the same two nodes, and outlive it for a
-//! while. A datagram is the session id, a counter, and the message sealed with ChaCha20-Poly1305.
+//! The keys are exported from a TLS connection between the same two nodes, and remain valid for a
+//! while after that connection closes. A datagram is the session id, a counter, and the message
+//! sealed with ChaCha20-Poly1305.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

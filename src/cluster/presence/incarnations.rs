@@ -29,13 +29,15 @@ impl SeenIncarnations {
     pub(super) fn record_heartbeat(&mut self, incarnation: u64, seq: u64, recent: bool) -> bool {
         let older = seq <= self.seq;
         if incarnation != self.newest {
-            // A new incarnation uses higher sequence numbers unless its machine rebooted, which
-            // takes longer than the suspicion timeout.
+            // Sequence numbers keep rising across incarnations and start low again only after a
+            // reboot. A reboot takes longer than the suspicion timeout, so a low number from a
+            // recently heard node marks a stale heartbeat.
             if self.former.contains(&incarnation) || (older && recent && self.newest != 0) {
                 return false;
             }
-            // A receiver that has just restarted remembers no earlier incarnations, but their
-            // heartbeats may still arrive late by another path.
+            // Reject a slightly lower incarnation number, which belongs to an earlier incarnation
+            // of the same process. `former` is empty if this node has just restarted, but delayed
+            // heartbeats may still arrive by another path.
             if self.newest.wrapping_sub(incarnation) < INCARNATIONS_PER_PROCESS && self.newest != 0
             {
                 return false;
@@ -60,7 +62,7 @@ mod tests {
 
     #[test]
     fn delayed_heartbeat_does_not_revive_earlier_incarnation() {
-        // A receiver that restarted in between has seen only one incarnation.
+        // The receiver has just restarted, so it has seen only the current incarnation.
         let mut seen = SeenIncarnations::default();
         let (former, now) = (7 << 40, (7 << 40) + 1);
         assert!(seen.record_heartbeat(now, 2_000, false));

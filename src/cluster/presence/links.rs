@@ -209,7 +209,8 @@ async fn serve(
             }
         }
     };
-    // A broken path is detected only by writing to it, since nothing more arrives on it.
+    // Finish on a read or write error. Nothing arrives on a broken path, so only a failed write can
+    // detect it.
     let result = tokio::select! {
         result = reading => result,
         result = writing => result,

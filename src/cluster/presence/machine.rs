@@ -3,9 +3,10 @@
 //! nodes of older releases, the leader grants them as follows.
 //!
 //! Every lease in the cluster derives from one point in time: the last at which the leader *knows*
-//! that a majority of voters still followed it. A node requests a renewal. The leader responds with
-//! what is left of `lease_ms` since that time, and the node measures this from when it *sent* the
-//! request. So no lease of a term outlasts that time by more than `lease_ms`.
+//! that a majority of voters still followed it. A node requests a renewal. The leader grants
+//! `lease_ms` minus the time elapsed since that point, and the node counts the granted duration
+//! from when it *sent* the request. So every lease of a term ends at most `lease_ms` after that
+//! point.
 //!
 //! ```text
 //!   voter    ask(echo 7) ----------.            the voter still followed us when it got grant 7,
@@ -373,7 +374,7 @@ impl Machine {
     }
 
     /// Detects a pause of this thread. Heartbeats may be waiting in its sockets, so the pause must
-    /// not count as peer silence.
+    /// not count as time without heartbeats from the peers.
     fn detect_pause(&mut self, now: Mono) {
         let pause = self.last_step.map_or(0, |last| now.since(last));
         self.last_step = Some(now);
@@ -396,8 +397,9 @@ impl Machine {
         }
     }
 
-    /// Adopts a newer term. The old leader gets no more renewals, so only the time for which it has
-    /// been unresponsive up to now counts toward suspecting it.
+    /// Adopts a newer term. This node sends the old leader no more renewal requests and so gets no
+    /// more responses. Only the time without a response up to now therefore counts toward
+    /// suspecting the old leader.
     fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
@@ -584,9 +586,9 @@ impl Machine {
         }
     }
 
-    /// Whether this node may keep its resources running without a lease, if its policy says so. The
-    /// leader must have known this policy when it granted the lease, and no later heartbeat may
-    /// have promised to stop the resources.
+    /// Whether this node may act on a policy of keeping its resources running without a lease. That
+    /// requires that the leader knew the policy when it granted the lease, and that no later
+    /// heartbeat promised to stop the resources.
     fn may_run_without_lease(&self) -> bool {
         if self.leader == Some(self.me) && !self.uses_quorum_leases {
             // A leader uses its own current policy. The next leader waits for this node's lease to
@@ -649,11 +651,11 @@ impl Machine {
         }
     }
 
-    /// Ends an incarnation that has not obtained its first lease in time. A leader that saw the
-    /// incarnation and then heard nothing for long enough considers it lost, while commands sent to
-    /// it may still be in transit. The incarnation must not obtain a lease later and then execute
-    /// such a delayed command. No leader declares a loss sooner than this timeout after the last
-    /// heartbeat it received.
+    /// Ends an incarnation that has not obtained its first lease in time. A leader may have sent
+    /// commands to the incarnation, stopped hearing from it, and declared it lost. The incarnation
+    /// must not obtain a lease later and then execute such a delayed command. It ends early enough,
+    /// because every leader waits at least the same timeout after the last heartbeat before it
+    /// declares a loss.
     fn expire_unleased_incarnation(&mut self, now: Mono) {
         let timeout_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= timeout_ms;
@@ -701,8 +703,8 @@ impl Machine {
 
     /// Allocates the sequence number for a heartbeat sent now.
     fn next_heartbeat_seq(&mut self, now: Mono) -> u64 {
-        // At least the milliseconds since boot, so that a later daemon on this machine uses higher
-        // numbers.
+        // Use at least the number of milliseconds since boot, so that a later daemon on this
+        // machine uses higher sequence numbers.
         let seq = self.next_seq.max(now.0);
         self.next_seq = seq + 1;
         self.sent_heartbeats.push_back((seq, now));

@@ -1,6 +1,6 @@
-//! TCP probe that tells a daemon exit from a machine failure. When a daemon exits, its kernel
-//! closes its connections and refuses new ones; such a node gets time to restart. A machine that is
-//! shutting down may also close them, but then stops responding entirely.
+//! TCP probe that distinguishes a daemon exit from a machine failure. When a daemon exits, its
+//! kernel closes its connections and refuses new ones; such a node gets time to restart. A machine
+//! that is shutting down may also close them, but then stops responding entirely.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,8 +18,8 @@ use crate::terms::NodeId;
 /// Connection attempts per wait. TCP itself retransmits a SYN only after a second.
 const CONNECT_ATTEMPTS: u32 = 3;
 
-/// Probes a node while its closed connection extends the suspicion timeout, and reports if the
-/// machine stops responding.
+/// Probes a node whose kernel has closed a connection, for as long as the node gets extra time to
+/// restart its daemon. Sends `Event::Gone` if the machine stops responding.
 pub(super) async fn probe_node(
     node: NodeId,
     addresses: Vec<SocketAddr>,

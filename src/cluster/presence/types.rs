@@ -38,7 +38,7 @@ pub struct LeaderGrant {
     /// Sequence number of this response within the term.
     pub grant: u64,
     /// The lease length, measured from when the request was sent. It is 0 if the leader has no
-    /// majority or does not know whether its responses arrive.
+    /// majority or does not know whether its responses reach the requesting node.
     pub valid_ms: u64,
 }
 
@@ -51,8 +51,8 @@ pub struct QuorumHeartbeat {
     pub life: u64,
     /// Sequence number of this heartbeat, the same for all voters.
     pub number: u64,
-    /// The newest heartbeat whose response from this voter has arrived, or 0 if none. It proves
-    /// that the voter's responses arrive.
+    /// The sequence number of the newest heartbeat to which the sender has received this voter's
+    /// response, or 0 if none. It proves to the voter that its responses arrive.
     pub heard: u64,
     /// The newest term that the sender has seen.
     pub term: Term,
@@ -197,15 +197,15 @@ pub enum Event {
     },
     /// A peer's kernel closed a connection: its daemon exited, but its machine is up. Its guard
     /// process stops its resources when the lease expires, unless a new daemon is running by then.
-    /// If another connection is still alive, this only extends the suspicion timeout until the next
-    /// heartbeat.
+    /// If the daemon is in fact still running, the event only extends the suspicion timeout until
+    /// the next heartbeat arrives on another connection.
     HungUp(NodeId),
     /// After a closed connection, the peer's kernel no longer responds to TCP probes: the machine
     /// itself is down.
     Gone(NodeId),
     /// On the leader: this incarnation of a node was fenced and gets no further lease, whatever it
-    /// sends. If the fencing reported a false success, the node stops its resources and rejoins
-    /// with a new incarnation. The leader does the same if the incarnation is its own.
+    /// sends. If the node is in fact still running, it stops its resources and rejoins with a new
+    /// incarnation. This also applies when the fenced node is the leader itself.
     Condemned(NodeId, u64),
     /// Sets this node's lease-expiry policy.
     Pledge(LeaseExpiryPolicy),
@@ -290,8 +290,8 @@ pub struct LeaseSnapshot {
     /// The last time at which a majority is known to have heard and supported this node.
     #[serde(default)]
     pub heard: Mono,
-    /// Whether the lease was granted with the knowledge that this node keeps its resources running
-    /// after expiry. Only then may it do so.
+    /// Whether this node may keep its resources running after the lease expires. True only if the
+    /// lease was granted with knowledge of that policy.
     pub may_keep: bool,
     /// Milliseconds left of the lease at the time of the snapshot.
     pub left_ms: u64,

@@ -197,7 +197,7 @@ mod tests {
     /// Header written by `sbd -d DISK create`, without trailing zeros.
     const CREATED: &str = "5342445f5342445f02ff00000000020000000005000000020000000100\
                            00000a01c62a35dab16d46b2a936daef8a4bd322";
-    /// The same on a disk with sectors of 4096 bytes.
+    /// The header that `sbd -d DISK create` wrote on a disk with 4096-byte sectors.
     const LARGE: &str = "5342445f5342445f02ff00000000100000000005000000020000000100\
                          00000a0196b858e238424cae92187ad718d649af";
     /// What `sbd -d DISK allocate beta-with-a-long.name.example.com` wrote into the second slot.

@@ -30,7 +30,7 @@ pub(super) fn run_on_each_disk<T: Send + 'static>(
     for (index, device) in devices.iter().enumerate() {
         let (sender, work, path) = (sender.clone(), work.clone(), device.clone());
         let spawned = thread::Builder::new().name("sbd-io".into()).spawn(move || {
-            // The receiver is gone if this disk was too late.
+            // The receiver is gone if this disk responded too late.
             let _ = sender.send((index, work(&path)));
         });
         if let Err(e) = spawned {
@@ -59,7 +59,8 @@ pub(super) fn timeout_error(device: &Path) -> Error {
     Error::Io(device.into(), cause)
 }
 
-/// Reads the headers of all disks. However often it is called, a hung disk holds only one thread.
+/// Reads the headers of all disks. A hung disk blocks at most one thread, however often this
+/// function is called.
 #[doc(hidden)]
 pub fn read_headers(devices: &[PathBuf], limit: Duration) -> Vec<Result<Header, Error>> {
     run_on_each_disk(devices, limit, move |device| {

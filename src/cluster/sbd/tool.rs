@@ -185,8 +185,8 @@ fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Sends a message. It succeeds once a majority of the disks has it, since the node then reads at
-/// least one of them. A hung disk does not block the others.
+/// Sends a message. Sending succeeds once the message is on a majority of the disks, since the node
+/// reads at least one of those disks. A hung disk does not block the others.
 pub(super) fn send_message(devices: &[PathBuf], node: &str, message: Message) -> Result<(), Error> {
     let from = rustix::system::uname()
         .nodename()

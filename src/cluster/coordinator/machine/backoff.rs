@@ -1,7 +1,7 @@
-//! Detects transitions that make no progress. If a completed plan is scheduled again unchanged with
-//! no other event, the history is corrupt or an agent reports a false result, and repeating does
-//! not help. The plan is reported and retried with exponential backoff. Any other event still
-//! triggers a plan immediately.
+//! Detects transitions that make no progress. If the policy engine returns the plan that has just
+//! completed, and nothing else has happened, then the history is corrupt or an agent reports a
+//! false result. Repeating the plan does not help. The plan is reported and retried with
+//! exponential backoff. Any other event still triggers a plan immediately.
 
 use super::*;
 

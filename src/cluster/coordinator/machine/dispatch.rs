@@ -11,7 +11,8 @@ const HANDOVER_TIMEOUT_MS: u64 = 3_000;
 /// backoff doubles each time.
 const FENCING_BACKOFF_RANGE_MS: (u64, u64) = (5_000, 60_000);
 
-/// Returns the node whose executor receives an action: the target itself, or its connection host.
+/// Returns the node whose executor receives an action: the action's target node or, for a remote
+/// node, the member that hosts its connection.
 pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
     action
         .router
@@ -131,8 +132,8 @@ impl CoordinatorMachine {
         self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
     }
 
-    /// Returns the writes that follow successful fencing of a member, besides marking it offline:
-    /// releasing its ownership entries, and recording the boot id that keeps a fabric-fenced node
+    /// Returns the additional writes that follow the successful fencing of a member. They release
+    /// the member's ownership entries and, after fabric fencing, record its boot id, which keeps it
     /// out of the cluster until it reboots.
     fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
         let node_id = id.to_string();
@@ -342,7 +343,8 @@ impl CoordinatorMachine {
         self.confirm(action.id);
     }
 
-    /// Handles an "External Fencing Operation". // rules/cluster §10.1
+    /// Handles fencing that this coordinator did not request (Pacemaker's "External Fencing
+    /// Operation"). // rules/cluster §10.1
     pub(super) fn on_external_fencing(
         &mut self,
         target: &NodeName,
@@ -358,10 +360,9 @@ impl CoordinatorMachine {
             return;
         }
         if let Some(id) = id.filter(|_| is_already_fenced) {
-            // The node is already recorded as fenced, but writes may still be needed. The earlier
-            // fencing may have been a watchdog reset, which does not release resources that keep
-            // running on lease expiry, or fabric fencing, which locks the node out until it
-            // reboots.
+            // The node is already recorded as fenced, but the earlier fencing may have left work to
+            // do. A watchdog reset does not release the ownership of resources that keep running on
+            // lease expiry. Fabric fencing locks the node out until it reboots.
             let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
                 state
                     .get(FENCED_BOOT_ID_ATTRIBUTE)
@@ -425,9 +426,10 @@ impl CoordinatorMachine {
         let fencing_target = t.fencing_targets.get(&id).copied().unwrap_or_default();
         let recorded_incarnation = self.incarnation_of(&node.name);
         match result {
-            // The node rejoined, and it is unknown whether that was before or after the fencing.
-            // The targeted incarnation's history was cleared when the new one joined. If the new
-            // incarnation is dead, it becomes unresponsive and is fenced separately.
+            // The node has rejoined with a new incarnation, either before or after the fencing. Do
+            // not record it as fenced: the join has already cleared the targeted incarnation's
+            // history. If the fencing also killed the new incarnation, the node becomes
+            // unresponsive and is fenced again.
             Ok(delegate)
                 if recorded_incarnation != fencing_target.recorded_incarnation
                     && recorded_incarnation != fencing_target.latest_incarnation =>

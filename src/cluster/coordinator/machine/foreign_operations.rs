@@ -1,10 +1,10 @@
 //! Holds back actions that depend on an in-flight operation that the current graph does not track.
-//! Such an operation was requested by a previous coordinator, or by this one before the node was
-//! briefly unresponsive. The policy engine may leave a stopping resource where it is, and treats a
-//! starting resource as started. Resources ordered after that resource must not start while the
-//! operation runs (S9 in `docs/rules/safety.md`). They wait for the result, or for confirmation
-//! that the operation never started, which triggers a new plan. Fencing, stops and unrelated
-//! actions do not wait.
+//! Such an operation was requested by a previous coordinator, or by this coordinator just before
+//! the target node became briefly unresponsive. The policy engine may leave a stopping resource
+//! where it is, and treats a starting resource as started. Resources ordered after that resource
+//! must not start while the operation runs (S9 in `docs/rules/safety.md`). Their starts wait for
+//! the result, or for confirmation that the operation never started; either triggers a new plan.
+//! Fencing, stops and unrelated actions do not wait.
 
 use super::cib_diff::resources_of;
 use super::*;
@@ -53,9 +53,10 @@ impl CoordinatorMachine {
         })
     }
 
-    /// Tracks a command sent to a node that became unresponsive and may still execute it. Remote
-    /// nodes are excluded: they are queried only about recorded operations
-    /// (`daemon/remote/write.rs`), so a command that never arrived would never be reported.
+    /// Tracks a command sent to a node that became unresponsive and may still execute it. Commands
+    /// for remote nodes are not tracked. A remote node is queried only about operations that the
+    /// CIB records (`daemon/remote/write.rs`), so the coordinator would wait forever for a command
+    /// that never arrived.
     pub(super) fn track_abandoned(&mut self, action: &Action, key: &TransitionKey) {
         if let (None, Some(node), Some(op)) = (&action.router, &action.node, action.op())
             && changes_state(&op.task)
@@ -70,8 +71,8 @@ impl CoordinatorMachine {
         self.abandoned.retain(|_, (_, abandoned)| abandoned != key);
     }
 
-    /// Drops a node's abandoned commands: a new incarnation never executes those of the previous
-    /// one.
+    /// Drops a node's abandoned commands: a new incarnation never executes commands that were sent
+    /// to the previous incarnation.
     pub(super) fn drop_abandoned(&mut self, id: NodeId) {
         self.abandoned
             .retain(|(node, _), _| *node != id.to_string());
@@ -84,9 +85,10 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Returns the resources that must not be activated now. Only operations on responsive nodes
-    /// count, because their outcome will be reported: these nodes have been queried about their
-    /// recorded operations, and remote nodes are queried by the node that hosts their connection.
+    /// Returns the resources that must not be activated now because they depend on an in-flight
+    /// operation. Only operations on responsive nodes count, because only their outcome is certain
+    /// to be reported. The coordinator has queried responsive members about their recorded
+    /// operations, and a remote node is queried by the member that hosts its connection.
     pub(super) fn held_resources(&self) -> BTreeSet<String> {
         let none_in_flight = self.foreign.is_empty() && self.abandoned.is_empty();
         if none_in_flight || !matches!(self.authority, CommandAuthority::Leader(_)) {

@@ -33,9 +33,9 @@ impl CoordinatorMachine {
         self.ensure_nodes_where(|_, _| true, effects);
     }
 
-    /// Ensures that every live member has a `node` element. An operator may have removed the
-    /// element of an offline node, which gets it back when it returns. A node of an earlier release
-    /// may also have accepted a configuration that lacks this cluster's nodes.
+    /// Ensures that every live member has a `node` element. The element can be missing because an
+    /// operator removed it while the node was offline, or because a node of an earlier release
+    /// accepted a configuration that lacks this cluster's nodes.
     pub(super) fn ensure_live_nodes(&mut self, effects: &mut Vec<Effect>) {
         let alive = |peers: &BTreeMap<NodeId, PeerLiveness>, id: NodeId| {
             matches!(peers.get(&id), Some(PeerLiveness::Alive { .. }))
@@ -61,9 +61,9 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Records that a node that joined under this leader has never run resources. Its daemon may
-    /// not be started until much later. Without a `node_state`, the state of its resources would be
-    /// unknown, so the node would be fenced before any resource could start.
+    /// Records each member that was added under this leader as never having run resources. The new
+    /// member's daemon may not be started until much later. Without a `node_state`, the state of
+    /// its resources would be unknown, so the node would be fenced before any resource could start.
     pub(super) fn record_new_members(
         &mut self,
         previous_members: &BTreeMap<NodeId, NodeName>,
@@ -145,7 +145,8 @@ impl CoordinatorMachine {
             PeerLiveness::Silent { .. } | PeerLiveness::Expired => {
                 let proven = peer == PeerLiveness::Expired && proof == LossProof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
-                // While the node's state is undecided, it may still return a result.
+                // Fail the node's actions only once its lease has expired, its loss is proven, or
+                // fencing is going to prove it. Until then the node may still return a result.
                 if proven || peer == PeerLiveness::Expired || proof == LossProof::Fencing {
                     self.fail_actions_on_node(id, !proven, effects);
                 }
@@ -245,9 +246,9 @@ impl CoordinatorMachine {
         self.abort(Abort::restart("Node failure"), name.as_str(), effects);
     }
 
-    /// Handles missed CIB changes, in which results may have been written and overwritten. Commands
-    /// sent in this term are still outstanding, so they are not abandoned: their nodes are queried
-    /// for the outcome.
+    /// Handles missed CIB changes, which may have included results that have since been
+    /// overwritten. Commands sent in this term are still valid, so the coordinator queries their
+    /// nodes for the outcome instead of abandoning the commands.
     pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
         if let State::Executing(t) = &self.state {
             let commands = t
@@ -474,9 +475,9 @@ impl CoordinatorMachine {
 
     /// Denies leases to fenced incarnations that still send heartbeats, whichever leader fenced
     /// them. Heartbeats can be delayed, a device can report false success, and a manual
-    /// confirmation can be wrong. If such a node is alive, this makes it stop its resources and
-    /// rejoin with a new incarnation. This includes the coordinator itself, which gets its lease
-    /// from no other node.
+    /// confirmation can be wrong. If such a node is in fact alive, losing its lease makes it stop
+    /// its resources and rejoin with a new incarnation. The check also covers the coordinator's own
+    /// node, because no other node would deny it a lease.
     fn deny_leases_to_fenced(&self, effects: &mut Vec<Effect>) {
         if seeded(Bug::CondemnForgotten) {
             return;
@@ -533,8 +534,8 @@ impl CoordinatorMachine {
         self.write(WritePurpose::Watchdog, command, effects);
     }
 
-    /// Returns the ids of the set and nvpair that hold a cluster option, or the ids that the tools
-    /// would use.
+    /// Returns the ids of the set and nvpair that hold a cluster option or, if the option is not
+    /// set, the ids that the command-line tools would create.
     fn option_ids(&self, name: &str) -> (String, String) {
         let sets = self.cib.section("crm_config").into_iter();
         let found = sets.flat_map(|config| config.children()).find_map(|set| {

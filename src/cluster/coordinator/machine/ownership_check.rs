@@ -57,9 +57,11 @@ impl<'a> OwnershipCheck<'a> {
 
     fn applies(&self, cib: &Cib, owner: OwnershipEntry<'_>) -> bool {
         if owner.is_on_guest() {
-            // The policy engine orders a guest node's resources after its container. However, it
-            // considers a lost member's containers stopped even before their stop budget (the time
-            // allowed for stopping after lease expiry) has elapsed.
+            // The policy engine orders a guest node's resources after its container, which is
+            // normally enough. But it treats the containers on a lost member as stopped even before
+            // their stop budget (the time allowed for stopping after lease expiry) has elapsed. So
+            // a guest's entry blocks actions while any lost member has an entry that has yet to
+            // expire.
             let on_lost_member = |it: OwnershipEntry<'_>| self.is_lost(it) && self.expires(it);
             return ownership::owners(cib).any(on_lost_member);
         }

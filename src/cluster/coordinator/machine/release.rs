@@ -3,8 +3,8 @@
 //!
 //! Independent addresses (IP addresses that are tied to no other kind of resource) have a shorter
 //! lease and are released while their node is only suspected. The policy engine still sees the node
-//! as online, so their operation history there is removed, and they are banned from the node until
-//! it responds again or is lost.
+//! as online. To make it move these addresses, the coordinator removes their operation history on
+//! the node and bans them from the node until the node responds again or is lost.
 
 use super::*;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};

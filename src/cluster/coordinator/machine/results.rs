@@ -83,8 +83,8 @@ impl CoordinatorMachine {
                 return;
             }
         }
-        // A last_failure entry that is removed with its fail count is part of a cleanup, which
-        // appears as an attribute change. Any other removal is an unexpected change.
+        // The removal of a last_failure entry together with its fail count is a cleanup, and is
+        // handled as an attribute change. Any other removal is unexpected.
         if !self.takes_node_down(node) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);
@@ -140,7 +140,8 @@ impl CoordinatorMachine {
                     t.execution.confirm(id);
                 }
             }
-            // A repeated report, as for recurring results and last_failure duplicates.
+            // A successful result for an action that has already ended is a repeat, such as a later
+            // result of a recurring operation or the last_failure copy of an entry. Ignore it.
             Some(id) if t.execution.has_ended(id) && !failed => {}
             _ => self.abort(
                 Abort::restart(unexpected_result_reason(entry, &self.uuid)),

@@ -96,14 +96,15 @@ impl CoordinatorMachine {
         tickets.is_some_and(Element::has_children)
     }
 
-    /// Whether joins must wait until it is known if any member stayed up.
+    /// Whether joins must be delayed. While the whole cluster appears to have been down, a member
+    /// whose state is still unknown may turn out to have stayed up.
     pub(super) fn awaits_all_peers(&self) -> bool {
         self.cluster_was_down() && !self.members.keys().all(|id| self.peers.contains_key(id))
     }
 
     /// Whether the CIB has tickets and the whole cluster was down (no member stayed up). Another
-    /// site may hold the tickets by now, so they must be dropped. They survived the restart only
-    /// because the whole status section is persisted.
+    /// site may hold the tickets by now, so they must be dropped. The tickets are still in the CIB
+    /// only because the whole status section is persisted.
     fn cluster_was_down(&self) -> bool {
         let stayed_up = |(id, peer): (&NodeId, &PeerLiveness)| {
             let (PeerLiveness::Alive { incarnation }, Some(state)) =

@@ -7,7 +7,8 @@ use crate::process::nss::User;
 
 /// Prefixes of variables that are not passed on.
 const WITHHELD_PREFIXES: [&str; 12] = [
-    // These would redirect the cluster's tools, or be mistaken for the agent's own parameters.
+    // These variables would override the settings of the cluster's tools, or be mistaken for the
+    // agent's own parameters.
     "SYSTOLE_",
     "CIB_",
     "CRM_alert_",
@@ -24,7 +25,7 @@ const WITHHELD_PREFIXES: [&str; 12] = [
     "SYSTEMD_EXEC_",
 ];
 
-/// Names of variables that are not passed on, for the same reasons.
+/// Full names of variables that are not passed on, for the same reasons as `WITHHELD_PREFIXES`.
 const WITHHELD_NAMES: [&str; 23] = [
     "OCF_ROOT",
     "OCF_CHECK_LEVEL",

@@ -56,9 +56,9 @@ impl AgentEnvironment {
         format!("{tools}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     }
 
-    /// Returns a copy with a different node name, for the emergency stop of an IP address. Leftover
-    /// processes are being killed by node name at the same time, and the stop's own process must
-    /// not be killed with them.
+    /// Returns a copy with a different node name, for the emergency stop of an IP address. The
+    /// executor is killing all processes marked with the real node name at that moment, and the
+    /// different name keeps the stop's own process alive.
     pub fn spared(&self) -> Self {
         Self {
             node: NodeName::from(format!("{} lets go", self.node)),

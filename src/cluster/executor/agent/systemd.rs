@@ -374,8 +374,9 @@ async fn install_drop_in(
 }
 
 /// Removes the drop-in if the cluster service begins to stop during a start. The drop-in makes the
-/// start wait for the cluster's stop, which waits for the start; removing it makes systemd
-/// re-evaluate the ordering. Returns only on error.
+/// unit's start wait until the cluster service has stopped, while the cluster service waits for
+/// that start. Removing the drop-in makes systemd re-evaluate the ordering, which breaks the
+/// deadlock. Returns only on error.
 async fn remove_drop_in_on_shutdown(
     agent_env: &AgentEnvironment,
     bus: &zbus::Connection,

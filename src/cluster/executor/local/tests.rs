@@ -91,7 +91,8 @@ fn helper_in_the_cgroup_does_not_contain_a_service_outside() {
         host.spawn(21, "a) b", 1_002, "supervisor.service");
     });
     assert!(!host.is_contained("app"));
-    // Its supervisor replaces it later.
+    // The stray process outlives the grace period and then exits. Its supervisor may replace it, so
+    // the resource is still not contained.
     let later = Ticks::now().plus_seconds(STRAY_PROCESS_GRACE_S);
     host.local.state().review_all_strays(later);
     host.exit(21);

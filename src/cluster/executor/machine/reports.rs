@@ -72,7 +72,7 @@ pub(super) fn build_execution(
     last_rc_change_s: Option<i64>,
     times: Option<(u64, u64)>,
 ) -> Execution {
-    // An error with an exit code that denotes a resource state is recorded as done.
+    // If the exit code denotes a resource state, record the status as done rather than as an error.
     // // rules/cluster §13.1
     let status = match (outcome.status, outcome.rc.0) {
         (ExecStatus::Error, 7 | 8 | 190 | 191) => ExecStatus::Done,

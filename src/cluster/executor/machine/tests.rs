@@ -279,7 +279,8 @@ fn duplicate_recurring_operation_is_merged() {
 
 #[test]
 fn merged_command_updates_parameters() {
-    // If recorded with the old parameters' digest, it would be rescheduled forever.
+    // If the monitor were recorded with the digest of the old parameters, the policy engine would
+    // reschedule it forever.
     let mut harness = Harness::new();
     harness.execute(0, "a_monitor_10000", "p=1");
     harness.finish_run(100, 1, 0);

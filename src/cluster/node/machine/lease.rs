@@ -1,5 +1,5 @@
-//! Lease handling: what may run under the lease, what is stopped without it, and what the guard and
-//! the leader must be told first.
+//! Lease handling: allows starts while the lease is held, stops resources when it expires, and
+//! keeps the guard process and the leader informed of the lease-expiry policy.
 
 use super::{Effect, Machine, Now};
 use crate::coordinator;
@@ -28,8 +28,8 @@ impl Machine {
                 self.lost_at = None;
                 self.killed = false;
                 self.on_ownership_changed();
-                // Update the guard before anything starts under this lease, or it would enforce the
-                // previous one.
+                // Send the new lease to the guard before any resource starts under it, or the guard
+                // would enforce the previous lease.
                 self.lease_until = self.lease_until.max(until);
                 self.send_lease_to_guard(now, effects);
                 let lease = executor::Event::Lease(self.lease_until);
@@ -130,8 +130,8 @@ impl Machine {
         if self.uses_overlay {
             return;
         }
-        // Keep the lease short if recovery waits for it, as with watchdog fencing and in two-node
-        // mode.
+        // A fence device allows a long lease, except when recovery must wait for the lease to
+        // expire, as with watchdog fencing and in two-node mode.
         let recovery_waits =
             self.two_node_phase(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
         let has_fence_protection = self.has_device && !recovery_waits;
@@ -207,7 +207,8 @@ impl Machine {
             &member.name,
             attempt,
         );
-        // No other node can run the device, and watchdog fencing does not apply in two-node mode.
+        // Give the fencer only this node as a peer and no watchdogs: no other node can run the
+        // device, and watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));
         self.configure_fencer(now, effects);

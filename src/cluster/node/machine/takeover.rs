@@ -1,5 +1,6 @@
-//! Safe takeover, from cluster level 3 (ownership tracking) on: the loss timeout, this node's stop
-//! plan, and the evidence by which a leader recovers the resources of others.
+//! Safe takeover of resources, used from cluster level 3 (ownership tracking) on. Covers the loss
+//! timeout, this node's stop plan, and the evidence that a leader needs before it recovers another
+//! node's resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -250,8 +251,8 @@ impl Machine {
         }
     }
 
-    /// Reports to the coordinator each node that has been without a lease long enough for one of
-    /// its resources to be released.
+    /// Tells the coordinator about each node that has been without a lease for longer than the stop
+    /// budget of at least one of its resources.
     fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
@@ -380,23 +381,23 @@ impl Machine {
     }
 
     /// Whether the target has rebooted and rejoined since the fencing operation began. If the
-    /// device then fences the rebooted node after all, the node becomes unresponsive and is fenced
-    /// separately.
+    /// device later kills the rebooted node after all, the node becomes unresponsive and a new
+    /// operation fences it.
     fn has_rebooted(&self, (target, boot): &(NodeName, Option<String>)) -> bool {
         let boots = boot.as_deref().zip(node_boot_id(&self.cib, target));
         boots.is_some_and(|(old_boot, new_boot)| old_boot != new_boot)
     }
 
-    /// Stops tracking a finished fencing operation and returns whether its result applies. It does
-    /// not if the target has rebooted since the operation began.
+    /// Stops tracking a finished fencing operation and returns whether its result applies. The
+    /// result does not apply if the target has rebooted since the operation began.
     pub(super) fn fencing_applies(&mut self, record: &fencer::Record) -> bool {
         let pending = self.fencing.pending.remove(&record.op);
         !pending.is_some_and(|it| self.has_rebooted(&it))
     }
 
-    /// Tells the fencer which nodes may still be renewing their lease. A node is marked lost only
-    /// after a majority has refused it a lease, so one that is still online may be feeding its
-    /// watchdog.
+    /// Tells the fencer which nodes may still be renewing their lease. These are the nodes that the
+    /// CIB shows as online: a node is marked lost only after a majority has refused it a lease, and
+    /// until then it may be feeding its watchdog.
     pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
         let mut renewing = BTreeSet::new();
         if !self.watchdogs.is_empty() {

@@ -1,8 +1,9 @@
 //! Explores every interleaving of two migrations to a node with that node's stop planning and one
 //! restart of its daemon.
 //!
-//! Safety property S21: the coordinator accepts a migration target's watchdog as proof and releases
-//! its ownership only if the target's guard stops the keepalives when the lease expires.
+//! Safety property S21: the coordinator may rely on a migration target's watchdog to release the
+//! target's ownership only if the target's guard stops the watchdog keepalives when the lease
+//! expires.
 
 use super::super::stop_rules::NodeProtection;
 use super::*;

@@ -1,4 +1,4 @@
-//! Actions and budgets that follow from a configuration.
+//! Tests for the lease-expiry actions and stop budgets that are derived from a configuration.
 
 use super::*;
 use crate::xml::Limits;

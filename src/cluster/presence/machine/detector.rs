@@ -170,8 +170,8 @@ impl Machine {
         }
     }
 
-    /// Returns for how long a node must have been unresponsive to a voter before that voter refuses
-    /// it a lease: 0 to refuse unconditionally, `None` not to refuse.
+    /// Returns how long a voter must have gone without a heartbeat from the node before it refuses
+    /// the node a lease. 0 means that it must refuse at once, and `None` that it must not refuse.
     fn refusal_threshold_ms(
         &self,
         now: Mono,
@@ -220,9 +220,10 @@ impl Machine {
         if let Some((heard, incarnation)) = last_heard
             && (now.since(heard) <= timeout_ms || seeded(Bug::NeverSuspect))
         {
-            // The previous leader may be frozen and resume its transition. So report a peer as
-            // alive, which lets planning begin, only once it knows of this term or the suspicion
-            // timeout has passed since the term began.
+            // Reporting a peer as alive lets planning begin. But the previous leader may be only
+            // frozen, and could still send commands to a peer that does not know the new term. So
+            // wait until the peer knows this term, or until the suspicion timeout has passed since
+            // the term began.
             let term = tracker.map(|tracker| tracker.term);
             let knows_term = term >= Some(self.term) || now.since(detector.since) > timeout_ms;
             let was_alive = matches!(last_reported, Some(PeerState::Alive { .. }));
@@ -248,8 +249,8 @@ impl Machine {
         })
     }
 
-    /// Returns since when a peer counts as unresponsive: its last heartbeat, or the last time that
-    /// this node had no contact with a majority, whichever is later.
+    /// Returns the time from which a peer counts as unresponsive. That is the later of the peer's
+    /// last heartbeat and the last moment at which this node lacked contact with a majority.
     fn unresponsive_since(&self, id: NodeId, detector: &DetectorState) -> Mono {
         let heard = self.quorum.last_heartbeat(id, detector.since);
         heard.max(self.quorum.isolated_until)
@@ -346,9 +347,10 @@ impl Machine {
             .collect()
     }
 
-    /// Returns when the last lease of each other node ends. This is proven for a node that a
-    /// majority refuses. For the others it is estimated from this voter's own promise: all voters
-    /// answered the same heartbeats, and they learn of a refusal in time.
+    /// Returns when the last lease of each other node ends. The time is proven for a node that a
+    /// majority refuses. For any other node it is estimated from this voter's own promise, on the
+    /// assumption that all voters answered the same heartbeats and will receive the leader's
+    /// refusal request in time.
     pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
         if !self.uses_quorum_leases {
             return Vec::new();

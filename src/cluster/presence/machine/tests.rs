@@ -495,8 +495,8 @@ fn live_deposed_leader_gets_full_suspicion_timeout() {
     let mut w = World::new(3);
     w.elect(1, 1, &[1, 2, 3]);
     w.run(1000);
-    // Its Raft task is slow and electing a successor takes two rounds, but it answered renewals
-    // throughout.
+    // Node 1's Raft task is slow and electing a successor takes two rounds, but node 1 keeps
+    // answering renewal requests.
     for term in [2, 3] {
         for id in [2, 3] {
             w.step(id, Event::TermSeen(Term(term)));

@@ -30,11 +30,12 @@ pub(super) struct QuorumLeaseState {
     pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,
-    /// When this voter began to track renewals. An earlier daemon, or a leader that granted leases,
-    /// may have renewed any lease up to that time.
+    /// When this voter began to track renewals. Before that time, any lease may have been renewed
+    /// without its knowledge: by an earlier daemon on this node, or by a leader under the older
+    /// protocol.
     pub(super) tracking_since: Mono,
-    /// Tracks each node's last renewal in the same way as `refusals` tracks the end of its lease,
-    /// by treating a renewal as a promise of length zero.
+    /// Tracks when each node's lease was last renewed. It reuses `RefusalTracker`, which computes
+    /// when promises end, by treating each renewal as a promise of length zero.
     pub(super) renewals: RefusalTracker,
     /// Nodes that hold IP addresses under the short lease (see `timing.rs`).
     pub(super) short_leases: BTreeSet<NodeId>,
@@ -194,7 +195,8 @@ impl QuorumLeaseState {
     }
 
     pub(super) fn mark_powered_off(&mut self, node: NodeId) {
-        // The report may be older than a heartbeat that has arrived since.
+        // Accept the report only for a suspected node: a heartbeat may have arrived since the power
+        // device was queried.
         if let Some(detector) = &mut self.detector
             && matches!(
                 detector.reported.get(&node),
@@ -281,7 +283,8 @@ impl Machine {
         }
         self.uses_quorum_leases = true;
         self.next_heartbeat_at = now;
-        // The leader's last grant counts as a renewal, or the short lease would lapse at once.
+        // Count the leader's last grant as a renewal; otherwise the short lease would lapse at
+        // once.
         self.renewed_at = self.lease_until.minus(self.timing.lease_ms);
         self.quorum.tracking_since = now;
         if self.quorum.records.durable().is_none() {
@@ -342,10 +345,10 @@ impl Machine {
         }
     }
 
-    /// Handles a change of the voters. Leases may still depend on the former voters for as long as
-    /// the longest requested lease. This voter's limit on promise length covers all recent
-    /// requests, and a node requests a longer lease only after a configuration change that the
-    /// leader knows of.
+    /// Handles a change of the voters. Promises of the former voters may still back a lease, for up
+    /// to the longest lease length that any node requested. A voter can use its own limit on
+    /// promise length as that bound: the limit covers all recent requests, and a node requests a
+    /// longer lease only after a configuration change that the leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
         self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
@@ -547,14 +550,14 @@ impl Machine {
         }
         let previous = self.quorum.answered.insert(from, response.number);
         match previous {
-            // The voter counts this node as alive only once it knows that its responses arrive, so
-            // confirm that immediately.
+            // The voter counts this node as alive only once it knows that its responses reach this
+            // node. Send the next heartbeat, which confirms that, immediately.
             None => self.next_heartbeat_at = now,
             Some(newer) if newer > response.number => {
                 self.quorum.answered.insert(from, newer);
             }
-            // Also confirm immediately after a gap in the responses. Sequence numbers advance with
-            // the clock, so their difference is in milliseconds.
+            // Also send the next heartbeat immediately after a gap in the responses. Sequence
+            // numbers advance with the clock, so their difference is in milliseconds.
             Some(older)
                 if self.loss_ms > 0
                     && response.number - older > self.timing.suspect_ms + self.timing.renew_ms =>

@@ -10,13 +10,14 @@
 //!
 //! A node sends a heartbeat with a lease request to every voter. A voter responds with a *promise*
 //! not to support a takeover from that node for a given duration. The node measures the duration
-//! from when it sent the request and the voter from when it arrived, so it ends first on the node.
-//! The node holds a lease while it has unexpired promises from a majority of the voters.
+//! from when it sent the request and the voter from when the request arrived, so the promise ends
+//! on the node first. The node holds a lease while it has unexpired promises from a majority of the
+//! voters.
 //!
-//! A leader that receives no heartbeats from a node asks every voter to refuse it. A *refusal* is a
-//! commitment too: the voter promises that node nothing for a given duration, and reports when its
-//! last promise ends or ended. Refusals are short, are renewed repeatedly, and are measured in the
-//! same way.
+//! A leader that receives no heartbeats from a node asks every voter to refuse that node. With a
+//! *refusal*, the voter commits to making no promise to the node for a given duration, and reports
+//! when its last promise to the node ends or ended. Refusals are short, are renewed repeatedly, and
+//! are measured in the same way.
 //!
 //! ```text
 //!   voter 1   promises |=========|        refuses |====|====|====|
@@ -29,23 +30,24 @@
 //! voters ended at or before `ends`. A lease at any later time would need promises from a majority.
 //! The two majorities share a voter. That voter's promises had ended, and it made no new ones,
 //! because it has refused the node until now. So no incarnation of the node has held a lease since
-//! `ends`, and once its stop deadline has passed since then, it runs nothing. This holds whichever
+//! `ends`, and by `ends` plus its stop deadline, the node runs no resources. This holds whichever
 //! node leads and however often leadership changes.
 //!
 //! Threats to this argument, and the rule that handles each:
-//! - *A restarted voter* has forgotten its promises. It reports that they may last until its
-//!   persisted length limit ([`VoterRecord`]) has elapsed since its start, or
-//!   [`LeaseDurations::longest_ms`] if there is no voter record. It has also forgotten its
+//! - *A restarted voter* has forgotten its promises. It therefore reports that they may last until
+//!   its start time plus the maximum promise length. That length comes from its [`VoterRecord`], or
+//!   is [`LeaseDurations::longest_ms`] without a record. The voter has also forgotten its
 //!   refusals, so it promises nothing for [`LeaseDurations::refusal_ms`].
 //! - *Leader-granted leases* (the older protocol) derive from a time at which a majority followed
 //!   the leader. Once a voter switches to promises it follows no such leader, and the switch counts
-//!   as a restart: no leader-granted lease outlasts it by more than the maximum lease length.
+//!   as a restart: no leader-granted lease outlasts the switch by more than the maximum lease
+//!   length.
 //! - *Voter changes.* During a change, majorities of both the old and the new voters are required,
 //!   for leases and refusals alike. The old voters are dropped only once a majority of them knows
-//!   of the change, and a voter that knows of it promises nothing to a node that does not. So
-//!   leases backed only by the old voters end within one maximum lease length after that, and the
-//!   leader waits that long after each change that it learns of. It proves nothing while its log
-//!   has a newer configuration than the one it uses.
+//!   of the change, and a voter that knows of the change makes no promise to a node that is unaware
+//!   of it. So leases backed only by the old voters end within one maximum lease length after that,
+//!   and the leader waits that long after each change that it learns of. The leader proves no loss
+//!   while its log has a newer voter configuration than the one in use.
 //! - *An incarnation ends with its lease.* Its promises do not count for the next incarnation, so a
 //!   node whose loss was proven does not regain its lease when the voters change. An incarnation
 //!   that does not get its first lease in time also ends.

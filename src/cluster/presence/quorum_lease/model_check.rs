@@ -35,8 +35,8 @@ const LATER: u64 = LENGTHS.longest_ms + STOP;
 /// Limits on the faults and events that are explored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Bound {
-    /// Number of delayed requests. They and their responses may take any time or be lost; all
-    /// others are answered immediately.
+    /// Number of requests that may be delayed. A delayed request and its response may take any time
+    /// or be lost; all other requests are answered immediately.
     late: u8,
     /// Whether the node may request leases of different lengths.
     lengths: bool,
@@ -469,7 +469,8 @@ impl World {
             .iter_mut()
             .for_each(|n| n.for_each_timestamp(&mut older));
         self.holder.for_each_timestamp(&mut older);
-        // Dropping expired refusals must not hide the seeded bug that relies on them.
+        // Keep expired refusals if the seeded bug `OldRefusalCounts` is active, because dropping
+        // them would hide it.
         if !seeded(Bug::OldRefusalCounts) {
             self.refusal_trackers
                 .iter_mut()

@@ -14,8 +14,8 @@ pub(crate) struct RefusalTracker {
     lengths: LeaseDurations,
     /// Until this time, a lease may still depend on former voters.
     former_until: Mono,
-    /// The voter configuration that is marked as settled on disk (no lease depends on voters
-    /// outside it), and this daemon's start time.
+    /// The voter configuration that the voter record marks as settled, and this daemon's start
+    /// time. Settled means that no lease depends on voters outside that configuration.
     settled: Option<(VoterConfigId, Mono)>,
     /// By node, then by voter.
     refusals: BTreeMap<NodeId, BTreeMap<NodeId, ReportedRefusal>>,

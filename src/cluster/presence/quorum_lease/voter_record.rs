@@ -4,9 +4,10 @@
 //!
 //! Outputs: the next voter record to write, and the maximum promise length in the meantime.
 //!
-//! After a crash during a write, the next daemon may find either the old record or the new one. So
-//! a voter uses the shorter of the two limits until the longer one is durable, and writes a shorter
-//! limit only when none of its outstanding promises exceeds that limit.
+//! After a crash during a write, the next daemon may find either the old record or the new one.
+//! Both records must therefore cover all outstanding promises. A voter raises its limit on promise
+//! length only once the higher limit is durable, and writes a lower limit only when none of its
+//! outstanding promises exceeds it.
 
 use std::collections::BTreeMap;
 

@@ -110,7 +110,8 @@ fn fencing_covers_seen_but_unrecorded_incarnation() {
     });
     assert_eq!(w.state("2", "fenced-incarnation").as_deref(), Some("21"));
     assert_eq!(w.denied_leases, [(NodeId(2), 21)]);
-    // Its delayed heartbeats do not make it a member, so it is not fenced again.
+    // Delayed heartbeats from the fenced incarnation do not bring h2 back online, so h2 is not
+    // fenced again.
     w.step(Event::Peer(
         NodeId(2),
         PeerLiveness::Alive { incarnation: 21 },

@@ -28,8 +28,8 @@ fn unresponsive_node_is_lost_immediately_and_recovered_after_fencing() {
     assert_eq!(w.commands.len(), 1);
 }
 
-/// Without the record, the next plan would unfence the node again and restart the resources that
-/// require unfencing.
+/// If the unfencing were not recorded, the next plan would unfence the node again and restart the
+/// resources that require unfencing.
 // rules/cluster §12.1
 #[test]
 fn unfencing_is_recorded() {

@@ -32,7 +32,7 @@ const STEPS: [Step; 5] = [
 
 #[derive(Debug, Clone, Copy)]
 struct Case {
-    /// The owner's node id: the member 2, or a remote node.
+    /// The owner's node id: that of member 2 or of a remote node.
     node_id: &'static str,
     on_loss: Option<LeaseExpiryAction>,
     stop_failed: bool,
@@ -145,7 +145,8 @@ fn apply_step(w: &mut World, step: Step) {
     }
 }
 
-/// Returns the first violation of S3, or a case that expires but is never recovered.
+/// Checks all cases. Fails on the first violation of S3, or if an entry should expire but its
+/// resource is never recovered.
 fn explore() -> Result<(), String> {
     for case in Case::all() {
         let mut is_recovered = false;

@@ -61,7 +61,8 @@ fn bus() -> Option<Bus> {
 struct World {
     states: Arc<Mutex<BTreeMap<String, String>>>,
     requests: Arc<Mutex<Vec<String>>>,
-    /// The drop-in directory. The cluster is stopping, so a unit with a drop-in waits for it.
+    /// The drop-in directory. The fake manager acts as if the cluster service were stopping, so a
+    /// unit with a drop-in waits for that stop.
     drop_ins: PathBuf,
     /// A unit whose start is waiting for the cluster to stop.
     blocked_start: Arc<Mutex<Option<String>>>,

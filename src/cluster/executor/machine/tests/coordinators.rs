@@ -38,8 +38,8 @@ fn pending_entry_is_reported_after_earlier_operations_finish() {
     let agent = "ocf:heartbeat:Dummy".parse().expect("agent");
     harness.step_at(0, Event::Metadata(agent, None));
     assert_eq!(harness.execute(0, "a_monitor_0", ""), "run 1 a monitor");
-    // The probe's result has the same id as the pending start and would hide it from the next
-    // coordinator.
+    // The start is reported as pending only after the probe's result. Both use the same CIB id, so
+    // a later probe result would hide the pending start from the next coordinator.
     let start = harness.command_with_pending_entry(1, "a_start_0");
     assert_eq!(harness.step_at(10, start), "");
     assert_eq!(

@@ -135,7 +135,7 @@ fn lease_with_fence_device_outlasts_switch_reboot() {
             "a leader without a majority declares no node lost"
         );
     }
-    // If fencing is disabled now, the long lease that is still held must be waited for.
+    // If fencing is disabled now, the leader must wait for the long lease that node 3 still holds.
     w.isolate(3);
     w.step(1, Event::Fenced(false));
     w.run(15 * SECOND);
@@ -247,7 +247,8 @@ fn voter_restart_costs_no_node_its_lease() {
     w.run(5 * SECOND);
     assert_eq!((w.lost(1), w.lost(3)), (None, None));
     assert!(w.held(2));
-    // The voter lost power and has no voter record, so its earlier promises must be waited for.
+    // The voter lost power and has no voter record, so the leader must wait until any promise that
+    // the voter may have made has expired.
     let mut w = quorum_lease_cluster(3);
     w.nodes[1] = Machine::new(NodeId(2), 201, T);
     w.step(2, Event::Level(2));
