@@ -158,7 +158,7 @@ pub(super) async fn serve(address: SocketAddr, tls: Tls, events: mpsc::Sender<Ev
         Err(e) => {
             return tracing::warn!(
                 error = %e,
-                "heartbeats arrive over TCP only: failed to bind UDP {address}: {e}"
+                "failed to bind UDP {address}: {e}; receiving heartbeats over TCP only"
             );
         }
     };

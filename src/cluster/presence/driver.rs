@@ -145,7 +145,7 @@ pub fn spawn(settings: Settings) -> std::io::Result<(Handle, mpsc::UnboundedRece
             if let Err(e) = crate::process::set_realtime_priority() {
                 tracing::debug!(
                     error = %e,
-                    "the lease thread runs without realtime scheduling: {e}"
+                    "failed to enable realtime scheduling for the lease thread: {e}"
                 );
             }
             let runtime = match tokio::runtime::Builder::new_current_thread()

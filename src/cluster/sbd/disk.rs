@@ -28,7 +28,7 @@ pub enum Error {
          its first megabyte", path = .0.display())]
     NoHeader(PathBuf),
     /// All 255 slots are allocated.
-    #[error("{path} has no free slot: run `sbd -d {path} list` to see their owners", path = .0.display())]
+    #[error("{path} has no free slot: run `sbd -d {path} list` to see which nodes own the slots", path = .0.display())]
     Full(PathBuf),
     /// The node has no slot, so it would not see a message.
     #[error("{path} has no slot for {1}: the node allocates one when its guard process reads the disk", path = .0.display())]

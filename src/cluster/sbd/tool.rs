@@ -21,7 +21,7 @@ pub struct SbdArgs {
     /// Shared disk; may be given up to three times
     #[arg(short = 'd', value_name = "DEVICE", required = true)]
     devices: Vec<PathBuf>,
-    /// create: watchdog timeout, within which a node is reset
+    /// create: watchdog timeout, the time within which the watchdog resets a node
     #[arg(short = '1', value_name = "SECONDS", default_value_t = 5)]
     watchdog: u32,
     /// create: time to wait for a competing claim after allocating a slot
@@ -30,8 +30,8 @@ pub struct SbdArgs {
     /// create: maximum interval at which a node polls its slot
     #[arg(short = '3', value_name = "SECONDS", default_value_t = 1)]
     look: u32,
-    /// create: time after which a message counts as acted on; defaults to twice the watchdog
-    /// timeout
+    /// create: time that a sender waits for the target node to act on a message; defaults to twice
+    /// the watchdog timeout
     #[arg(short = '4', value_name = "SECONDS")]
     msgwait: Option<u32>,
     #[command(subcommand)]
@@ -51,7 +51,7 @@ enum Command {
         /// Node name
         node: String,
     },
-    /// Send a message to a node's slot and wait until it must have been acted on
+    /// Send a message to a node's slot, then wait for the disk's msgwait timeout
     Message {
         /// Node name
         node: String,

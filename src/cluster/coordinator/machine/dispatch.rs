@@ -164,9 +164,9 @@ impl CoordinatorMachine {
         if let Some(remote) = remote::possibly_active_remote(&self.cib, &action) {
             let node_name = action.node.as_ref().map(|n| n.name.to_string());
             effects.push(Effect::Say(format!(
-                "skipped {} on {}: the resource may be active on remote node {remote}, whose loss \
-                 is not proven; configure fencing, or power the node off and confirm with \
-                 `stonith_admin --confirm {remote}`",
+                "skipped {} on {}: the resource may still be active on remote node {remote}, which \
+                 is not confirmed to be down; configure fencing, or power the node off and confirm \
+                 with `stonith_admin --confirm {remote}`",
                 action.key,
                 node_name.unwrap_or_default(),
             )));

@@ -88,8 +88,8 @@ impl CoordinatorMachine {
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
         effects.push(Effect::Say(format!(
-            "the run lease of {name} has expired and its time to stop resources has elapsed: {} \
-             may be recovered",
+            "the run lease of {name} has expired and the node has had time to stop its \
+             resources: {} may be recovered",
             resources.join(", ")
         )));
         commands.extend(due.into_iter().map(OwnershipEntry::mark_fulfilled_command));

@@ -107,7 +107,7 @@ impl Machine {
         if due && !self.killed && active && !self.keeps_running_without_lease(now) {
             self.killed = true;
             let reason =
-                "the stop deadline is about to expire: killing resources that have not stopped";
+                "the deadline for stopping resources is near: killing those that still run";
             effects.push(Effect::Say(tracing::Level::ERROR, reason.into()));
             effects.push(Effect::Executor(executor::Event::KillAll));
         }
