@@ -124,8 +124,7 @@ pub fn edit(
     access.apply_patch(&old, &new)
 }
 
-/// Returns the sections that scheduling depends on and that are missing. A complete CIB has all of
-/// them.
+/// Returns the configuration sections that the policy engine needs but `cib` lacks.
 #[doc(hidden)]
 pub fn missing_sections(cib: &Cib) -> Vec<&'static str> {
     let all = ["crm_config", "nodes", "resources", "constraints"];
@@ -274,9 +273,9 @@ impl Access for FileAccess {
     }
 }
 
-/// Overwrites a file without changing its inode: pcs passes the name of a file that it holds open
-/// and reads the result from it. The new content is first written to a sibling file, so a complete
-/// copy always exists.
+/// Overwrites a file without changing its inode, because pcs passes the name of a file that it
+/// holds open and reads the result through that descriptor. The new content is first written to a
+/// sibling file, so a complete copy always exists.
 fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
         return store_atomically(path, text);
@@ -494,7 +493,8 @@ impl Access for DaemonAccess {
             .unwrap_or_else(|_| unreachable!("two requests yield two responses"));
         let status = match status {
             AdminResponse::Status(status) => Some(*status),
-            // The CIB is still useful without a DC, or for a read-only user.
+            // Continue without the cluster status if there is no DC or the user is read-only: the
+            // CIB alone is still useful.
             _ => None,
         };
         Ok((parse_cib_response(cib)?, status))
@@ -604,7 +604,8 @@ pub fn resolve_shadow_cib(name: &str) -> Option<PathBuf> {
     (!name.contains('/') && !name.is_empty() && file.exists()).then_some(file)
 }
 
-/// Bypasses the active shadow CIB: opens the CIB file named by the environment, or the daemon.
+/// Opens the CIB file named by the environment, or connects to the daemon, ignoring any active
+/// shadow CIB.
 #[doc(hidden)]
 pub fn open_without_shadow() -> Box<dyn Access> {
     match std::env::var_os("CIB_file").filter(|file| !file.is_empty()) {
@@ -640,7 +641,7 @@ pub fn shadow_file(name: &OsStr) -> PathBuf {
 mod tests {
     use super::*;
 
-    /// A mock cluster in which the user sees this CIB.
+    /// A mock cluster that returns the given XML as its CIB.
     struct MockCluster(&'static str);
 
     impl Access for MockCluster {

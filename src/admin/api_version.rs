@@ -1,9 +1,9 @@
-//! Selects the XML API version of the tools' output. Clients may validate it against the installed
-//! schema, and pcs rejects a whole document for one unknown attribute. If the newest installed
-//! schema is old, later attributes are therefore omitted.
+//! Selects the XML API version of the tools' output. Clients may validate the output against the
+//! installed schema, and pcs rejects a whole document for one unknown attribute. If the newest
+//! installed schema is old, attributes added in later versions are therefore omitted.
 //!
-//! Clients call the tools by their Pacemaker names. Callers of `systole TOOL` get the current
-//! format, unless PCMK_schema_directory selects a schema.
+//! The installed schemas matter only when a tool is called by its Pacemaker name, as those clients
+//! do. `systole TOOL` prints the current format, unless PCMK_schema_directory selects a schema.
 //!
 //! Only file names are examined: each `api-result-MAJOR.MINOR.rng` stands for a version that local
 //! clients understand.
@@ -15,9 +15,9 @@ use crate::xml::Element;
 /// An API version: major and minor.
 type ApiVersion = (u32, u32);
 
-/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that it does not
-/// know, found by validating our output against its schema. Known limitation: versions between this
-/// one and ours get our current format.
+/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that its schema
+/// rejects in our output. Known limitation: clients whose schema is newer than this version but
+/// older than ours get our current format.
 const LEGACY_API_VERSION: ApiVersion = (2, 25);
 
 const NEWER_ATTRIBUTES: &[(&str, &str)] = &[

@@ -28,8 +28,8 @@ pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<S
     Ok((convert_cr_line_ends(&decoded.text), guessed))
 }
 
-/// Converts the line ends of a file that uses CR alone. It would otherwise be a single line, and
-/// entirely a comment if it starts with one.
+/// Converts CR-only line endings to LF. Without this, the whole file would parse as one line, and
+/// would be ignored entirely if it starts with a comment.
 #[doc(hidden)]
 pub fn convert_cr_line_ends(text: &str) -> String {
     let body = text.trim_end();

@@ -20,7 +20,7 @@ pub enum Series {
     Input,
     /// The policy engine warned, or part of the transition cannot be executed.
     Warn,
-    /// The policy engine violated a graph rule, and nothing was executed.
+    /// The policy engine produced an invalid transition graph, so nothing was executed.
     Error,
 }
 

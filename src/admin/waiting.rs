@@ -179,7 +179,7 @@ mod ctrl_c {
 
     pub(super) fn set_action(action: Action) {
         HANDLERS_INSTALLED.get_or_init(listen);
-        // While a temporary change is pending, the signal count carries over from wait to wait.
+        // Do not reset the signal count while a temporary change still has to be reverted.
         if DEFERRALS.load(Ordering::SeqCst) == 0 {
             SIGNAL_COUNT.store(0, Ordering::SeqCst);
         }

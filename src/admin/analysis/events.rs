@@ -65,8 +65,8 @@ impl ClusterEventKind {
     }
 }
 
-/// Returns all events, oldest first. Excludes transitions, which are stored only on the
-/// coordinator's node.
+/// Returns all events, oldest first, except transitions: each of those is stored only on the node
+/// that was DC at the time.
 pub fn load_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
     let mut operations = OperationEvents::new();
     collect_operations(access.cib()?.root(), &mut operations);
@@ -155,7 +155,7 @@ pub fn operation_event(node: &str, rsc: &str, op: &Element) -> Option<ClusterEve
         text.push_str(&format!(", {ms} ms"));
     }
     let mut about = vec![node.to_owned(), rsc.to_owned()];
-    // A clone instance also matches its id without the instance number.
+    // Also list a clone instance's base id, so that filtering by `db` finds the events of `db:0`.
     about.extend(rsc.split_once(':').map(|(id, _)| id.to_owned()));
     Some(ClusterEventRecord {
         time_s,

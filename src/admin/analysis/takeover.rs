@@ -1,4 +1,5 @@
-//! How long recovery waits after a node fails, and what is blocked until an operator confirms.
+//! Computes how long recovery waits after a node fails, and which resources stay blocked until an
+//! operator confirms that the node is off.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,8 @@ use crate::xml::Element;
 pub enum TakeoverDelay {
     /// Milliseconds until the node's watchdog has reset it.
     Watchdog(u64),
-    /// Milliseconds until the node's run lease and the resource's stop budget have expired.
+    /// Milliseconds until the node's run lease has expired and the time allowed for stopping the
+    /// resource (its stop budget) has passed.
     Budget(u64),
     /// Milliseconds until fencing begins; less if the fence device reports the node as off.
     Fencing(u64),
@@ -34,7 +36,7 @@ impl TakeoverDelay {
         }
     }
 
-    /// Returns the machine-readable name of what ends the wait.
+    /// Returns the machine-readable name of this kind of delay.
     pub fn kind(self) -> &'static str {
         match self {
             Self::Watchdog(_) => "watchdog",
@@ -56,7 +58,7 @@ impl TakeoverDelay {
 }
 
 /// Returns the takeover delay of each resource on the given nodes. Empty if the CIB has no
-/// ownership record.
+/// ownership record (`<ownership>`, which lists where each resource may be active).
 pub fn takeover_delays(
     cib: &Cib,
     facts: &Facts,

@@ -145,8 +145,8 @@ fn schema_violations(root: &Element, old: Option<&Element>, lines: bool) -> Vec<
     found.into_iter().map(to_error).collect()
 }
 
-/// Returns an error for each node id that several nodes share, unless they already do in `old`.
-/// The schema allows this.
+/// Returns an error for each duplicate node id, except those already duplicated in `old`. The
+/// schema does not catch such duplicates.
 fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFinding> {
     fn duplicates(root: &Element) -> BTreeSet<&str> {
         let nodes = root.descend(&["configuration", "nodes"]).into_iter();
@@ -237,8 +237,8 @@ fn check_options(
             None => {
                 let names = config::options::OPTIONS.iter().map(|option| option.name);
                 let meant = closest_match(name, names);
-                // Agents store state in their own property sets, and Pacemaker writes
-                // `last-lrm-refresh` to trigger a new scheduler run.
+                // Some unknown names are legitimate: agents store state in their own property sets,
+                // and Pacemaker writes `last-lrm-refresh` to trigger a new scheduler run.
                 let own = set.id().is_some_and(|id| id != "cib-bootstrap-options");
                 if name == "last-lrm-refresh" || (own && meant.is_none()) {
                     continue;
@@ -613,9 +613,9 @@ impl AgentMetadataCache {
         if let Err(reason) = file {
             return match builtin_metadata(agent) {
                 Some(cached) => cached,
-                // A host without an OCF agent directory is not a cluster node, so the agent may
-                // exist on the nodes. This does not apply to the `systole` provider, whose agents
-                // are all built in.
+                // A host without an OCF agent directory is not a cluster node, so an agent that is
+                // missing here may still exist on the nodes. The `systole` provider is the
+                // exception, because all its agents are built in.
                 None if agent.provider.as_deref() != Some("systole")
                     && !search_paths.ocf_root.join("resource.d").exists() =>
                 {

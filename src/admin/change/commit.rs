@@ -18,8 +18,8 @@ use super::{
     request::ChangeRequest,
 };
 
-/// Maximum number of attempts when status updates that do not affect the forecast race with the
-/// write.
+/// Maximum number of write attempts. A write is retried if it races with a status update that does
+/// not affect the forecast.
 const MAX_ATTEMPTS: usize = 30;
 
 /// Options for a commit.
@@ -152,7 +152,8 @@ fn perform_action(
 pub enum WriteAttempt {
     /// The change was written.
     Written,
-    /// The change was not written, because its effect is now this forecast.
+    /// The change was not written, because its effect differs from the preview. Holds the new
+    /// forecast.
     Otherwise(Box<Forecast>),
 }
 

@@ -335,7 +335,7 @@ fn an_earlier_configuration_gets_the_current_agent_state() {
         let mut restored = then.clone();
         synchronize(&mut restored, now, &Default::default());
         assert_eq!(&restored, now);
-        // Undoing an operator's own change to agent state restores it.
+        // Keys that the rolled-back change itself modified are restored to their earlier values.
         let mut restored = then.clone();
         synchronize(&mut restored, now, &changed_keys(then, now));
         assert_eq!(&restored, then);

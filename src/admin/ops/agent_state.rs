@@ -91,9 +91,9 @@ pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<Stri
     carry_over(earlier, live, except);
 }
 
-/// Copies the live agent state, except for the keys in `except`, into a new configuration, provided
-/// that its resources and nodes exist there. Elements keep their positions, so that a diff shows no
-/// change.
+/// Copies agent state from `live` into the configuration `new`. Skips the keys in `except`, and
+/// state whose resource or node does not exist in `new`. Elements keep their positions, so that a
+/// diff shows no change.
 pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<String>) {
     let is_kept = |it: &Element| state_key(it).is_some_and(|key| !except.contains(key));
     let constraints = live.child("constraints").into_iter();

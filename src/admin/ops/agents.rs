@@ -33,8 +33,8 @@ pub fn alternatives(kind: &str) -> Result<BTreeSet<String>, Failure> {
     Ok(names)
 }
 
-/// Omits built-in agents whose name another provider also uses. Clients resolve a name without a
-/// provider to the one provider that has it, and reject ambiguous names.
+/// Omits built-in agents that another provider also offers under the same name. Clients accept an
+/// agent name without a provider only if exactly one provider has it.
 pub fn without_duplicate_builtins(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
     if provider == BUILTIN_PROVIDER {
         let mut others = ocf_providers();

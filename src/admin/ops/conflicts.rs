@@ -1,6 +1,6 @@
-//! Conflicting attributes: `is-managed`, `maintenance` at resource, node and cluster level, and a
-//! member's values versus its group's. An operator who sets one often overlooks the others, which
-//! stay in effect.
+//! Finds attributes that conflict with one being set. `is-managed` and `maintenance` interact
+//! across the resource, node and cluster levels, and a member's value can contradict its group's.
+//! An operator who sets one attribute often overlooks the others, which stay in effect.
 
 use std::fmt;
 
@@ -139,7 +139,8 @@ fn describe_blockers(cib: &Cib, requested: RequestedAttribute<'_>) -> Vec<String
     if name == "target-role" || !is_permissive {
         return lines;
     }
-    // An ancestor may be unmanaged as a whole; for each attribute, the nearest value applies.
+    // The resource may inherit an unmanaged state from an ancestor. For each attribute, the value
+    // closest to the resource applies.
     let lineage = self_and_ancestors(root, id);
     for name in MANAGEMENT_ATTRIBUTES {
         let mut ancestors = lineage.iter().enumerate();

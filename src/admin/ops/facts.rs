@@ -149,7 +149,7 @@ fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
 }
 
 /// Whether the operation history records this clone instance as `id`, without an instance number.
-/// Old histories include the number; `id` then matches only the first instance.
+/// Old histories include the number, in which case `id` refers to the first instance only.
 fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut entries = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     entries.all(|entry| entry.recorded.id() == id)

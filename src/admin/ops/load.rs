@@ -179,8 +179,9 @@ fn keep_nodes(changed: &mut Document, old: &Document) {
     *changed = Document::new(configuration);
 }
 
-/// Restores the cluster's current members if the loaded document lacks any of them, as when it was
-/// written for another cluster. Returns the names of its nodes that are not in this cluster.
+/// Restores the cluster's current members if the loaded document lacks any of them, for example
+/// because it was written for another cluster. Returns the names of the document's nodes that were
+/// dropped because they are not in this cluster.
 fn keep_cluster_members(changed: &mut Document, old: &Document) -> Vec<String> {
     let mut configuration = changed.configuration().clone();
     let new = configuration.child("nodes").cloned();

@@ -72,8 +72,8 @@ impl MembershipView {
         self.is_local(member) || self.active_address(member.id).is_some()
     }
 
-    /// Whether a local link is healthy: at least one peer is reachable, and all reachable peers are
-    /// reachable over it.
+    /// Whether a local link is healthy: it connects to every peer in this partition, and there is
+    /// at least one such peer. In a single-node cluster, every link counts as healthy.
     pub fn is_link_healthy(&self, number: usize) -> bool {
         let others = || {
             self.members()

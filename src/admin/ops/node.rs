@@ -49,8 +49,8 @@ pub fn set(
     })
 }
 
-/// Sets or removes a transient node attribute. Returns whether the CIB was changed directly; an
-/// attribute manager, if available, writes it later.
+/// Sets or removes a transient node attribute. Returns whether this call changed the CIB. That is
+/// false if the attribute manager took the request, because it writes to the CIB later.
 pub fn set_transient(
     access: &mut dyn Access,
     node: &str,

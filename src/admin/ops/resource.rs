@@ -283,13 +283,13 @@ pub fn clean_up(
     })
 }
 
-/// Clears the fail count of one operation. Where that operation has failed, the resource's whole
-/// history is deleted so that the cluster probes again; other fail counts remain.
+/// Clears the fail count of one operation. On nodes where that operation has failed, the resource's
+/// whole history is deleted so that the cluster probes again; other fail counts remain.
 ///
-/// A lost node's history is what delays recovery until the loss is proven, so it must not be
-/// deleted. In a live cluster, this function therefore cleans up only online nodes, and only if the
-/// ownership record exists to cover a node that is lost during the cleanup. Without the record, it
-/// has the daemons do a full [`clean_up`] instead.
+/// A lost node's history must not be deleted, because it delays recovery until the loss is proven.
+/// In a live cluster, this function therefore cleans up only online nodes. If a node is lost during
+/// the cleanup, the ownership record (`<ownership>` in the status section) still delays recovery.
+/// If the CIB has no such record, the daemons do a full [`clean_up`] instead.
 #[doc(hidden)]
 pub fn clean_up_operation(
     access: &mut dyn Access,

@@ -94,7 +94,7 @@ fn restart_on(
     }
     require_live(access)?;
     let active = active_nodes(&facts, &top).len();
-    // The ban expires in case this process is killed.
+    // Give the ban an expiry time, so that it does not remain forever if this process is killed.
     let remaining_ms = deadline.map_or(0, |deadline| deadline.since(Mono::now()));
     let expiry = moves::expiry_after(remaining_ms.max(WAIT_TIMEOUT_MS) / 1_000);
     let mut ban = moves::build_move_constraint(&top, node, false, Some(&expiry));
@@ -118,8 +118,8 @@ fn restart_on(
         set_ban(access, true).and_then(|_| wait_until(access, &ids, "stop", deadline, has_left));
     let lifted = set_ban(access, false);
     drop(deferral);
-    // With more nodes than instances, the instance may have started on another node, so compare the
-    // number of instances.
+    // If there are more nodes than instances, the stopped instance may have restarted on another
+    // node. Count the active instances instead of checking this node.
     let is_complete = |facts: &Facts, id: &str| active_nodes(facts, id).len() >= active;
     stopped
         .and(lifted)

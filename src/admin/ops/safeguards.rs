@@ -1,4 +1,4 @@
-//! Safeguards that a change of the configuration removes: agent state, maintenance and bans.
+//! Detects when a configuration change removes a safeguard: agent state, maintenance or a ban.
 
 use crate::{cib::config::moves::Move, terms::text, xml::Element};
 
@@ -38,7 +38,7 @@ pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<Strin
     removed
 }
 
-/// Nodes and resources.
+/// Returns the node and resource elements of a configuration.
 fn nodes_and_resources(configuration: &Element) -> impl Iterator<Item = &Element> {
     let tags = ["node", "primitive", "group", "clone", "master", "bundle"];
     let all = configuration.descendants();

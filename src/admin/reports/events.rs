@@ -85,7 +85,8 @@ pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option
     for word in args {
         if known.contains(word.as_str()) {
             names.push(word.clone());
-            // The operations of a group or clone are recorded for its members.
+            // Include the members of a group or clone, because operations are recorded under their
+            // ids.
             let whole = object::find_resource_element(cib.root(), word).map(|(element, _)| element);
             let inside = whole.into_iter().flat_map(Element::descendants);
             let inside = inside.filter(|element| object::is_resource(element.tag()));

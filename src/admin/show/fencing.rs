@@ -33,7 +33,8 @@ impl FencingHistoryView {
     /// Returns the history known to the local daemon; empty for a CIB file.
     pub fn of(cluster: Option<&ClusterStatus>) -> Self {
         let history = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
-        // Ignore a history that a daemon of another version sends in a different format.
+        // Ignore a history that cannot be parsed: a daemon of another version may use a different
+        // format.
         let records = history.and_then(|history| serde_json::from_value(history.clone()).ok());
         Self::new(records.unwrap_or_default())
     }

@@ -186,8 +186,8 @@ fn rsc_element(
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
     let failed = line.fail_count > 0;
-    // As in Pacemaker's output, a history entry is orphaned only if its name matches no resource,
-    // not even a removed one. Such entries are not listed here.
+    // `orphan` is always false. Pacemaker sets it only for a history entry that matches no
+    // resource, not even a removed one, and such entries are not listed here.
     let mut element = Element::new("resource_history")
         .with("id", it.printable_id().as_str())
         .with("orphan", "false")

@@ -53,8 +53,8 @@ pub fn node_list(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
         .filter(|(_, names)| !names.is_empty())
         .map(|(title, names)| PageEntry::Item(format!("{title}: {}", bracketed(&names))));
     let entries: Vec<PageEntry> = single.into_iter().chain(lists).collect();
-    // As in Pacemaker's output, the heading is printed even if every node is omitted because it
-    // runs nothing.
+    // As in Pacemaker's output, print the heading even if all nodes were omitted for having no
+    // resources.
     (keep_heading || !entries.is_empty()).then(|| PageEntry::List("Node List".into(), entries))
 }
 

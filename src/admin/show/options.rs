@@ -93,9 +93,9 @@ impl DisplayOptions {
             .any(|part| self.selects_by_name(facts, part))
     }
 
-    /// Whether a primitive's history is shown. It is also shown if the filter selects another
-    /// instance of the same clone or another part of the same bundle, but not if it only selects
-    /// another member of the same group. (rules/simulation §5.7)
+    /// Whether a primitive's history is shown: the filter selects the primitive, another instance
+    /// of its clone, or another part of its bundle. Selecting another member of its group is not
+    /// enough. (rules/simulation §5.7)
     pub(super) fn shows_history_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
         let root = facts.root_of(rsc);
         if matches!(facts.rscs[root].kind, ResourceKind::Group(_)) {

@@ -1,5 +1,5 @@
-//! Reports the mechanism that guarantees that a node has stopped its resources before they are
-//! recovered elsewhere. // ARCHITECTURE.md, promise 2
+//! Reports how each node is guaranteed to have stopped its resources before they are recovered
+//! elsewhere. // ARCHITECTURE.md, promise 2
 
 use crate::cib::Cib;
 use crate::cib::config::options;
@@ -223,7 +223,7 @@ mod tests {
         let off = r#"<nvpair id="s" name="stonith-enabled" value="false"/>"#;
         for (options, incarnation, expected, proof, shown) in [
             ("", 1, "down", "h2", "nothing h2"),
-            // Fenced, rejoined, and then lost again or shut down.
+            // The node was fenced, rejoined, and was then lost again or shut down.
             ("", 2, "member", "h2", "nothing "),
             ("", 2, "member", "watchdog", "nothing "),
             ("", 2, "down", "h2", "nothing "),

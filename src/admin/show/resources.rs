@@ -1,4 +1,4 @@
-//! Formats the resource list; clones are in their own file. (rules/simulation §5)
+//! Formats the resource list. Clones are formatted in `clone.rs`. (rules/simulation §5)
 
 use super::{
     brief,

@@ -118,7 +118,8 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
         });
     }
     let unmanaged = input.facts.rscs.iter().filter(|rsc| {
-        // Nodes in maintenance and blocking failures are reported separately.
+        // Skip resources that are unmanaged because their node is in maintenance or a failure
+        // blocks them: other checks report those.
         let mut on = rsc.active.iter();
         let node_in_maintenance = on.any(|node| input.facts.nodes[*node].maintenance);
         let is_unmanaged = !rsc.flags.managed && !rsc.flags.blocked && !node_in_maintenance;
@@ -157,8 +158,9 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports resources whose processes cannot be killed. An isolated node kills any resource that it
-/// cannot stop in time, but the reported ones would keep running while another node recovers them.
+/// Reports resources that cannot be stopped by killing their processes. An isolated node relies on
+/// killing when a stop takes too long, so such a resource could keep running there while another
+/// node recovers it.
 fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
     let primitives = input.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let unkillable = primitives.filter(|rsc| {

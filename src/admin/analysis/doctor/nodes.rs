@@ -37,7 +37,8 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports host names that nodes cannot resolve. Nodes that miss the same names share one finding.
+/// Reports host names that nodes cannot resolve. Nodes with the same unresolved names share one
+/// finding.
 fn check_host_names(reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut missing: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in reports.iter().filter(|node| !node.unresolved.is_empty()) {
@@ -108,8 +109,8 @@ fn check_paths(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let (mut single, mut addresses) = (Vec::new(), Vec::new());
     for member in &cluster.members {
-        // An unresponsive node that was asked for a report is listed by `check_node_report`, with
-        // the reason.
+        // Skip nodes that were asked for a health report: `check_node_report` already reports those
+        // that did not respond, with the reason.
         let was_queried = input.nodes.iter().any(|it| member.name == *it.name);
         let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
         let name = &member.name;

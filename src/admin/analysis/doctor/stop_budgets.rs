@@ -1,4 +1,5 @@
-//! Reports services whose failover is delayed by a long stop budget.
+//! Reports services whose failover is delayed by a long stop budget: the time that a lost node is
+//! given to stop a resource.
 
 use super::{DoctorInput, Finding, Severity};
 use crate::analysis::takeover::{self, TakeoverDelay};

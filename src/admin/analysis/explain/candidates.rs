@@ -147,7 +147,8 @@ pub(super) fn candidate_actions(
         && clone.max < u32::try_from(facts.node_order.len()).unwrap_or(u32::MAX)
         && facts.nodes[node].available()
     {
-        // Instances that are about to be stopped would take the additional slots first.
+        // Count every node that has an active instance: instances that are about to be stopped
+        // would be the first to use a higher `clone-max`.
         let mut occupied: Vec<NodeIdx> = vec![node];
         for leaf in facts.leaves(facts.top_of(rsc)) {
             occupied.extend(&facts.rscs[leaf].active);
@@ -302,8 +303,8 @@ fn colocation_partner_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     found
 }
 
-/// Returns commands that would get an instance promoted: on `only` if given, otherwise on any node
-/// if no instance will be promoted.
+/// Returns commands that would get an instance promoted on the node `only`. If `only` is `None`,
+/// any node qualifies, but commands are returned only if the plan promotes no instance.
 fn promotion_actions(
     outcome: &Outcome,
     rsc: RscIdx,

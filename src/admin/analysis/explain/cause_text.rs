@@ -16,7 +16,8 @@ use crate::{
 /// missing software on the node.
 pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
 
-/// Takes the place of the rule in the cause of a location that applies only to promotion.
+/// Marker stored in the `rule` field of a `Cause::Location` whose constraint applies only to the
+/// promoted role.
 pub(super) const PROMOTED_ROLE: &str = "role=Promoted";
 
 /// Whether the cause affects which instance is promoted, but not where instances run.
@@ -64,7 +65,8 @@ pub(super) fn join_with_and(names: &[&str]) -> String {
     }
 }
 
-/// Returns the suffix for a dependency that could not be placed, or an empty string.
+/// Returns `, which runs nowhere` if no part of the dependency `with` is placed, or else an empty
+/// string.
 pub(super) fn unplaced_suffix(outcome: &Outcome, with: RscIdx) -> &'static str {
     let mut stack = vec![with];
     while let Some(rsc) = stack.pop() {
@@ -448,7 +450,8 @@ fn describe_threshold_reached(
     format!("migration-threshold {threshold} is reached: {id} failed {times}{last}")
 }
 
-/// Precedes the failure time in a cause's text. Nodes are grouped by the text before it.
+/// Separates the time of the last failure from the rest of a cause's text. Nodes are grouped by the
+/// text before this separator.
 pub(super) const LAST_FAILURE_SEPARATOR: &str = ", last at ";
 
 fn last_failure_suffix(time_s: i64) -> String {

@@ -34,9 +34,9 @@ fn is_replicated(outcome: &Outcome, rsc: RscIdx) -> bool {
     matches!(kind, ResourceKind::Clone(_) | ResourceKind::Bundle(_))
 }
 
-/// Bans an unplaced instance from each node on which a clone that it needs has no instance. Bans
-/// that only result from pairing it with one instance of another clone are dropped there: that
-/// clone does run on the node.
+/// Explains unplaced instances of a clone that is colocated with another clone. Adds a ban for each
+/// node on which the other clone has no instance. On these nodes, it also drops misleading
+/// colocation bans: those that name an instance of a clone that does run on the node.
 fn add_missing_partners(outcome: &mut Outcome, constraints: &Constraints) {
     let facts = &outcome.facts;
     let placed: BTreeMap<RscIdx, Option<NodeIdx>> = outcome.placed.iter().copied().collect();
@@ -91,7 +91,8 @@ fn add_missing_partners(outcome: &mut Outcome, constraints: &Constraints) {
     outcome.causes.scores.extend(found);
 }
 
-/// Returns the node whose location constraints apply to an instance on `node`.
+/// Returns the node whose location constraints apply to an instance on `node`: the container's host
+/// for a bundled resource, otherwise `node` itself.
 fn host_of(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> NodeIdx {
     let facts = &outcome.facts;
     let container = facts
@@ -127,8 +128,8 @@ fn promotion_locations(outcome: &Outcome, constraints: &Constraints) -> Vec<Cont
     found
 }
 
-/// Returns a contribution for each instance that loses the promotion because a resource that needs
-/// the promoted role is banned from its node.
+/// Returns a score contribution for each instance that cannot be promoted because its node is
+/// banned for a resource that must run with the promoted instance.
 fn banned_dependents(outcome: &Outcome, constraints: &Constraints) -> Vec<Contribution> {
     let mut found = Vec::new();
     for colocation in constraints.colocations.iter() {

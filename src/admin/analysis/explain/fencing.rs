@@ -1,4 +1,5 @@
-//! Explains planned fencing: the cause, then what avoids it or prevents a repeat.
+//! Explains why a node will be fenced, how to avoid the fencing, and how to prevent it from
+//! recurring.
 
 use super::{
     ExplainContext, cause_text,
@@ -29,7 +30,8 @@ pub(super) fn planned_fencing(outcome: &Outcome, node: NodeIdx) -> Option<&Actio
     })
 }
 
-/// Returns why an action on a node is required, without the generic reason if there is another.
+/// Returns why an action on a node is required. Omits the generic "node is unclean" if there is a
+/// more specific reason.
 pub(super) fn describe_reasons(outcome: &Outcome, action: &ActionCause) -> String {
     let mut why = transition::action_reasons(outcome, action, CauseEffect::Required);
     if why.len() > 1 {
@@ -38,8 +40,9 @@ pub(super) fn describe_reasons(outcome: &Outcome, action: &ActionCause) -> Strin
     why.join("; ")
 }
 
-/// Returns the commands that take the fencing out of the plan. There are none for an unreachable
-/// node: without its history, its resources would be started while they may still be active.
+/// Returns the commands that would cancel the planned fencing. Returns `None` for an unreachable
+/// node: a cleanup would erase its history, so its resources would be started elsewhere while they
+/// may still be active.
 pub(super) fn find_fix(context: &ExplainContext, node: NodeIdx) -> Option<SuggestedChange> {
     let outcome = &context.outcome;
     let facts = &outcome.facts;
@@ -66,7 +69,8 @@ pub(super) fn find_fix(context: &ExplainContext, node: NodeIdx) -> Option<Sugges
     suggestions::avoid_fencing(&mut DryRunner::new(context), node, candidates)
 }
 
-/// Says what avoids the fencing or why nothing does, and what prevents a repeat.
+/// Describes how to avoid the fencing, or why it is unavoidable, and how to prevent it from
+/// recurring.
 pub(super) fn describe_remedies(
     context: &ExplainContext,
     node: NodeIdx,

@@ -119,9 +119,9 @@ impl ExplainContext {
     }
 }
 
-/// Returns the opening sentences of the explanation for these parts of a resource, worst first:
-/// state, planned action and cause. `crm explain`, the problem list of `crm status` and the log all
-/// use these sentences.
+/// Returns the opening sentences that explain the primitives `parts` of the resource `top`, most
+/// severe first. Each sentence gives the state, the planned action and the cause. `crm explain`,
+/// the problem list of `crm status` and the log all use these sentences.
 pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
     summary::opening_sentences(outcome, top, parts)
 }

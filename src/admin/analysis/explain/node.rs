@@ -216,8 +216,8 @@ fn describe_node_state(context: &ExplainContext, node: NodeIdx) -> (Vec<String>,
     (sentences, state)
 }
 
-/// Lists the resources that are active on the node. On a node that cannot keep them, says what
-/// happens to them instead.
+/// Lists the resources that are active on the node. If the node is no longer available, for example
+/// in standby, says which of them are moved or stopped.
 fn describe_running(outcome: &Outcome, node: NodeIdx) -> Vec<String> {
     let it = &outcome.facts.nodes[node];
     if it.running.is_empty() {

@@ -26,7 +26,8 @@ pub(super) struct NodeEvaluation {
 }
 
 impl NodeEvaluation {
-    /// For a resource that is placed nowhere, fills in the obstacle of a node that has no ban.
+    /// Sets `obstacle` from the node's score if no ban has set it. Called for a resource that is
+    /// not placed on any node, where every node needs a reason.
     pub(super) fn ensure_obstacle(&mut self) {
         if self.obstacle.is_some() {
             return;
@@ -44,7 +45,7 @@ impl NodeEvaluation {
     }
 }
 
-/// Start of the obstacle of a node for which no cause is known.
+/// Prefix of the obstacle text used when no cause explains why a node was rejected.
 pub(super) const UNKNOWN_OBSTACLE_TEXT: &str = "rejected with score";
 
 /// A node state that prevents all resources from running.
@@ -160,8 +161,8 @@ pub(super) fn is_per_node_limit(cause: &Cause) -> bool {
     )
 }
 
-/// Returns a ban that originates in the resource itself: not in a colocation, and not in another
-/// instance that occupies the node.
+/// Returns a ban that applies directly to the resource. Ignores bans caused by a colocation or by
+/// another instance that occupies the node.
 pub(super) fn own_ban(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Option<&Contribution> {
     let mut all = bans(outcome, rsc, node).into_iter();
     all.find(|it| !matches!(it.cause, Cause::Colocation { .. }) && !is_per_node_limit(&it.cause))

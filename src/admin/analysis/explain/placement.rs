@@ -43,8 +43,8 @@ impl RootCauseSearch<'_> {
             };
             return partner.or_else(|| Some(cause_text::describe_cause(outcome, &ban.cause)));
         }
-        // For a clone instance, explain why it leaves its node. That the other nodes already have
-        // an instance is expected.
+        // For a clone instance, explain only why it leaves its current node. The other nodes
+        // normally have an instance already, which is not worth reporting.
         let facts = &outcome.facts;
         let mut lineage = node_scores::self_and_ancestors(outcome, rsc).into_iter();
         let is_instance = facts.bundle_of(rsc).is_some()
@@ -160,7 +160,8 @@ impl RootCauseSearch<'_> {
                     true => None,
                     false => self.why_excluded_from(*with, node),
                 };
-                // Even without a further cause, moving the other resource may be the fix.
+                // Add the other resource to the chain even if no cause was found for it, because
+                // moving it may be the fix.
                 if !self.chain.contains(with) {
                     self.chain.push(*with);
                     if why.is_some() {
@@ -189,8 +190,8 @@ impl RootCauseSearch<'_> {
         })
     }
 
-    /// Explains an anti-colocation with a resource that is placed on the node, and what brings that
-    /// resource there.
+    /// Explains a ban caused by an anti-colocation with a resource that is placed on the node, and
+    /// why that resource is placed there.
     fn why_displaced(&mut self, found: &Contribution, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let Cause::Colocation {
@@ -221,8 +222,8 @@ impl RootCauseSearch<'_> {
         Some(format!("{colocation}, which {verb} {name}{why}"))
     }
 
-    /// For an instance of an interleaved clone, explains why the instance of `with` that it depends
-    /// on will not be running on the same node.
+    /// Explains why an instance of an interleaved clone has no partner on its node: why no instance
+    /// of `with`, the clone that it depends on, will run there.
     fn why_partner_missing(
         &mut self,
         rsc: RscIdx,
@@ -423,7 +424,8 @@ impl RootCauseSearch<'_> {
         let mut at = 0;
         while at < queue.len() && queue.len() < MAX_COLOCATED_SEARCH {
             let current = queue[at].0;
-            // The ban of a spare instance is no cause while another instance is on the node.
+            // Ignore the ban if another instance of the same clone is placed on the node: the clone
+            // still runs there.
             let own = node_scores::own_ban(outcome, current, node)
                 .filter(|_| !has_instance_on(outcome, current, node));
             if let Some(own) = own.filter(|_| at > 0) {
@@ -519,8 +521,9 @@ impl RootCauseSearch<'_> {
         Some(cause_text::describe_with_score(&cause, best.score))
     }
 
-    /// Explains placement by a colocation. If the other resource already runs on the node, that is
-    /// the cause; otherwise the search continues with its placement.
+    /// Explains a placement that is caused by a colocation with `with`. If `with` already runs on
+    /// the node, that is the root cause; otherwise the search continues with why `with` is placed
+    /// there.
     fn explain_colocation(
         &mut self,
         with: RscIdx,

@@ -1,5 +1,5 @@
-//! Planned outcome of a primitive, derived from its actions. Placement alone does not show whether
-//! the resource can reach its node.
+//! Planned outcome of a primitive, derived from its actions. Placement alone is not enough, because
+//! the actions that would start the resource on its assigned node may be blocked.
 
 use super::cause_text;
 use crate::{
@@ -164,7 +164,7 @@ pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCau
     .collect()
 }
 
-/// Whether the resource will reach its planned node, or stay there.
+/// Whether the resource will be running on its planned node after the transition.
 pub(super) fn reaches_planned_node(outcome: &Outcome, rsc: RscIdx) -> bool {
     let planned = planned_outcome_of(outcome, rsc);
     !planned.blocked && !planned.is_missing(!outcome.facts.rscs[rsc].active.is_empty())
@@ -322,8 +322,8 @@ pub(super) fn describe_outcome(
     out
 }
 
-/// Returns ` on NODE` for a promotion on `to`, or an empty string if `to` is the only node in
-/// `here`, the nodes that the sentence already mentions.
+/// Returns ` on NODE` for a promotion on the node `to`. `here` lists the nodes that the sentence
+/// already mentions; if `to` is the only one, returns an empty string.
 fn promotion_node_suffix(to: &str, here: &[&str]) -> String {
     match here {
         [one] if one.starts_with(to) => String::new(),

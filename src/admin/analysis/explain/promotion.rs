@@ -37,8 +37,8 @@ pub(super) fn placed_instances(outcome: &Outcome, rsc: RscIdx) -> Vec<(RscIdx, N
         .collect()
 }
 
-/// If `rsc` is, or is part of, a promotable clone that is placed but will have no promoted
-/// instance, returns a sentence that says so, and the cause.
+/// Returns a sentence saying that no instance will be promoted, and the cause. Applies only if
+/// `rsc` belongs to a promotable clone that has placed instances but will have no promoted one.
 pub(super) fn describe_missing_promotion(
     outcome: &Outcome,
     rsc: RscIdx,

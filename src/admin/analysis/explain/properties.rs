@@ -17,7 +17,7 @@ use crate::{
     xml::Limits,
 };
 
-/// Selects the sample.
+/// Seed of the hash that selects the sampled inputs.
 const SEED: u64 = 41;
 /// One input in this many is in the sample.
 const SAMPLE_RATE: u64 = 8;
@@ -56,7 +56,8 @@ fn names_every_node(outcome: &Outcome, reasons: &str) -> bool {
             .all(|it| outcome.facts.is_guest(it) || words.contains(&cause_text::name(outcome, it)))
 }
 
-/// Applies a suggestion and, while it announces another obstacle, the first suggestion for that.
+/// Whether applying a suggestion reaches its goal. If the suggestion reports a further obstacle,
+/// the first suggestion for that obstacle is applied too, and so on.
 fn reaches_goal(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange) -> bool {
     let id = goal_id(&context.outcome, rsc);
     let mut next = apply(context, change);
@@ -82,7 +83,7 @@ fn reaches_goal(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange)
     false
 }
 
-/// Whether the plan after a suggestion no longer has the resource's planned action.
+/// Whether applying a suggestion removes the resource's planned action from the plan.
 fn removes_action(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange) -> bool {
     let key = |outcome: &Outcome, rsc: RscIdx| {
         let planned = planned_outcome_of(outcome, rsc);
@@ -139,7 +140,8 @@ fn check_input(context: &ExplainContext) -> Vec<Check> {
         }
         let summary = explain(context, *top);
         let text = full_text(&summary);
-        // A clone that runs nowhere only needs the cause of that.
+        // If the clone runs nowhere, the explanation only has to say why; it need not mention
+        // promotion.
         let holds = match instances.first() {
             Some(_) => text.contains("No instance of ") && text.contains(" promoted: "),
             None => summary.root.is_some(),

@@ -368,7 +368,8 @@ impl<'a> RootCauseSearch<'a> {
         })
     }
 
-    /// Explains why another resource is missing, even if it is already on the path.
+    /// Explains why the dependency `rsc` will not run or not be promoted. Unlike `descend`, this
+    /// also works if the search has already visited `rsc`.
     pub(super) fn why_dependency_missing(
         &mut self,
         rsc: RscIdx,
@@ -392,7 +393,8 @@ impl<'a> RootCauseSearch<'a> {
             .any(|leaf| planned_outcome::reaches_planned_node(self.outcome, *leaf))
     }
 
-    /// Like `why_absent`, for a resource that may have members: explains the first missing one.
+    /// Like `why_absent`, but also accepts a group, clone or bundle, and then explains the first
+    /// member that will not run.
     pub(super) fn why_collective_absent(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         for leaf in facts.leaves(rsc) {

@@ -175,8 +175,8 @@ impl SuggestedAction {
         )
     }
 
-    /// Whether `text` names the action's object. Such actions are suggested before others that
-    /// would also help.
+    /// Whether `text` names the resource, node or constraint that the action applies to. Actions
+    /// whose object appears in the cause are suggested first.
     pub(super) fn is_mentioned_in(&self, text: &str) -> bool {
         let object = match self {
             SuggestedAction::Start(it)

@@ -30,7 +30,7 @@ const PLACEMENT_BUDGET: usize = 300_000;
 /// Maximum number of alternative nodes to find a suggestion for.
 const MAX_ALTERNATIVE_NODES: usize = 3;
 
-/// Maximum number of additional causes to look for that the first cause masks.
+/// Maximum number of further causes to look for once the first cause is fixed.
 const MAX_HIDDEN_CAUSES: usize = 3;
 
 /// A suggested change.
@@ -354,7 +354,8 @@ fn chain_candidates(
     let is_undo = node.is_some_and(|node| active.contains(&node));
     for member in chain.iter().rev() {
         let mut actions = candidate_actions(context, *member, node);
-        // Another resource may displace this one because of an obstacle on a different node.
+        // `member` may be displacing the queried resource because `member` cannot run elsewhere, so
+        // also consider its obstacles on other nodes.
         if is_undo && *member != chain[0] {
             actions.extend(candidate_actions(context, *member, None));
         }
@@ -367,7 +368,7 @@ fn chain_candidates(
     candidates
 }
 
-/// Returns a single command that keeps a resource on the node on which it is about to be stopped.
+/// Returns a single command that would prevent the planned stop of a resource on its current node.
 pub(super) fn undo_stop(
     runner: &mut DryRunner<'_>,
     chain: &[RscIdx],
@@ -387,7 +388,7 @@ pub(super) fn undo_stop(
     Some(build_suggestion(outcome, chain[0], &goal, commands, why))
 }
 
-/// Returns the fewest of `candidates` that take the fencing of a node out of the plan.
+/// Returns a minimal subset of `candidates` that would cancel the planned fencing of a node.
 pub(super) fn avoid_fencing(
     runner: &mut DryRunner<'_>,
     node: NodeIdx,
@@ -395,7 +396,7 @@ pub(super) fn avoid_fencing(
 ) -> Option<SuggestedChange> {
     let outcome = &runner.context.outcome;
     let goal = Goal::NotFenced(cause_text::name(outcome, node).to_owned());
-    // The goal is independent of the resource.
+    // The dry run needs a resource, but `Goal::NotFenced` ignores it, so any resource will do.
     let rsc = outcome.facts.rscs.indexes().next()?;
     let commands = match candidates.as_slice() {
         [_] => runner
@@ -410,8 +411,8 @@ pub(super) fn avoid_fencing(
     Some(change)
 }
 
-/// Returns the single commands that reach the goal: several if they only lift obstacles, otherwise
-/// one.
+/// Returns the fixes that reach the goal with one command each. After the first fix, only commands
+/// of the lowest invasiveness are added as alternatives.
 fn single_fixes(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,
@@ -442,7 +443,8 @@ fn single_fixes(
     fixes
 }
 
-/// Returns a fix that removes the current cause but exposes one that no command fixes.
+/// Returns a command that removes the current cause, although the resource then hits another
+/// obstacle that no command removes.
 fn find_partial_fix(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,
@@ -545,7 +547,7 @@ pub(super) fn suggest_moves(
         .copied()
         .filter(reachable)
         .collect();
-    // What undoes a planned move comes first.
+    // List the resource's current nodes first, so that the first suggestion cancels a planned move.
     nodes.sort_by_key(|node| !outcome.facts.rscs[rsc].active.contains(node));
     let mut found: Vec<SuggestedChange> = Vec::new();
     for change in nodes

@@ -110,7 +110,8 @@ pub(super) fn build_summary(
         true => None,
         false => explain_missing_promotion(outcome, runner, top, only),
     };
-    // A missing promotion leads unless something worse is going on, or the clone is just starting.
+    // Open with the missing promotion if the user asked about a specific node, or if the clone has
+    // no other problem and is not just starting.
     let leading = promotion.take_if(|_| only.is_some() || first.severity == 0);
     let is_about_promotion = leading.is_some();
     if let Some(answer) = promotion {
@@ -194,7 +195,7 @@ pub(super) fn build_summary(
             true => rsc,
             false => representative_instance(outcome, top, rsc),
         };
-        // If all instances are placed and stay, there is nowhere to move them.
+        // Suggest no moves for a clone whose instances are all placed and stay where they are.
         let is_whole = all.len() == 1 || outcome.facts.rscs[top].group().is_some();
         if other != rsc || is_whole || moves || only.is_some() {
             let chain = if other == rsc { chain } else { &[other][..] };
@@ -259,7 +260,8 @@ fn lacks_fence_device(outcome: &Outcome) -> bool {
     outcome.facts.options.fencing_enabled && !outcome.facts.fence_device_known
 }
 
-/// Explains the obstacle that remains once the lack of a fence device no longer stops everything.
+/// Explains the problem that the resource would still have if the missing fence device no longer
+/// blocked all actions. Simulates this by disabling fencing.
 fn describe_obstacle_after_fencing(runner: &mut DryRunner<'_>, id: &str) -> Option<String> {
     let disable = SuggestedAction::Configure("property fencing-enabled=false".to_owned());
     let next = runner.outcome_with_causes(&[disable])?;
@@ -269,7 +271,7 @@ fn describe_obstacle_after_fencing(runner: &mut DryRunner<'_>, id: &str) -> Opti
     has_problem.then(|| build_summary(&next, &mut DryRunner::new(&next), top, None).head)
 }
 
-/// An explanation of why the wanted instance is not promoted.
+/// An explanation of a missing promotion, with its fixes.
 struct PromotionAnswer {
     sentence: String,
     root: RootCause,
@@ -292,7 +294,8 @@ impl PromotionAnswer {
     }
 }
 
-/// Explains why the instance on `only` is not promoted or, without a node, why none is.
+/// Explains why the instance on the node `only` is not promoted. If `only` is `None`, explains why
+/// no instance is promoted.
 fn explain_missing_promotion(
     outcome: &Outcome,
     runner: &mut DryRunner<'_>,
@@ -359,9 +362,9 @@ fn describe_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> String {
     }
 }
 
-/// Names the nodes whose return would resolve a problem that no `crm` command fixes. No option
-/// change is suggested instead: nothing can be written without quorum, and two partitions that both
-/// continued would run every resource twice.
+/// Names the nodes that must rejoin to resolve a problem that no `crm` command fixes. Changing
+/// `no-quorum-policy` is deliberately not suggested: nothing can be written without quorum, and if
+/// both partitions continued, they would run every resource twice.
 fn describe_awaited_nodes(outcome: &Outcome, group: &OutcomeGroup) -> Option<String> {
     let why = &group.root.as_ref()?.why;
     let facts = &outcome.facts;
@@ -471,8 +474,8 @@ fn group_by_outcome(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<Out
         let active = !facts.rscs[*rsc].active.is_empty();
         let severity = planned.severity(active);
         let in_group = matches!(facts.rscs[top].kind, ResourceKind::Group(_));
-        // Look for a root cause only where one is shown: not for clone instances that stay or start
-        // normally.
+        // Skip the root cause search for clone instances that stay or start normally, because no
+        // cause is shown for them.
         let root = (single || severity > 1 || in_group)
             .then(|| root_cause::find_root_cause(outcome, top, *rsc))
             .flatten();

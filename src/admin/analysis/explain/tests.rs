@@ -1,4 +1,4 @@
-//! Tests that explanations reach the deciding cause and suggest what undoes it.
+//! Tests that explanations name the root cause and suggest a command that removes it.
 
 use super::{
     ExplainContext, node, resource, suggested_action::SuggestedAction, suggestions::apply_to_copy,
@@ -21,7 +21,7 @@ const FENCING: &str = "property stonith-enabled=true\nprimitive power stonith:fe
 struct Cluster(Cib);
 
 impl Cluster {
-    /// Creates a cluster without fencing that has converged on the statements.
+    /// Creates a cluster without fencing, applies the crm statements and lets it converge.
     fn new(statements: &[&str]) -> Self {
         let (mut nodes, mut states) = (String::new(), String::new());
         for (id, name) in [(1, "a"), (2, "b"), (3, "c")] {
@@ -114,7 +114,8 @@ impl Cluster {
         resource::format_text(&context, rsc, only, false)
     }
 
-    /// Asserts that the explanation has these parts in this order, and none that starts with `!`.
+    /// Asserts that the explanation contains `parts` in order. A part prefixed with `!` must be
+    /// absent instead.
     #[track_caller]
     fn expect(&self, what: &str, parts: &[&str]) {
         let text = self.explain(what);

@@ -139,8 +139,8 @@ pub fn simulate_failure(
         if fences {
             working_cib.set_membership(node, false, true)?;
         } else {
-            // Without fencing, the loss is written once it is proven, and the node's state is
-            // discarded.
+            // Without fencing, the coordinator records the loss only once it is proven, and then
+            // discards the node's state.
             working_cib.take_down(node, None)?;
         }
     }

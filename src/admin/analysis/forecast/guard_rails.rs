@@ -128,7 +128,7 @@ impl fmt::Display for ChangeWarning {
     }
 }
 
-/// Returns the warnings that apply with the change but not without it.
+/// Returns the warnings that the change introduces.
 pub(crate) fn new_warnings(
     without: &SimulationRun,
     with: &SimulationRun,

@@ -126,7 +126,7 @@ fn interruptions_in_graphs(
             found.extend(compute_downtime(rsc, promoted, active, &events, fencing));
         }
     }
-    // Omit the promoted role of a resource that is down entirely.
+    // If a resource is down entirely, do not also report the downtime of its promoted role.
     let whole: BTreeSet<String> = found
         .iter()
         .filter(|it| !it.promoted)

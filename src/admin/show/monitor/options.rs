@@ -164,8 +164,9 @@ fn facts_with_tickets(cib: &Cib) -> Facts {
     facts
 }
 
-/// Marks resources frozen by a lost ticket as unmanaged and blocked, but only if the bans or
-/// tickets section is shown, since only those evaluate constraints. // rules/placement §17
+/// Marks resources frozen by a lost ticket as unmanaged and blocked. Does nothing unless the bans
+/// or tickets section is shown, because constraints are evaluated only for those sections.
+/// // rules/placement §17
 fn apply_ticket_freeze<'f>(facts: &'f mut Facts, cib: &Cib, sections: Sections) -> &'f Facts {
     if !sections.has(Sections::BANS | Sections::TICKETS) {
         return facts;
