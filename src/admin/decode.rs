@@ -12,7 +12,7 @@ use crate::{
 pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, Failure> {
     encoding::read(bytes).map_err(|why| {
         let message = match &why {
-            DecodeError::Binary(line) => format!("{name}:{line}: this is not text"),
+            DecodeError::Binary(line) => format!("{name}:{line}: the file contains binary data"),
             why => format!("{name}: {why}"),
         };
         Failure::new(CrmExit::DATA, message).cure("nothing was changed; save it as UTF-8")

@@ -137,7 +137,7 @@ pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
         };
         format!(
             "RECOVERY BLOCKED: {}{more} may still be active on {node}. If {node} is off, or you \
-             have stopped them there: crm node clearstate {node}",
+             have stopped these resources there: crm node clearstate {node}",
             names.join(", ")
         )
     };

@@ -455,7 +455,7 @@ fn check_primitive(
             found.push(ValidationFinding::error(
                 format!("{id}: there is no agent {agent}: {reason}"),
                 match similar {
-                    Some(similar) => format!("did you mean {similar}? If it is installed on other nodes only, use --force"),
+                    Some(similar) => format!("did you mean {similar}? If the agent is installed on other nodes only, use --force"),
                     None => "install it; if it is installed on other nodes only, use --force".to_owned(),
                 },
             ));

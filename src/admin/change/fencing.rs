@@ -69,7 +69,7 @@ pub fn missing_fence_device_warning(old: &Element, new: &Element) -> Option<&'st
     }
     let facts = facts_of(&Cib::new(new.clone()));
     (facts.options.fencing_enabled && !facts.fence_device_known).then_some(
-        "nothing starts yet: fencing is on, but there is no fence device. Configure one (`crm configure primitive fence1 \
+        "no resource can start yet: fencing is on, but there is no fence device. Configure one (`crm configure primitive fence1 \
          stonith:AGENT params ...`), or disable fencing: `crm configure property stonith-enabled=false`",
     )
 }

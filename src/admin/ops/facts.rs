@@ -59,7 +59,7 @@ pub fn require_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx,
         .find(|node| facts.nodes[*node].name.as_str().eq_ignore_ascii_case(name))
         .ok_or_else(|| {
             Failure::new(CrmExit::NO_SUCH, format!("Node '{name}' not found"))
-                .cure("crm_node --list lists the nodes")
+                .cure("run `crm_node --list` to see all nodes")
         })
 }
 

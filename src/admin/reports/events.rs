@@ -96,8 +96,9 @@ pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option
             from_s = Some(transition.input.now_s);
         } else {
             let text = format!("there is no node, resource or transition {word:?}");
-            return Err(Failure::new(CrmExit::NO_SUCH, text)
-                .cure("crm node show, crm resource status and crm history list them"));
+            return Err(Failure::new(CrmExit::NO_SUCH, text).cure(
+                "for valid names, run `crm node show`, `crm resource status` or `crm history`",
+            ));
         }
     }
     Ok((names, from_s))

@@ -179,7 +179,7 @@ fn check_speaker(id: &str, status: &Story, now_s: i64) -> Vec<Finding> {
             Severity::Warning,
             "equal-priorities",
             format!("{id} and {from} have the same priority, {priority}"),
-            "After both restart, their IP addresses decide which becomes master.",
+            "If both routers restart, their IP addresses decide which one becomes master.",
             format!("crm resource param {id} set priority {other}"),
         ));
     }

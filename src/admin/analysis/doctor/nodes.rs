@@ -212,8 +212,8 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
             severity,
             "clock",
             format!("the clock of {name} is {degree}{direction}: {by}"),
-            "Date rules, lifetimes, failure-timeout and unconfirmed changes expire at a different \
-             time when the leader changes.",
+            "Date rules, lifetimes, failure-timeout and unconfirmed changes follow the leader's \
+             clock, so they expire early or late if this node becomes leader.",
             "timedatectl set-ntp true      (on that node)".into(),
         ));
     }

@@ -51,8 +51,9 @@ fn check_node_slot(input: &DoctorInput<'_>, node: String) -> Option<Finding> {
              [\"...\"] in its systole.toml)"
         ),
     };
-    let why = why
-        .unwrap_or_else(|| "its systole.toml lists no disk, or it has not reported one yet".into());
+    let why = why.unwrap_or_else(|| {
+        "its systole.toml lists no disk, or the node has not reported one yet".into()
+    });
     Some(Finding {
         severity: Severity::Danger,
         kind: "disk-not-read",
@@ -75,8 +76,8 @@ fn check_legacy_sbd_disks(report: &NodeHealthReport) -> Option<Finding> {
         what: format!(
             "/etc/default/sbd or /etc/sysconfig/sbd on {node} lists SBD disks, but its systole.toml does not"
         ),
-        why: "Systole monitors the slot itself, and only on disks listed in systole.toml; the \
-             watchdog can't be shared with the sbd daemon.",
+        why: "Systole replaces the sbd daemon and monitors only the disks listed in systole.toml. \
+             The watchdog can't be shared with the sbd daemon.",
         command: format!(
             "systemctl disable --now sbd      (on {node}; then in its systole.toml: {lines})"
         ),

@@ -18,7 +18,7 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
         TakeoverDelay::Budget(ms) if ms > WATCHDOG_FAILOVER_MS => Some(Finding {
             severity: Severity::Note,
             kind: "slow-failover",
-            what: format!("{resource} fails over only after {}", readable(ms)),
+            what: format!("failover of {resource} is delayed by {}", readable(ms)),
             object: resource,
             why: "It cannot be stopped by killing its processes, so recovery waits for its stop timeouts and those of its dependents. A watchdog or a fence device would shorten that.",
             command: "crm drill --all-single-failures      (shows each service's failover time)"

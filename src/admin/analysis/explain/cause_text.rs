@@ -264,7 +264,9 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
                 node(on)
             )
         }
-        Cause::ExclusiveDiscovery => "resource-discovery is exclusive to other nodes".to_owned(),
+        Cause::ExclusiveDiscovery => {
+            "resource-discovery=exclusive restricts it to other nodes".to_owned()
+        }
         Cause::Implied(what) => (*what).to_owned(),
         Cause::NodeState(what) => (*what).to_owned(),
         Cause::DefinitionChanged => "the resource definition changed".to_owned(),

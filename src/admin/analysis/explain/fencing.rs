@@ -89,7 +89,7 @@ pub(super) fn describe_remedies(
              active. If you have verified that it is off, run `crm node clearstate {name}`."
         ),
         None if it.attributes.get("terminate").is_some() => {
-            "No command prevents this: it was requested (node attribute terminate).".to_owned()
+            "No command prevents this: fencing was requested (node attribute terminate).".to_owned()
         }
         None => format!(
             "No command prevents this: only fencing can confirm that the resources on {name} have \

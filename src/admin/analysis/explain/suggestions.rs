@@ -75,7 +75,7 @@ impl SuggestedChange {
             )
         };
         let first = match self.actions.iter().any(deletes_rule) {
-            true => "The condition that the rule tests needs repair. Otherwise ",
+            true => "Repair the fault that the rule detects. Otherwise, ",
             false => "",
         };
         format!(
@@ -406,7 +406,7 @@ pub(super) fn avoid_fencing(
     };
     let mut change = build_suggestion(outcome, rsc, &goal, commands, "");
     change.only_if = change.only_if.or(Some(
-        "only before the fencing begins, and if the failure is repaired",
+        "only if fencing has not begun and the failure is repaired",
     ));
     Some(change)
 }

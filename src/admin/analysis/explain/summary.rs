@@ -284,7 +284,7 @@ impl PromotionAnswer {
         let why = &self.root.why;
         let remedy = match self.fixes.first() {
             Some(fix) if why.contains(promotion::NO_SCORE_TEXT) => format!(
-                " This is resolved when the agent sets one. Otherwise {}",
+                " This is resolved when the agent sets a promotion score. Otherwise, {}",
                 fix.describe()
             ),
             Some(fix) => format!(" {}", fix.describe()),
@@ -688,7 +688,7 @@ fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known_cause: &str) -> Vec
         .collect();
     let left: usize = groups.iter().skip(MAX_GROUPS).map(|it| it.2.len()).sum();
     if left > 0 {
-        sentences.push(format!("{left} more nodes are in the table (--scores)."));
+        sentences.push(format!("Use --scores to see {left} more nodes."));
     }
     sentences
 }

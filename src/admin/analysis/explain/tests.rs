@@ -354,7 +354,7 @@ fn what_undoes_a_stop_comes_first() {
     let evicted = cluster.with("node 3: c attributes pingd=0");
     evicted.expect(
         "mail",
-        &["pingd=0", "needs repair", "delete connected", "\n"],
+        &["pingd=0", "Repair the fault", "delete connected", "\n"],
     );
 }
 

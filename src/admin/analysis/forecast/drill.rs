@@ -220,7 +220,7 @@ fn resource_outcome(
     if to.is_empty() {
         let why = match (listed, failure.quorate) {
             (_, Some(false)) if from.iter().all(|node| failure.nodes.contains(node)) => {
-                "no quorum is left to start it elsewhere".to_owned()
+                "no quorum is left, so it cannot be started elsewhere".to_owned()
             }
             (_, Some(false)) => "no quorum is left, so it is stopped too".to_owned(),
             (0, _) => explain::why_not_running(&run.last, rsc),
