@@ -119,7 +119,8 @@ fn at_line(line: Option<usize>, mut failure: Failure) -> Failure {
 }
 
 impl PromptState {
-    /// Applies a statement, or postpones it: the order of statements is free until the commit.
+    /// Applies a statement, or postpones it if it refers to an undefined object. Statements may
+    /// come in any order before the commit.
     fn define(
         &mut self,
         shell: &mut Shell,
@@ -244,7 +245,8 @@ fn run_statement(
             state.define(shell, &source[word.span.start - line.span.start..], number)
         }
         _ => {
-            // These commands neither commit nor leave the level.
+            // Postponed statements may stay unresolved during these commands, which neither commit
+            // nor leave the level.
             let may_wait = ["show", "load", "edit", "diff", "help", "ls", "?"];
             let may_wait = command.is_some_and(|word| may_wait.contains(&word.text.as_str()));
             state.apply_postponed(shell, !may_wait)?;

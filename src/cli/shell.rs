@@ -17,7 +17,7 @@ use crate::{
     xml::Element,
 };
 
-// Public because this is a released library path.
+// Re-exported because earlier releases of the library exposed the type under this path.
 #[doc(hidden)]
 pub use crate::ops::configuration::ConfigSession;
 

@@ -37,12 +37,13 @@ pub(crate) fn rewrite_crmsh_forms(words: &[String]) -> Result<Vec<String>, clap:
 fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
     let join = |head: &[&'a str], rest: &[&'a str]| [head, rest].concat();
     match command {
-        // crmsh has these levels below others too.
+        // crmsh also offers these levels as sublevels, such as `configure ra`. Drop the outer
+        // level.
         ["configure", "ra" | "history" | "assist", ..] | ["cib", "cibstatus", ..] => {
             rewrite(&command[1..])
         }
         ["configure", "erase", "nodes", rest @ ..] => join(&["configure", "erase-nodes"], rest),
-        // A commit always replaces exactly the objects that were changed.
+        // Drop `replace`: a commit always replaces exactly the objects that were changed.
         ["configure", "commit", "replace", rest @ ..] => join(&command[..2], rest),
         ["configure", "commit", "force", "replace", rest @ ..] => join(&command[..3], rest),
         ["configure", "ptest" | "simulate", rest @ ..] => {
@@ -65,9 +66,9 @@ fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
             command.retain(|word| !is_display_keyword(word));
             command
         }
-        // A shadow CIB always includes the status section.
+        // Drop `withstatus`: a shadow CIB always includes the status section.
         ["cib", "use", _, "withstatus"] => command[..3].to_vec(),
-        // A cleanup never extends from a member to its group.
+        // Drop `force`: cleaning up a group member never cleans up the rest of its group.
         ["resource", "cleanup" | "refresh", _, .., "force"] => {
             command[..command.len() - 1].to_vec()
         }
@@ -75,7 +76,8 @@ fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
     }
 }
 
-/// Whether a word requests what the output of a transition always has: its actions, as text.
+/// Whether `word` is a crmsh display keyword that has no effect here, because a transition is
+/// always shown as a text list of its actions.
 fn is_display_keyword(word: &str) -> bool {
     matches!(word, "nograph" | "actions") || (!word.is_empty() && word.chars().all(|c| c == 'v'))
 }

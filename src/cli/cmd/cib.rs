@@ -62,8 +62,8 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
     }
 }
 
-/// Restores an earlier configuration, keeping the current nodes. `reverted` holds the keys of
-/// agent-written state to restore as well; other such state keeps its current value.
+/// Restores an earlier configuration, but keeps the current nodes. State that agents wrote into the
+/// configuration keeps its current value too, unless its key is in `reverted`.
 pub(super) fn revert_to(
     shell: &mut Shell,
     previous: Element,

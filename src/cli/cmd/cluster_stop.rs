@@ -46,7 +46,8 @@ pub(super) fn stop_all(shell: &mut Shell) -> Result<(), Failure> {
             "witnesses and offline nodes are skipped: {others}"
         ));
     }
-    // One write, so that every request is recorded before quorum is lost and no node is fenced.
+    // Send all shutdown requests in one write, so that they are recorded before quorum is lost.
+    // Otherwise a node could be fenced for leaving.
     let now_s = clock::wall_s().to_string();
     let requests = online.iter().map(|member| {
         let node = NodeIdentity::new(member.id, member.name.clone());
@@ -129,7 +130,8 @@ pub(super) fn start_all(shell: &mut Shell) -> Result<(), Failure> {
     shell.settle(true)
 }
 
-/// Describes what the cluster still lacks to place resources as if no node had left.
+/// Returns why resources should not start yet, if there is a reason: the cluster has no quorum, or
+/// some members are still offline and would get no resources.
 fn start_obstacle(shell: &mut Shell) -> Result<Option<String>, Failure> {
     let cluster = cluster_status(&mut *shell.access)?;
     if !cluster.quorate {

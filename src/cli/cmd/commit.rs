@@ -1,6 +1,6 @@
-//! Commit with preview. The effect is computed by the coordinator's policy engine from the live
-//! status and shown, an interactive user is prompted, and the change is written only if the effect
-//! is still the same.
+//! Commits a change after a preview. The coordinator's policy engine computes the effect of the
+//! change from the live status. The shell shows that effect, prompts an interactive user, and
+//! writes the change only if the effect is still the same.
 
 use crate::{
     analysis::{
@@ -174,8 +174,8 @@ fn preview_and_write(
     Ok(true)
 }
 
-/// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
-/// meantime.
+/// Writes the change without a preview, as scripts expect. Concurrent changes to unrelated parts of
+/// the configuration do not make the write fail.
 fn write_without_preview(
     shell: &mut Shell,
     old: &Element,

@@ -239,11 +239,12 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     super::commit::commit(shell, options, false)
 }
 
-/// Deletes the entries of nodes that have no state, which are therefore not members.
+/// Deletes the `<node>` entries of non-members: nodes that are neither in the membership nor in the
+/// status section.
 fn erase_nodes(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     let mut members: Vec<String> = Vec::new();
     if shell.access.live() {
-        // A member has no state until it first comes online.
+        // Check the membership too: a member has no status entry until it first comes online.
         let membership = MembershipView::fetch(&mut *shell.access)?;
         members.extend(membership.members().iter().map(|it| it.name.to_string()));
     }
@@ -278,8 +279,9 @@ fn select_for_editing(session: &ConfigSession, words: &[String]) -> Result<Vec<S
     Ok(ids)
 }
 
-/// Warns about attributes of a group or clone that follow no keyword. They are meta attributes
-/// here and parameters in crmsh, so the same statement can place resources differently.
+/// Warns about group or clone attributes that are not preceded by `meta` or `params`. Systole
+/// treats them as meta attributes and crmsh as parameters, so the same statement can place
+/// resources differently.
 fn warn_about_implicit_meta(shell: &mut Shell, source: &str) {
     for statement in crate::language::statements(source).unwrap_or_default() {
         let words: Vec<&str> = statement.words.iter().map(|it| it.text.as_str()).collect();
@@ -610,7 +612,8 @@ fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let as_xml = words.first().is_some_and(|word| word == "xml");
     let words = &words[usize::from(as_xml)..];
     let session = shell.session()?;
-    // crmsh has the file last. The first word is the file if the rest are valid selectors.
+    // Accept the file name first or, as in crmsh, last. The first word is taken as the file name if
+    // the remaining words are valid selectors.
     let selects = |ids: &[String]| select_objects(&session.document, None, ids).is_ok();
     let first = words.split_first();
     let last = words.split_last().filter(|(_, ids)| selects(ids));

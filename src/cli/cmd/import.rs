@@ -20,7 +20,8 @@ use crate::{
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 /// How much of a script is searched for commands that control keepalived.
 const MAX_SCRIPT_SIZE: u64 = 256 << 10;
-/// The cluster level from which all nodes have `linkmonitor`, and `check` with `first=result`.
+/// The lowest cluster level (cluster-wide version) at which every node has the `linkmonitor` agent
+/// and a `check` agent that supports `first=result`.
 const AGENTS_LEVEL: u64 = 3;
 
 /// Runs `crm import`.
@@ -79,8 +80,8 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
 }
 
-/// Waits up to three seconds for the cluster level to rise: in a new cluster, it is held back until
-/// the nodes that have just joined report their release.
+/// Whether the cluster level is still below `AGENTS_LEVEL` after a wait of up to three seconds. A
+/// new cluster raises its level only once the nodes that have just joined report their release.
 fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
     for _ in 0..30 {
         std::thread::sleep(std::time::Duration::from_millis(100));
@@ -92,10 +93,11 @@ fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Whether a node may run a release below [`AGENTS_LEVEL`], given the `level` of the cluster status.
+/// Whether some node may run a release whose level is below [`AGENTS_LEVEL`]. `level` is the field
+/// of that name in the cluster status.
 fn may_have_older_agents(level: &Value) -> bool {
     let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < AGENTS_LEVEL);
-    // Without a reason to wait, the level is about to be raised.
+    // If `waits` names no obstacle, a low current level is about to be raised, so ignore it.
     is_low("ours") || is_low("now") && level["waits"].is_string()
 }
 
@@ -230,10 +232,11 @@ fn read_includes(from: &str, pattern: &str) -> Result<Vec<blocks::IncludedFile>,
     paths.into_iter().map(read).collect()
 }
 
-/// Reads the start of a program, which is a path or a name in `PATH`. An unreadable one is empty.
+/// Reads the beginning of a script, given as a path or as a name in `PATH`. Returns `None` if the
+/// file does not exist, and an empty string if it is unreadable or binary.
 fn read_program(program: &str) -> Option<String> {
     let path = std::env::var("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin:/sbin";
-    // Joining an absolute path replaces the directory.
+    // If `program` is an absolute path, `join` ignores `dir`.
     let mut candidates = path.split(':').map(|dir| Path::new(dir).join(program));
     let found = candidates.find(|path| path.is_file())?;
     let mut bytes = Vec::new();

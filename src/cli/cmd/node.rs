@@ -219,7 +219,7 @@ fn run_attribute_command(
     ensure_node_exists(&mut *shell.access, node)?;
     if operation == "show" {
         let root = shell.cib()?.into_root();
-        // A remote node has an entry only once it has a permanent attribute.
+        // A remote node has a `<node>` entry only once it has a permanent attribute.
         let entry = object::find_node_element(&root, node);
         let (scope, value) = match kind {
             NodeAttributeKind::Set(set) => (

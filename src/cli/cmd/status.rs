@@ -192,8 +192,8 @@ pub(crate) fn format_status(
     page.into_text()
 }
 
-/// Lists what guarantees that each node, if lost, has stopped its resources before they are
-/// recovered.
+/// Lists each node's protection: the mechanism (such as fencing) that guarantees that a lost node
+/// has stopped its resources before they are recovered elsewhere.
 fn protection_section(cib: &Cib, facts: &Facts) -> PageEntry {
     let lines = show::protections(cib, facts).into_iter().map(|protection| {
         let proof = protection
@@ -370,7 +370,7 @@ fn format_voters(cluster: &ClusterStatus) -> String {
     }
 }
 
-/// Summarizes what guarantees that a lost node has stopped its resources:
+/// Summarizes the nodes' protection (see `protection_section`) in one line:
 /// `Protection: fencing (n1, n2), nothing (n3)`.
 fn protection_summary(cib: &Cib, facts: &Facts) -> Option<String> {
     let all = show::protections(cib, facts);

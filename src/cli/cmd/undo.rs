@@ -28,8 +28,9 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
         let before = previous_entry(shell, change)?;
         let previous = configuration_after(&before)?;
         let after = configuration_after(&fetch_entry(&mut *shell.access, change.number)?)?;
-        // Skip changes that only modify state written by agents or fence handlers. These run as
-        // root, as operators do, but use Pacemaker's tools, so the client name distinguishes them.
+        // Skip changes that only modify state written by agents or fence handlers. The user name
+        // cannot identify them, because operators run as root too. The client name can, because
+        // agents and fence handlers use Pacemaker's tools instead of `crm` or the web UI.
         let by_operator = matches!(change.client.as_str(), "crm" | "web");
         if !by_operator && agent_state::is_only_difference(&previous, &after) {
             continue;

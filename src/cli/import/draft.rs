@@ -267,8 +267,9 @@ impl ImportResult {
         !self.generated.is_empty()
     }
 
-    /// Adds the objects to the configuration that the import was given, in place of an earlier
-    /// import of keepalived files. Leaves it unchanged on an error.
+    /// Adds the imported objects to `document`, replacing those from an earlier import of
+    /// keepalived files. `document` must be the configuration that was passed to the import. It is
+    /// left unchanged on an error.
     pub(crate) fn apply_to(&self, document: &mut Document) -> Result<Superseded, BlockSyntaxError> {
         let refused = |text: String| self.locate_error(SyntaxError::at(0..0, text));
         let mut changed = document.clone();

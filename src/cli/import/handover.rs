@@ -177,7 +177,8 @@ pub(super) fn add_with_handover(
         text.push_str(&format!(
             "order {old}-before-{new} Mandatory: {old}:stop {new}:start\n"
         ));
-        // A notifier would take the old resource's addresses for those of the new one.
+        // Start each notifier (a resource that runs the notify scripts) after the old resource has
+        // stopped. Otherwise it would mistake the old resource's addresses for the new one's.
         for notifier in notifiers(objects, new) {
             text.push_str(&format!(
                 "order {old}-before-{notifier} Optional: {old}:stop {notifier}:start \

@@ -21,11 +21,11 @@ pub(super) const FILES_ATTRIBUTE: &str = "imported-files";
 /// What is known about the source of a primitive that looks imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// A file with the same name as one of this import.
+    /// It came from a file with the same name as one that is being imported now.
     SameFile,
-    /// An import that did not record its files.
+    /// It came from an import that did not record its file names.
     UnknownFile,
-    /// Another file, or possibly an operator.
+    /// It came from another file, or an operator may have written it.
     Elsewhere,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct ImportedPrimitive {
 /// What earlier imports for the same hosts left in a configuration.
 #[derive(Debug, Default)]
 pub(super) struct PreviousImport {
-    /// In the order of their groups.
+    /// The imported primitives; group members are in group order.
     pub(super) primitives: Vec<ImportedPrimitive>,
     /// The members that were added to imported groups by hand, each with its group.
     pub(super) added_members: Vec<(String, String)>,
@@ -80,8 +80,9 @@ fn extends(id: &str, base: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
-/// Whether an unmarked primitive has the form that earlier releases generated. `units` are the
-/// top-level resources that have a stickiness and a priority on an imported host.
+/// Whether a primitive without the `MARK` attribute looks like the output of an earlier release.
+/// `units` are the top-level resources that have a stickiness and a location score on one of the
+/// imported hosts.
 fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
     let id = id_of(primitive);
     let param = |name| attribute(primitive, "instance_attributes", name);
@@ -101,7 +102,7 @@ fn has_unmarked_form(primitive: &Element, top: &str, units: &[&str]) -> bool {
     let is_numbered = number.is_some_and(|number| number.parse::<u32>().is_ok());
     match agent {
         (_, Some("IPaddr2")) if !is_numbered && !units.contains(&id) => false,
-        // Those releases left a removed address behind, outside its group.
+        // Earlier releases left a removed address in the configuration, outside its group.
         (Some("systole"), Some("IPaddr2" | "Routes" | "vrrp")) => units.iter().any(|unit| {
             let is_part = id.contains("-ip-") || id.ends_with("-routes");
             extends(id, unit) && (top == *unit || top == id && is_part)
@@ -166,7 +167,8 @@ impl PreviousImport {
                     continue;
                 }
                 let kind = primitive.get("type").unwrap_or_default();
-                // A primitive with a stickiness and a location is also what operators write.
+                // An operator may also have written an ungrouped primitive with a stickiness and a
+                // location constraint, so that form does not prove that it was imported.
                 let is_lone_unit = units.contains(&id.as_str());
                 let origin = match attribute(primitive, "meta_attributes", FILES_ATTRIBUTE) {
                     Some(names) if names.split('/').any(|it| files.contains(&it)) => {
@@ -211,7 +213,7 @@ impl PreviousImport {
         let has_infix = |all: &[&str]| all.iter().any(|infix| id.contains(infix));
         let is_priority = |host: &String| id.ends_with(&format!("-on-{host}"));
         let mut prefixes = id.match_indices('-').map(|(at, _)| &id[..at]);
-        // Operators choose such ids too, so the content must match as well.
+        // An operator may have chosen a similar id, so check the constraint's content too.
         let mut attributes = constraint
             .descendants()
             .filter_map(|it| it.get("attribute"));
@@ -228,9 +230,9 @@ impl PreviousImport {
                 || self.hosts.iter().any(is_priority))
     }
 
-    /// Removes what the earlier import generated and `objects` no longer contain, except the
-    /// resources in `spared`. Returns the ids of the removed resources and alerts, and of the
-    /// hand-written constraints that were removed with them.
+    /// Removes the objects of the earlier import that are not in `objects`, except the resources in
+    /// `spared`. Returns the ids of the removed resources and alerts, and of the hand-written
+    /// constraints that were removed with them.
     pub(super) fn remove_obsolete(
         &self,
         document: &mut Document,
@@ -243,7 +245,8 @@ impl PreviousImport {
         let wanted: BTreeSet<&str> = objects.iter().map(Object::id).collect();
         let is_wanted =
             |top: &str| wanted.contains(top) || wanted.contains(format!("{top}-group").as_str());
-        // Without recorded file names, only a common instance shows that this is the same file.
+        // If the earlier import recorded no file names, assume that it read the same file only if
+        // both imports have a failover unit in common.
         let mut all = self.primitives.iter();
         let has_common_unit = all.any(|it| !it.is_shared && is_wanted(&it.top));
         let is_replaced = |it: &ImportedPrimitive| match it.origin {
@@ -277,7 +280,8 @@ impl PreviousImport {
             });
         }
         *document = Document::new(configuration);
-        // Failover units go first, since their constraints keep shared resources in use.
+        // Remove failover units first: while their constraints exist, shared resources count as in
+        // use.
         for is_shared in [false, true] {
             for it in primitives.iter().filter(|it| it.is_shared == is_shared) {
                 if wanted.contains(it.id.as_str()) || is_shared && is_in_use(document, it) {
@@ -290,8 +294,8 @@ impl PreviousImport {
         Ok(removed)
     }
 
-    /// Deletes a group and its generated constraints. Its members stay, and the first inherits the
-    /// other constraints.
+    /// Deletes a group and its generated constraints, but keeps its members. The group's other
+    /// constraints are transferred to its first member.
     pub(super) fn dissolve(&self, document: &mut Document, group: &str) -> Result<(), String> {
         let all = self.primitives.iter();
         let imported = all.flat_map(|it| [&*it.id, &*it.top]).collect();
@@ -307,8 +311,8 @@ impl PreviousImport {
         Ok(())
     }
 
-    /// Returns the imported groups that lose a member to another place in `objects`, and that
-    /// `objects` do not define any more.
+    /// Returns the previously imported groups that are no longer in `objects`, although at least
+    /// one of their members still is.
     pub(super) fn dissolved_groups(&self, objects: &[Object]) -> BTreeSet<&str> {
         let resources = objects
             .iter()
@@ -345,7 +349,7 @@ fn is_in_use(document: &Document, primitive: &ImportedPrimitive) -> bool {
     let element = document.find(&primitive.id).map(|(_, element)| element);
     let param = |name| attribute(element?, "instance_attributes", name);
     let published = param("attribute").or(param("name"));
-    // A check that was renamed, or split by host, has a successor for its attribute.
+    // If a check was renamed or split by host, another resource now maintains its attribute.
     let has_successor = section(document, "resources").into_iter().any(|top| {
         let mut all = top.children().chain([top]);
         all.any(|other| {

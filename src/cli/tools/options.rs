@@ -13,7 +13,7 @@ type OptionSpec<'a> = (char, &'a str, bool);
 const OUTPUT_OPTIONS: &[OptionSpec<'static>] =
     &[('\0', "output-to", true), ('\0', "text-fancy", false)];
 
-/// Returns the options that a tool has without declaring them.
+/// Returns the implied options: those that a tool accepts without declaring them in `spec`.
 fn implied_options(spec: &[OptionSpec<'_>]) -> Vec<OptionSpec<'static>> {
     let declares = |name: &str| spec.iter().any(|(_, long, _)| *long == name);
     let mut implied = Vec::new();
@@ -151,11 +151,12 @@ impl<'a> OptionParser<'a> {
         if let Some(found) = self.spec.iter().chain(&implied).find(|it| it.1 == name) {
             return Ok(*found);
         }
-        // Implied options never make an abbreviation of a declared one ambiguous.
+        // Try the declared options first, so that an implied option cannot make an abbreviation
+        // ambiguous.
         for options in [self.spec, implied.as_slice()] {
             let mut similar = options.to_vec();
             similar.retain(|(_, long, _)| long.starts_with(name));
-            // An option with several short names is listed once for each.
+            // An option with several short names has one entry per short name, so deduplicate.
             similar.sort_by_key(|(_, long, _)| *long);
             similar.dedup_by_key(|(_, long, _)| *long);
             match similar[..] {

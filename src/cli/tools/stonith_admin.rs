@@ -258,7 +258,7 @@ fn check_reply(reply: Reply, failed: impl Fn(CrmExit, String) -> Failure) -> Res
 fn lacks_device(why: &fencer::Failure) -> bool {
     match why {
         fencer::Failure::NoDevice(_) | fencer::Failure::CannotRun(_) => true,
-        // An exhausted topology reports its cause as text.
+        // When all topology levels have failed, the cause is only available as text.
         fencer::Failure::Failed(text) => text.contains("(no node can use device '"),
         _ => false,
     }

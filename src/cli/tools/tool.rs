@@ -170,7 +170,7 @@ impl Tool {
                 show::xml::envelope(&buffered.request, buffered.elements, exit, &buffered.errors);
             let document = api_version::adapt_to_local_clients(document);
             let mut document = write::pretty(&document);
-            // The XML tree has no CDATA nodes.
+            // The XML tree cannot represent CDATA, so insert the section into the serialized text.
             if let Some((tag, text)) = buffered.cdata {
                 let filled = format!("<{tag}><![CDATA[{text}]]></{tag}>");
                 document = document.replacen(&format!("<{tag}/>"), &filled, 1);

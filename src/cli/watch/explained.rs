@@ -15,8 +15,8 @@ use super::graph_rows::{action_resource, join_row, split_row, without_probes};
 use super::known_changes::{KNOWN_CHANGES, KnownChange};
 
 impl ComparisonCase<'_> {
-    /// Returns the explanation that accounts for all differences; `None` if even all of them
-    /// together do not.
+    /// Returns an explanation that accounts for all differences; `None` if the known changes, even
+    /// combined, leave some difference unexplained.
     #[must_use]
     pub fn explained(mut self) -> Option<String> {
         let none = TopLevelIds::new();

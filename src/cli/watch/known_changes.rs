@@ -186,8 +186,8 @@ fn serialized_twice(case: &ComparisonCase<'_>) -> TopLevelIds {
     twice.flat_map(|one| case.referenced_by(one)).collect()
 }
 
-/// Returns the resources that were found promoted, failed as promoted or failed a recurring
-/// monitor, if a failure-timeout is configured.
+/// If any `failure-timeout` is configured, returns the resources whose history has a failed
+/// recurring monitor or the result "promoted" or "failed (promoted)".
 fn with_expiring_failures(case: &ComparisonCase<'_>) -> TopLevelIds {
     if !case
         .cib

@@ -17,7 +17,7 @@ pub(super) fn run(shell: &mut Shell, keyword: &str, words: Vec<String>) -> Resul
     let (to_delete, rest): (Vec<String>, Vec<String>) = words
         .into_iter()
         .partition(|word| name_without_value(word).is_some());
-    // A set with a rule is a separate set and is rewritten as a whole.
+    // A statement with a rule defines its own attribute set, which is replaced as a whole.
     if to_delete.is_empty() || rest.iter().any(|word| word == "rule") {
         return define_object(shell, keyword, rest.into_iter().chain(to_delete).collect());
     }

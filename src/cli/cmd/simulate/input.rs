@@ -161,8 +161,8 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<LoadedCib, Error> {
     Ok(LoadedCib {
         cib,
         notes,
-        // Inputs saved by the DC are complete, so its decision can be reproduced. Any other input
-        // may have had its private parameters removed.
+        // Inputs saved by the DC keep their private parameters, so that the DC's decision can be
+        // reproduced. Any other input may have had them removed.
         sanitized: scheduler_inputs::transition_of(bytes).is_none(),
     })
 }

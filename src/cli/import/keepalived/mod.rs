@@ -34,7 +34,7 @@ pub(super) fn read(
     }
     let mut hosts = Vec::new();
     let mut assigned: Vec<(String, &str)> = Vec::new();
-    // The ids after `@` that occur in the files, and those that belong to a node.
+    // `condition_ids`: the ids in the files' `@ID` lines. `used_ids`: the ids that select a node.
     let (mut condition_ids, mut used_ids) = (BTreeMap::new(), BTreeSet::new());
     for source in sources {
         for host in hosts_for_source(source, context)? {
@@ -66,7 +66,7 @@ pub(super) fn read(
                 let at = SourceLocation::new(&source.file, *line);
                 condition_ids.entry(id.clone()).or_insert(at);
             }
-            // keepalived also compares with the name up to the first dot.
+            // keepalived also matches `@ID` against the host name up to the first dot.
             used_ids.extend(host.config_id.split('.').next().map(str::to_owned));
             used_ids.insert(host.config_id);
             for (at, pattern) in &tree.missing {
@@ -119,7 +119,7 @@ struct SourceHost {
     what: &'static str,
 }
 
-/// How a node was determined if `@` lines name it.
+/// The value of `SourceHost::what` for a node whose name was taken from `@` lines.
 const HOST_CONDITIONS: &str = "lines with @";
 
 /// Router ids from sample configurations, which are not host names.

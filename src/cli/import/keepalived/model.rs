@@ -43,7 +43,8 @@ pub(super) struct Globals {
     pub(super) mails: Vec<(SourceLocation, String)>,
     /// Mail agent parameters: sender, server and HELO name.
     pub(super) mail: BTreeMap<&'static str, (SourceLocation, String)>,
-    /// The default of `smtp_alert` for everything, for instances, and for virtual servers.
+    /// The global `smtp_alert` default. The next two fields are the defaults for instances only and
+    /// for virtual servers only.
     pub(super) smtp_alert: Option<bool>,
     pub(super) smtp_alert_vrrp: Option<bool>,
     pub(super) smtp_alert_checker: Option<bool>,
@@ -183,7 +184,8 @@ pub(super) struct Track {
     pub(super) check: TrackedCheck,
     pub(super) weight: i32,
     pub(super) reverse: bool,
-    /// Whether no line names the check: keepalived tracks every interface that an instance uses.
+    /// Whether the check is implied rather than configured: keepalived tracks every interface that
+    /// an instance uses, even without `track_interface`.
     pub(super) is_implicit: bool,
 }
 

@@ -233,7 +233,7 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
         .as_ref()
         .filter(|_| section == "status")
         .map(|(uname, _)| uname.clone());
-    // Only remote nodes can lack a node entry.
+    // Only remote nodes can lack a `<node>` entry.
     let has_entry =
         |(uname, _): &(String, String)| object::find_node_element(&root, uname).is_some();
     let new_remote = !owner.as_ref().is_none_or(has_entry);

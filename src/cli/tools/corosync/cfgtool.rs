@@ -77,8 +77,8 @@ fn peers(membership: &MembershipView) -> impl Iterator<Item = &Member> {
         .filter(|member| !membership.is_local(member))
 }
 
-/// `-s`: prints the status of each link. A link is faulty if a reachable node does not respond over
-/// it, or if all peers are lost. A single node that is down does not make it faulty.
+/// `-s`: prints the status of each link. A link is faulty if an otherwise reachable node does not
+/// respond over it, or if all peers are lost. One node being down does not make a link faulty.
 fn print_links(tool: &mut Tool, only: Option<&str>, brief: bool) -> Result<(), Failure> {
     let membership = MembershipView::fetch(&mut *tool.access)?;
     let all = peers(&membership).count();

@@ -184,7 +184,7 @@ fn shown_id<'a>(configured: Option<&'a Element>, id: &'a str) -> &'a str {
 
 fn notes(colocation: &Colocation, upward: bool) -> String {
     let mut notes = vec![format!("score={}", colocation.score)];
-    // Both directions show the role of the primary resource.
+    // Show the role of the primary resource (`with-rsc`), whichever direction is being listed.
     let role = colocation.primary_role;
     let word = if upward { "with" } else { "needs" };
     if matches!(role, Role::Promoted | Role::Unpromoted) {

@@ -33,7 +33,7 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
         return Err(Failure::new(CrmExit::EXISTS, message).cure("use --force to keep it there"));
     }
     let until = lifetime_end(tool, options)?;
-    // Remove an earlier move to any node and a ban from this node, which would conflict.
+    // Remove conflicting constraints: an earlier move to any node, and a ban on the target node.
     let conflicts = |constraint: &Element| {
         constraint.id() == Some(format!("cli-prefer-{id}").as_str())
             || constraint.id() == Some(format!("cli-ban-{id}-on-{node}").as_str())

@@ -282,7 +282,8 @@ fn apply_option(
     Ok(())
 }
 
-/// Validates the agent options, which replace a resource in commands that run agents.
+/// Validates `--class`, `--provider` and `--agent`, which commands that run an agent accept instead
+/// of `--resource`.
 fn check_agent(options: &CrmResourceArgs) -> Result<(), Failure> {
     let named = options.class.is_some() || options.agent.is_some() || options.provider.is_some();
     if !named {

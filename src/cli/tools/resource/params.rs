@@ -157,8 +157,8 @@ fn find_nvpair<'a>(
     })
 }
 
-/// Returns the resource to modify. Without `--force`, a meta attribute of a clone or its child is
-/// changed on whichever has it.
+/// Returns the resource to modify. Without `--force`, a meta attribute is changed on the clone or
+/// on its child, depending on which of them already has the attribute.
 fn resource_to_modify(
     tool: &mut Tool,
     cib: &Cib,

@@ -163,7 +163,7 @@ fn missing_resource_fails_but_missing_attribute_does_not() {
     let (exit, _, configuration) = crm_resource("-D -r a -t group");
     assert_eq!(exit, 0);
     assert!(configuration.find_id("a").is_some());
-    // A constraint still references it.
+    // The deletion fails because a constraint still references the resource.
     assert_ne!(crm_resource("-D -r a -t primitive").0, 0);
 }
 
@@ -186,7 +186,7 @@ fn locate_reverses_instances_and_ban_needs_one_node() {
         output,
         "resource c is running on: n2\nresource c is running on: n1\n"
     );
-    // Where a single instance is required, the id of the cloned primitive selects the first.
+    // If a command needs a single instance, the cloned primitive's id selects the first instance.
     let (exit, _, configuration) = crm_resource_on(&running, "-B -r m");
     assert_eq!(exit, 0);
     assert!(configuration.find_id("cli-ban-m-on-n1").is_some());

@@ -137,8 +137,8 @@ pub(super) fn read_speaker_keyword(
             PEER_ADDRESSES_REASON,
         ),
         "check_unicast_src" | "unicast_fault_no_peer" => {
-            // Neither needs a parameter: a unicast speaker always ignores senders other than its
-            // peers, and reports an empty peer list.
+            // These two keywords need no parameter: a unicast speaker always ignores senders other
+            // than its peers, and always reports an empty peer list.
             let why = "adverts from hosts other than the unicast peers are ignored";
             builder.note_not_needed(
                 &line.at,

@@ -350,8 +350,9 @@ pub(super) fn is_tracking(word: &str) -> bool {
     )
 }
 
-/// Tracks the interfaces of an instance, its addresses and its routes, as keepalived does. Losing
-/// one is a fault, even if `track_interface` gives it a weight.
+/// Adds an implicit check for each interface used by the instance, its addresses or its routes, as
+/// keepalived does. A link failure on such an interface is a fault, even if `track_interface` gives
+/// it a weight.
 pub(super) fn track_used_interfaces(instance: &mut Instance) {
     let addresses = instance.addresses.iter().filter(|it| !it.no_track);
     let addresses = addresses.filter_map(|it| it.dev.as_deref());

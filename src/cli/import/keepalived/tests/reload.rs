@@ -153,7 +153,8 @@ fn additions_and_other_hosts_are_left_alone() {
     }
 }
 
-/// Those releases set no mark, and their second import left an address behind.
+/// Earlier releases did not set the `imported-from` meta attribute, and a repeated import with them
+/// left removed addresses in the configuration.
 #[test]
 fn import_of_an_earlier_release_is_adopted() {
     let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";

@@ -18,7 +18,7 @@ pub(super) struct Checks<'m> {
     checks: BTreeMap<&'m TrackedCheck, (&'m SourceLocation, BTreeSet<&'m str>)>,
     /// The top-level resources that depend on each check.
     dependents: BTreeMap<&'m TrackedCheck, Vec<String>>,
-    /// The checks that a line of the file names.
+    /// The checks that are configured explicitly, as opposed to implicitly tracked interfaces.
     explicit: BTreeSet<&'m TrackedCheck>,
 }
 
@@ -163,7 +163,8 @@ impl<'m> Checks<'m> {
         Ok(())
     }
 
-    /// Makes `resource` wait for the first results of the checks that the resource `unit` waits for.
+    /// Makes `resource` depend on the same checks as the resource `unit`, so that it also waits for
+    /// their first results.
     pub(super) fn add_dependent(&mut self, unit: &str, resource: &str) {
         for dependents in self.dependents.values_mut() {
             if dependents.iter().any(|name| name == unit) {
@@ -181,7 +182,8 @@ impl<'m> Checks<'m> {
         for (check, (at, tracking_hosts)) in &self.checks {
             let resources = match check {
                 TrackedCheck::Link(_) => {
-                    // Programs recognize the result of `track_interface` by this released type.
+                    // Keep the agent type `ethmonitor` for `track_interface`: earlier releases
+                    // generated it, and external scripts identify the resource by that type.
                     let agent = match self.explicit.contains(check) {
                         true => "ethmonitor",
                         false => "linkmonitor",
@@ -255,8 +257,9 @@ fn write_link_resource(
     write_resource_on_hosts(at, &name, &body, &on_hosts, hosts, builder)
 }
 
-/// Makes a failover unit wait for the first result of a check, which then changes the plan. A rule
-/// on the undefined attribute would also stop the addresses whenever a check is added or restarted.
+/// Orders a failover unit's start and stop after the start of a check, so that the scheduler can
+/// replan with the check's first result. The alternative, a location rule that bans hosts where the
+/// check's attribute is undefined, would stop the addresses whenever a check is added or restarted.
 fn write_first_result_orders(
     at: &SourceLocation,
     check: &str,

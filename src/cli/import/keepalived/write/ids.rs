@@ -9,7 +9,7 @@ use crate::import::keepalived::merge::Router;
 
 use super::vip;
 
-/// The ids that addresses keep, and those handed out so far.
+/// Assigns resource ids to addresses, reusing the ids from an earlier import.
 pub(super) struct ResourceIds {
     /// The id of each address that is already configured, and its position in the configuration.
     retained: BTreeMap<HeldAddress, (usize, String)>,
@@ -36,12 +36,12 @@ impl ResourceIds {
         self.retained.get(address).cloned()
     }
 
-    /// Whether an address keeps this id, or was given it.
+    /// Whether this id belongs to an address, either from an earlier import or newly allocated.
     pub(super) fn is_reserved(&self, id: &str) -> bool {
         self.reserved.contains(id)
     }
 
-    /// Returns an id for a new address that no resource has.
+    /// Allocates an unused resource id for a new address.
     pub(super) fn allocate(&mut self, base: &str, builder: &ImportBuilder) -> String {
         let mut candidates = (1..).map(|number: u32| format!("{base}-ip-{number}"));
         let id = candidates

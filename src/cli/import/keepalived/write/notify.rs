@@ -18,7 +18,8 @@ pub(super) struct UnitResources<'a> {
     pub(super) name: &'a str,
     /// The primitives in start order.
     pub(super) primitives: &'a [String],
-    /// The addresses of earlier units, which this unit does not hold even if it lists them.
+    /// The addresses that already belong to other failover units. This unit does not hold them,
+    /// even if its instances list them.
     pub(super) foreign: &'a BTreeSet<HeldAddress>,
 }
 
@@ -30,7 +31,8 @@ struct Subject<'m> {
     per_host: BTreeMap<&'m str, Params>,
 }
 
-/// Returns the instances of a unit and its sync group, if they have something to notify.
+/// Returns those of a unit's instances, and its sync group, that have a notification script or
+/// FIFO.
 fn subjects<'m>(unit: &FailoverUnit<'m>) -> Vec<Subject<'m>> {
     let mut subjects = Vec::new();
     for router in &unit.routers {
@@ -99,7 +101,8 @@ fn master_params(
             });
         }
     }
-    // Routes follow the addresses, and a unit with neither has a dummy resource.
+    // The primitives after the addresses are route resources or, if the unit has neither addresses
+    // nor routes, one dummy resource.
     let agent = if route_count == 0 { "Dummy" } else { "routes" };
     let others = resources.primitives.iter().skip(addresses.len());
     let files: Vec<String> = others
@@ -107,7 +110,7 @@ fn master_params(
         .collect();
     let namespace = host.globals.namespace.clone();
     let start_file = match resources.primitives.first() {
-        // `IPaddr2` keeps this record of a watched address.
+        // `IPaddr2` creates this file for an address that it watches.
         Some(id) if !addresses.is_empty() => {
             let namespace = namespace.as_deref().unwrap_or_default();
             format!("systole-IPaddr2/watched@{namespace}/{id}")
@@ -129,7 +132,7 @@ fn format_fault_rules(unit: &FailoverUnit<'_>) -> String {
     let mut seen = BTreeSet::new();
     let mut faults: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (host, track) in unit.tracks() {
-        // As in the location rules, only a host's first use of a check counts.
+        // As in the location rules, if a host tracks a check several times, only the first applies.
         if !seen.insert((host, &track.check)) {
             continue;
         }
@@ -155,8 +158,8 @@ fn format_fault_rules(unit: &FailoverUnit<'_>) -> String {
     text
 }
 
-/// Generates a clone for each instance of a unit, and for its sync group, that has something to
-/// notify. Returns their names.
+/// Generates a notifier clone for each of a unit's instances, and its sync group, that has a
+/// notification script or FIFO. Returns the names of the clones.
 pub(super) fn write(
     unit: &FailoverUnit<'_>,
     resources: &UnitResources<'_>,

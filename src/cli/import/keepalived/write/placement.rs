@@ -10,7 +10,8 @@ use crate::language::value_text;
 
 use super::{FailoverUnit, check, operations, unique_id};
 
-/// A score that outweighs any difference in priority, but not a virtual server without real servers.
+/// A score that outweighs any difference in priority, but is lower than the preference (1000) for a
+/// node whose virtual server reaches enough real servers.
 const DECISIVE_SCORE: i32 = 600;
 
 /// One host's placement settings for a failover unit.
@@ -79,8 +80,9 @@ fn is_failback_disabled(preferences: &[HostPreference<'_>]) -> bool {
         .any(|preference| preference.nopreempt)
 }
 
-/// Whether weights can make a host preempt while another has `nopreempt`. Stickiness cannot express
-/// that, since it is the same on all hosts.
+/// Whether the current master needs a bonus score: the unit has weighted checks, and only some
+/// hosts have `nopreempt`. Stickiness cannot express a per-host `nopreempt`, since it is the same
+/// on all hosts.
 fn needs_master_bonus(unit: &FailoverUnit<'_>) -> bool {
     let preferences = host_preferences(unit);
     let count = preferences.iter().filter(|it| it.nopreempt).count();
@@ -88,8 +90,9 @@ fn needs_master_bonus(unit: &FailoverUnit<'_>) -> bool {
     !is_mixed && unit.has_weights() && (1..preferences.len()).contains(&count)
 }
 
-/// Keeps the unit on each host whose rivals have `nopreempt`, through an attribute that is set
-/// where the unit runs.
+/// Generates the bonus score that keeps the unit on its current host if the other hosts would not
+/// preempt it (`nopreempt`). A colocated marker resource sets a node attribute on the current host,
+/// and a location rule scores that attribute.
 pub(super) fn write_master_bonus(
     unit: &FailoverUnit<'_>,
     name: &str,
@@ -306,7 +309,8 @@ pub(super) fn write_priorities<'m>(
     for preference in &preferences {
         let mut score = preference.priority + i32::from(master == Some(preference.host));
         if preference.priority == OWNER_PRIORITY && unit.has_weights() {
-            // keepalived limits the weighted priorities of other hosts to 254.
+            // The address owner (priority 255) must always win, because keepalived caps the
+            // weighted priorities of the other hosts at 254.
             score += DECISIVE_SCORE;
         }
         let is_mixed = hosts.iter().any(|host| host.is_mixed);
@@ -362,7 +366,7 @@ struct DelayTimer<'m> {
     at: &'m SourceLocation,
     attribute: String,
     delay_s: u32,
-    /// The hosts and location rules of the faults that restart the delay.
+    /// The faults that restart the delay, each as a host and a location rule expression.
     faults: BTreeSet<(&'m str, String)>,
     hosts: Vec<&'m str>,
 }
@@ -411,8 +415,7 @@ impl<'m> DelayTimers<'m> {
     ) -> Result<(), BlockSyntaxError> {
         for timer in &self.0 {
             let DelayTimer { at, attribute, .. } = timer;
-            // The first check runs at time 0, so the delay spans one more check than it has
-            // intervals.
+            // The first check runs at time 0, so a delay of N intervals takes N + 1 checks.
             let interval_s = timer.delay_s.min(10);
             let rise = timer.delay_s.div_ceil(interval_s) + 1;
             let body = format!(

@@ -105,8 +105,8 @@ fn write_virtual_server(
         // The IPVS table is set up before the address starts, but later health check failures do
         // not stop the address. The rule has a positive score, so the address leaves a node that
         // reaches too few real servers only if another node reaches enough. A negative score would
-        // stop the address when no node reaches enough. The colocation is finite because the address may have other services, which
-        // must outlive a stop of this one.
+        // stop the address when no node reaches enough. The colocation score is finite because
+        // other services may use the address, so it must stay up when this virtual server stops.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),
             format!("colocation {vip}-beside-{name} 1000: {vip} {clone}"),

@@ -228,8 +228,8 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
             .is_none_or(|version| version == "2");
     for (name, value) in &it.vrrp_params {
         let name = match *name {
-            // keepalived also ignores these in strict mode, and if the protocol version has no
-            // authentication.
+            // Omit the password where keepalived ignores it: in strict mode, and in VRRP versions
+            // without authentication.
             "auth_type" | "auth_pass" if !has_passwords => continue,
             "group4" if !is_v6 && !it.vrrp_params.contains_key("group") => "group",
             "group6" if is_v6 && !it.vrrp_params.contains_key("group") => "group",
@@ -248,8 +248,9 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
     params
 }
 
-/// Whether keepalived runs the instance in strict mode: by its own `strict_mode`, or else by
-/// `vrrp_strict`, which is the only global setting that sets `accept`.
+/// Whether keepalived runs the instance in strict mode. The instance's `strict_mode` overrides the
+/// global `vrrp_strict`. The latter is detected through the global `accept` parameter, which no
+/// other global setting produces.
 fn is_strict(host: &HostConfig, it: &Instance) -> bool {
     match it.vrrp_params.get("strict") {
         Some(strict) => strict == "true",

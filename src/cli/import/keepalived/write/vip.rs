@@ -13,7 +13,7 @@ use super::ids::ResourceIds;
 use super::params::{Params, format_per_host};
 use super::{FailoverUnit, operations, placement, unique_id};
 
-/// Lets a failure expire, since keepalived needs no cleanup either.
+/// Makes failures expire, because keepalived users do not expect to clean them up manually.
 const FAILURE_TIMEOUT: &str = "failure-timeout=30s";
 
 /// A primitive of a failover unit.
@@ -39,7 +39,8 @@ pub(super) fn write_vip_resources(
         "meta resource-stickiness={} {FAILURE_TIMEOUT}",
         placement::stickiness(unit, builder)
     );
-    // A group stays a group, and a primitive cannot pass its id on to one.
+    // Keep the ids from an earlier import: an existing group stays a group, and a new group is
+    // named `NAME-group` if a primitive already has the id `NAME`.
     let previous = &builder.previous;
     let other_name = unique_id(&format!("{name}-group"), builder);
     let is_primitive = ids.is_reserved(&name) || previous.primitive(&name).is_some();
@@ -57,7 +58,7 @@ pub(super) fn write_vip_resources(
         builder.add_statement(at, &format!("primitive {id} {body} {meta}"))?;
         return Ok((id.clone(), vec![id.clone()]));
     }
-    // Outside the group, a member added by hand would no longer follow the addresses.
+    // Keep manually added members in the group, so that they still move with the addresses.
     let added = previous.added_members.iter().filter(|(of, _)| *of == group);
     let added: String = added.map(|(_, id)| format!(" {id}")).collect();
     for Part { at, id, body, .. } in &parts {
@@ -69,8 +70,8 @@ pub(super) fn write_vip_resources(
     Ok((group, members))
 }
 
-/// Returns the primitives of a failover unit in start order. New addresses follow the existing
-/// ones, because a group restarts the members after one that starts.
+/// Returns the primitives of a failover unit in start order. New addresses come after the existing
+/// ones, because starting a group member restarts all later members.
 fn unit_parts<'m>(
     unit: &FailoverUnit<'m>,
     name: &str,
@@ -145,8 +146,9 @@ pub(super) fn distinct_addresses<'m>(
     let mut found: Vec<(HeldAddress, AddressDefinitions<'m>)> = Vec::new();
     for (host, instance) in router.per_host.iter().copied() {
         for address in &instance.addresses {
-            // Interface names may differ between hosts, so a link-local address that is on several
-            // interfaces is matched in order.
+            // Match addresses across hosts by IP and order of appearance, not by interface name,
+            // which may differ between hosts. Order matters for a link-local address on several
+            // interfaces.
             let same = found.iter_mut().find(|(known, per_host)| {
                 known.ip == address.ip && per_host.iter().all(|(it, ..)| it.name != host.name)
             });
@@ -200,7 +202,8 @@ fn vip_params(address: &Address, instance: &Instance, host: &HostConfig) -> Para
         address.preferred_lft.clone().or(deprecated),
     );
     add("network_namespace", host.globals.namespace.clone());
-    // A rule follows the link. If the agent failed without it, the node would be banned.
+    // A location rule already reacts to the link state, so disable the agent's own link check. If
+    // the agent failed because the link is down, the resource would be banned from the node.
     let has_nic = address.dev.is_some() || instance.nic.is_some();
     let ignores_link = has_nic || instance.dont_track_primary;
     add("check_link_status", yes(ignores_link, "false"));
