@@ -89,7 +89,7 @@ pub enum ClusterCommand {
         #[arg(value_parser = ["on", "off"])]
         mode: String,
     },
-    /// Confirm that the peer in a two-node cluster is powered off and did not continue alone
+    /// Confirm that the peer in a two-node cluster is powered off and has not run the cluster alone
     #[command(
         name = "confirm-off",
         after_help = "Example:\n  crm cluster confirm-off node2"

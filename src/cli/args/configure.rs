@@ -303,7 +303,7 @@ pub enum ConfigureCommand {
         after_help = "Examples:\n  crm configure monitor vip 10s:20s\n  crm configure monitor db:Promoted 15s"
     )]
     Monitor {
-        /// RESOURCE[:ROLE]; the role is for promotable ones
+        /// RESOURCE[:ROLE]; ROLE applies to promotable clones
         rsc: String,
         /// INTERVAL[:TIMEOUT]
         times: String,

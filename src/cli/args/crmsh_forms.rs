@@ -102,12 +102,12 @@ fn find_unsupported(command: &[&str]) -> Option<(&'static str, &'static str, &'s
         ),
         ["configure", "load", .., file] if is_url(file) => (
             "loading from a URL",
-            "the shell downloads nothing",
+            "the shell cannot download files",
             "curl URL | crm configure load update -",
         ),
         ["configure", "graph", "exportsettings"] => (
             "graph exportsettings",
-            "drawings have no settings",
+            "graph rendering options are not supported",
             "crm configure graph dot FILE writes a Graphviz file that you can edit",
         ),
         ["configure", "simulate" | "simulate-scores", rest @ ..]

@@ -63,8 +63,8 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
              earlier release cannot run the generated checks and link monitors"
         );
         return Err(Failure::new(CrmExit::UNSAFE, message).cure(
-            "upgrade all nodes first (see crm cluster status); if only level-limit holds the \
-             level back, use crm --force import",
+            "upgrade all nodes first (see crm cluster status); if only the level-limit option \
+             keeps the level low, use crm --force import",
         ));
     }
     if applies {

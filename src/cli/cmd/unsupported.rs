@@ -84,7 +84,7 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     ),
     (
         "cluster crash_test",
-        "fault injection uses other commands",
+        "Systole has its own fault injection commands",
         "crm drill --node NODE --really, or systole lab chaos in local network namespaces",
     ),
     (
@@ -99,7 +99,7 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     ),
     (
         "configure user",
-        "user permissions use the ACL syntax of newer schemas",
+        "the user statement is obsolete ACL syntax",
         "crm configure acl_target USER ROLE",
     ),
     (

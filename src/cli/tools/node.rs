@@ -63,7 +63,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     // state.
     if name == "remove" && !force {
         return Err(Failure::usage(format!(
-            "removing {value:?} makes the cluster forget the node"
+            "this removes {value:?} from the cluster permanently"
         ))
         .cure("use --force to proceed"));
     }

@@ -134,7 +134,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let rsc =
         rsc.ok_or_else(|| Failure::usage("no resource specified").cure("specify -r RESOURCE"))?;
     if interval.is_some() && operation.is_none() {
-        return Err(Failure::usage("an interval needs an operation").cure("specify -n OPERATION"));
+        return Err(Failure::usage("--interval requires --operation").cure("specify -n OPERATION"));
     }
     if !query && !delete && value.is_none() {
         return Err(Failure::usage("no command specified")

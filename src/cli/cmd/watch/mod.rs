@@ -278,7 +278,7 @@ fn check_legacy_option_names(
         theirs.summary == peer::simulate_with_systole(&copy, RequestedOutput::Summary).summary;
     let explains = same && theirs.summary != before.summary;
     Ok(explains.then(|| {
-        "options have names that 2.1 does not know and ignores (rules/input §33)".to_owned()
+        "Pacemaker 2.1 ignores the newer cluster option names (rules/input §33)".to_owned()
     }))
 }
 
@@ -311,7 +311,7 @@ fn as_text(
         out.push_str(&format!("  {}\n", it.about));
         for (scheduler, lines) in [("Pacemaker", &it.theirs), ("Systole", &it.ours)] {
             if lines.is_empty() {
-                out.push_str(&format!("    {scheduler:<9}  has no other action for it\n"));
+                out.push_str(&format!("    {scheduler:<9}  plans no other action\n"));
             }
             for line in lines {
                 out.push_str(&format!(

@@ -57,7 +57,7 @@ pub(super) fn read(
             let mut text = format!("the priorities apply to node {}", host.name);
             if host.what == HOST_CONDITIONS {
                 text += &format!(
-                    "; if that is an id for keepalived -i, import NODE:{}=FILE",
+                    "; if that is a keepalived -i id and not a node name, import NODE:{}=FILE",
                     host.name
                 );
             }

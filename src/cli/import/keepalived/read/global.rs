@@ -288,7 +288,7 @@ fn read_other_keyword(
             builder.note_not_needed(
                 at,
                 text,
-                "each virtual server has its own firewall table, and nothing else needs one",
+                "only virtual servers use firewall tables, and each has its own",
             );
         }
         word if word.starts_with("snmp_")

@@ -56,7 +56,7 @@ pub(super) fn read_virtual_server(
         }
     };
     if frontends.texts.is_empty() {
-        note_ignored(item, "it has no address", builder);
+        note_ignored(item, "the virtual server has no address", builder);
         return Ok(());
     }
     if host.servers.iter().any(|known| known.name == name) {

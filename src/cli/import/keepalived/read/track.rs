@@ -122,7 +122,7 @@ pub(super) fn read_script(
         }
     }
     if script.run.command.is_empty() {
-        note_ignored(item, "it has no script", builder);
+        note_ignored(item, "the block specifies no script", builder);
         return Ok(());
     }
     store_check(item, script, host, builder);

@@ -158,7 +158,7 @@ pub(super) fn write_mail_alert(
         return Ok(());
     };
     if subjects.about.is_empty() {
-        let text = "nothing has smtp_alert, so no mail is sent, as with keepalived";
+        let text = "smtp_alert is not enabled anywhere, so no mail is sent, as with keepalived";
         builder.note_not_needed(at, "notification_email", text);
         return Ok(());
     }

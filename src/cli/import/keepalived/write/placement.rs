@@ -169,7 +169,7 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
                  back to the host with the highest priority";
             builder.note_not_needed(at, "nopreempt", why);
         } else if needs_master_bonus(unit) {
-            let new = "a score for the current master, which this host does not preempt";
+            let new = "a bonus score for the current master, so this host does not preempt it";
             builder.note_converted(at, "nopreempt", new);
         } else if no_failback {
             let new = "meta resource-stickiness=INFINITY: the address does not fail back";
@@ -181,8 +181,8 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             own.is_some_and(|own| preference.priority < own.priority)
         }) {
             let text = format!(
-                "{} has the highest priority and preempts, so the stickiness is 0, which applies \
-                 to all hosts",
+                "{} has the highest priority and preempts, so the stickiness is 0; it cannot be \
+                 set per host",
                 best.first().map_or("", |preference| preference.host)
             );
             builder.note_no_equivalent(at, "nopreempt", text);

@@ -120,7 +120,7 @@ fn notify_params(
         let group = per_host.find(|(known, ..)| known.name == host.name);
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
             for (word, script) in &it.notify.commands {
-                let text = "this instance's VRRP speaker runs only the sync group's scripts: call this script from those";
+                let text = "this instance's VRRP speaker runs only the sync group's scripts: call this script from one of them";
                 builder.note_no_equivalent(&script.at, *word, text);
             }
             return alert::speaker_notify_params(host, notify, unit.kind, unit.name);
