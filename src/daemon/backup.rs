@@ -85,7 +85,8 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
     })
 }
 
-/// Returns a node's paths. The default directory has its socket elsewhere, even if it is named.
+/// Returns a node's paths. The socket of the default node directory is outside that directory, even
+/// if `--dir` names the directory explicitly.
 fn node_paths(dir: Option<&Path>) -> Paths {
     let (named, default) = (Paths::of(dir), Paths::new(None));
     match named.data == default.data && !named.socket.exists() {
@@ -224,7 +225,8 @@ fn missing_secrets(archive: &Archive) -> Result<Option<String>, Failure> {
 struct ScratchDir(PathBuf);
 
 impl ScratchDir {
-    /// Creates the directory in the file system of `file`, so that a rename to `file` is atomic.
+    /// Creates the scratch directory on the same file system as `file`, so that a rename from it to
+    /// `file` is atomic.
     fn beside(file: &Path) -> Result<Self, Failure> {
         let dir = file.with_file_name(format!(".systole-backup-{}", uuid::Uuid::new_v4()));
         let created = std::fs::DirBuilder::new().mode(0o700).create(&dir);
@@ -235,7 +237,7 @@ impl ScratchDir {
 
 impl Drop for ScratchDir {
     fn drop(&mut self) {
-        // Whatever remains is readable only by this user.
+        // If the removal fails, the remaining files are readable only by this user.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

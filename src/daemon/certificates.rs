@@ -77,7 +77,7 @@ impl CertificateManager {
     }
 
     fn reload_ca_keys(&self) -> Result<(), crate::rpc::Error> {
-        // The daemon may have crashed before it deleted the former CA.
+        // Delete the former CA, in case the daemon crashed before it could do so.
         if let [only] = self.raft.local().authorities.as_slice() {
             ClusterCa::forget_former(&self.paths.data, &only.fingerprint)?;
         }

@@ -75,7 +75,7 @@ pub struct JoinArgs {
     setup: SetupArgs,
 }
 
-/// The source of a join token. It must be possible to keep the token out of the process list.
+/// The source of a join token. A file or standard input keeps the token out of the process list.
 #[derive(Debug, Args)]
 pub(super) struct TokenSource {
     /// Token printed by `systole token` (with or without `--short`) on a cluster member. Use `-` to
@@ -91,8 +91,8 @@ impl TokenSource {
     /// Read limit in bytes, larger than any token.
     const MAX_BYTES: u64 = 16 << 10;
 
-    /// Returns the token. A short token is resolved by contacting a member, whose clock (Unix time
-    /// in seconds) is then returned too.
+    /// Returns the token. A short token is resolved by contacting a member; in that case the
+    /// member's Unix time, in seconds, is returned too.
     pub(super) fn read(&self) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
         resolve_token(&self.text()?)
     }
@@ -244,7 +244,8 @@ pub fn join(join: &JoinArgs) -> ExitCode {
             return join.node.check_membership(&paths, |config, members| {
                 retry(deadline, || match resolve_token(&token) {
                     Ok((resolved, _)) => Ok(resolved.cluster == config.cluster),
-                    // Only a fallback: a new cluster may have taken over a member's address.
+                    // Compare addresses only if the token cannot be resolved, because another
+                    // cluster may now use a member's address.
                     Err(_) if is_issued_by(&token, members) => Ok(true),
                     Err(failure) => Err(failure),
                 })
@@ -307,8 +308,8 @@ fn retry<T>(deadline: Mono, mut attempt: impl FnMut() -> Result<T, Failure>) -> 
     }
 }
 
-/// Whether a short token has the address of one of these members. This holds even after the token
-/// has expired, when it can no longer be resolved.
+/// Whether a short token contains the address of one of these members. Unlike resolving the token,
+/// this check also works after the token has expired.
 fn is_issued_by(token: &str, members: &[Member]) -> bool {
     let address = token.trim().rsplit_once('/').map(|(address, _)| address);
     let address = address.and_then(|text| rpc::parse_address(text, rpc::PORT).ok());

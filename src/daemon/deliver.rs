@@ -123,8 +123,8 @@ pub(super) fn deliver_command(
     let (notifier, highest_term) = (notifier.clone(), Arc::clone(highest_term));
     let mut incarnations = incarnations.subscribe();
     let Some(incarnation) = incarnations.borrow().get(&to).copied() else {
-        // The coordinator learned that the node is offline before it issued the command, so there
-        // may be no later event that tells it that the command will not run.
+        // Notify the coordinator now. It already knew that the node was offline when it issued the
+        // command, so no later event may reveal that the command will not run.
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };

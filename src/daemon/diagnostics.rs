@@ -41,7 +41,7 @@ pub(super) async fn collect_reports(
             }
             resample_reports(service, &mut reports).await;
         }
-        // The cluster is too busy for the nodes' CIBs to be compared.
+        // The nodes never reported the same log index, so their CIBs cannot be compared.
         reports.iter_mut().for_each(|report| report.cib = None);
     }
     reports

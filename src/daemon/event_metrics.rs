@@ -62,7 +62,7 @@ fn for_each_loss(command: &Command, callback: &mut dyn FnMut(&str, &str)) {
     if let Op::CommitTransaction(parts) = &command.op {
         parts.iter().for_each(|part| for_each_loss(part, callback));
     }
-    // Ignore a whole CIB that is loaded: it records no new loss.
+    // Only a `node_state` write records a new loss; loading a whole CIB does not.
     let state = command.input.as_ref().filter(|it| it.is("node_state"));
     let attribute = |name| state.and_then(|state| state.get(name));
     if let (Some(node), Some(proof)) = (attribute("uname"), attribute("proof")) {

@@ -110,7 +110,7 @@ impl ReportParts {
         let spec = self.process_spec(&dest, args);
         let ended = process::run(spec, std::future::pending()).await;
         let opened = File::open(&dest).and_then(|file| Ok((file.metadata()?.len(), file)));
-        // The open handle is all that is needed to serve it.
+        // Unlink the file now; the open handle is enough to serve its contents.
         let _ = std::fs::remove_file(&dest);
         match (ended.how, opened) {
             (ProcessExit::Exited(0), Ok((length, file))) => Ok((file, length)),

@@ -33,8 +33,8 @@ pub(super) struct ResultWriter {
 /// Delay between retries of a write.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// How long a migration waits for its target node to record that it will reset itself on losing its
-/// lease. A healthy target does so within one tick of its daemon.
+/// How long a migration waits for its target node to record a reset guarantee: that the node resets
+/// itself if it loses its lease. A healthy target records it within one daemon tick.
 const RESET_GUARANTEE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ResultWriter {
@@ -65,8 +65,8 @@ impl ResultWriter {
         }
     }
 
-    /// Sets the rules that determine the stop guarantee of each new entry in the ownership record
-    /// (where each resource may be active).
+    /// Sets the stop rules. They determine the stop guarantee of each new entry in the ownership
+    /// record, which lists where each resource may be active.
     pub(super) fn set_rules(&self, rules: Arc<StopRules>) {
         self.rules.send_replace(Some(rules));
     }

@@ -66,8 +66,8 @@ pub(super) struct Router {
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
     pub(super) guard_upgrade: GuardUpgrade,
-    /// Forwards lease renewals to the guard process. Handed to the lease thread at cluster level 3
-    /// (ownership tracking), which ensures that the guard supports renewal messages.
+    /// Forwards lease renewals to the guard process. The lease thread gets this sender only at
+    /// cluster level 3 (ownership tracking), where every guard supports renewal messages.
     pub(super) renewals: Option<RenewalSender>,
     /// The file in which the guard process publishes the expiry of the short lease, which covers
     /// independent IP addresses.
@@ -88,7 +88,7 @@ pub(super) struct Router {
 /// process is replaced once, after the executor has probed all guarded resources.
 #[derive(Debug, Default)]
 pub(super) struct GuardUpgrade {
-    /// Since when this node has been a member and has run no operations other than recurring
+    /// Start of the current idle period, in which this node is a member and runs only recurring
     /// monitors.
     idle_since: Option<Mono>,
     is_done: bool,
@@ -318,8 +318,9 @@ impl Router {
                     .lock()
                     .expect("lock is not poisoned")
                     .reset();
-                // An older guard does not know the reset message. Without lease updates it stops
-                // all resources when the lease expires, and kills this daemon.
+                // Fallback for an older guard that does not know the reset message: stop sending
+                // lease updates. When the lease expires, that guard kills this daemon and stops all
+                // resources.
                 tokio::time::sleep(Duration::from_secs(20)).await;
                 std::process::exit(crate::terms::CrmExit::PANIC.0);
             }
@@ -407,14 +408,14 @@ impl Router {
     }
 
     /// Records when each peer was last heard from: the leader hears all nodes, followers only the
-    /// leader. If a node fails, this is when the outage of its resources began.
+    /// leader. If a peer fails, that time counts as the start of its resources' outage.
     fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut last_contact = self.shared.heard.lock().expect("lock is not poisoned");
         if leadership.mine {
             for (id, state, ago_ms) in self.presence.view().peers {
-                // For a peer that this leader has never heard from, the earlier timestamp is more
-                // accurate.
+                // If this leader has never heard from the peer, keep the existing timestamp, which
+                // is more accurate.
                 if !matches!(
                     state,
                     PeerState::Suspect { heard: false } | PeerState::Lost { heard: false }

@@ -24,8 +24,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks between two syncs with peers.
 const CHECKS_PER_SYNC: u32 = 10;
-/// While a secret is missing, sync on every check, at most this many times in a row, since the
-/// secret may be needed soon.
+/// Maximum number of consecutive urgent syncs. While a secret is missing, every check triggers a
+/// sync, since the secret may be needed soon.
 const MAX_URGENT_SYNCS: u32 = 30;
 
 /// Handles a secrets request from another member or from this one.

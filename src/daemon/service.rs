@@ -77,8 +77,8 @@ impl PeerService for Service {
                 remote,
             } => {
                 let mut me = self.presence.view();
-                // The main loop must also have seen the run lease, because it stops local resources
-                // until then.
+                // Report the run lease as held only once the main loop has seen it too. Until then,
+                // the main loop stops local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
                 if let Err(why) = deliver::check_can_accept(&me, incarnation) {
                     return PeerResponse::Refused(why.into());

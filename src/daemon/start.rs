@@ -446,7 +446,8 @@ fn load_keyring(paths: &Paths, config: &NodeConfig) -> anyhow::Result<rpc::Keyri
     Ok(rpc::Keyring::load(paths, config.cluster, config.node)?)
 }
 
-/// Adapts the keyring for the lease module, which does not depend on it.
+/// Wraps the keyring in a `presence::Tls`, so that the lease module need not depend on the keyring
+/// type.
 fn lease_tls(keys: &rpc::Keyring, cluster: uuid::Uuid) -> presence::Tls {
     let (server, client, peer_of) = (keys.clone(), keys.clone(), keys.clone());
     let (revision, round) = (keys.clone(), keys.clone());

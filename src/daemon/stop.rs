@@ -42,8 +42,8 @@ const LEASE_GAP_LIMIT_MS: u64 = 5_000;
 /// How long a node with no active resources must be idle before it exits.
 const IDLE_BEFORE_EXIT_MS: u64 = 10_000;
 
-/// The idle time required while a resource that should stop is still active; its stop is retried
-/// periodically.
+/// How long a node must be idle before it exits while a resource that should stop is still active.
+/// The resource's stop is retried periodically meanwhile.
 const STUCK_IDLE_MS: u64 = 60_000;
 
 /// Interval between identical log lines.
@@ -98,8 +98,9 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
     }
 }
 
-/// Whether all resources are disabled and a shutdown of this node is requested. The permission to
-/// exit is not enough, since it may have been meant for the node's previous incarnation.
+/// Whether `stop-all-resources` is set and the CIB has a shutdown request for this node. The
+/// coordinator's permission to exit does not prove a cluster stop, since it may have been meant for
+/// the node's previous incarnation.
 fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
     let state = cib.section("status");
     let state = state.and_then(|status| status.child_by_id("node_state", &me.to_string()));
@@ -392,8 +393,8 @@ impl UnmanagedCache {
             let facts = facts::read(cib.root(), &crate::clock::input_at(wall_s()));
             let all = facts.rscs.iter().filter(|rsc| !rsc.flags.managed);
             self.names = all.map(|rsc| rsc.id.to_string()).collect();
-            // The executor knows an instance of an anonymous clone by the name without its number.
-            // Instances on other nodes may differ in whether they are managed.
+            // The executor names an anonymous clone instance without its instance number. Consider
+            // only local instances: one may be managed while an instance on another node is not.
             let is_local = |rsc: &&facts::Rsc| {
                 let mut nodes = rsc.active.iter();
                 nodes.any(|active| facts.nodes[*active].name == *node)

@@ -12,7 +12,8 @@ use crate::raft::Raft;
 use crate::terms::CrmExit;
 use crate::{coordinator, executor, fencer};
 
-/// Check interval. Hangs are counted in checks, so suspending the process causes no false alarm.
+/// Interval between hang checks. Hang limits count checks, not elapsed time, so suspending the
+/// process causes no false alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of checks without an event after which a loop counts as hung.
 const LOOP_HANG_CHECKS: u32 = 30;
@@ -26,7 +27,7 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    /// The receiver yields the first failure.
+    /// Creates a supervisor, and a receiver that yields the first task failure.
     pub(super) fn new() -> (Self, mpsc::Receiver<String>) {
         let (failures, first) = mpsc::channel(1);
         (Self { failures }, first)

@@ -16,8 +16,8 @@ const UNIT_DIRS: &[&str] = &[
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
 ];
-/// Timeout for starting the unit, which waits for the cluster while the operator waits at a
-/// terminal.
+/// Timeout for starting the unit. The start waits for the cluster, and must not block the
+/// operator's terminal indefinitely.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Enables a unit and starts it.

@@ -12,10 +12,11 @@ use crate::raft::{ClusterChange, ObservedMember, next_voter_replacement};
 use crate::terms::{NodeId, span};
 use crate::xml::Element;
 
-/// Check interval, in milliseconds. A role change completes within it.
+/// Interval between checks, in milliseconds; long enough for a role change to complete.
 const CHECK_INTERVAL_MS: u64 = 5_000;
-/// The cluster option for the delay, and the node attribute that names a failure domain.
+/// The cluster option that sets how long a voter may be offline before it is replaced.
 const DELAY_OPTION: &str = "voter-replace-after";
+/// The node attribute that names a failure domain.
 const FAULT_DOMAIN_ATTRIBUTE: &str = "fault-domain";
 
 impl Router {

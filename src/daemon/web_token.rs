@@ -107,7 +107,8 @@ impl WebTokenArgs {
     }
 }
 
-/// Parses a token lifetime. Cluster time spans are limited to weeks, but tokens last months.
+/// Parses a token lifetime. Also accepts days (`90d`), because tokens last months, while cluster
+/// time spans are limited to weeks.
 fn parse_lifetime(text: &str) -> Result<i64, Failure> {
     let days = text.trim().strip_suffix('d').map(str::parse::<u32>);
     if let Some(Ok(days)) = days {

@@ -43,7 +43,7 @@ impl Archive {
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let mut bytes = Vec::new();
         let read = File::open(path).and_then(|mut file| {
-            // Read no further in another kind of file, which may be a disk image.
+            // Check the start of the file first: a file given by mistake may be a huge disk image.
             (&mut file)
                 .take(MAGIC.len() as u64)
                 .read_to_end(&mut bytes)?;
@@ -99,7 +99,7 @@ impl Archive {
         if digest != sha256(body) {
             return Err(damaged("its checksum does not match"));
         }
-        // The parser's message could quote a secret.
+        // Discard the parser's error message, which could quote a secret.
         let archive: Self =
             serde_json::from_str(body).map_err(|_| damaged("its contents are invalid"))?;
         let cib = archive.parse_cib().map_err(|(_, why)| damaged(&why))?;

@@ -14,7 +14,7 @@ struct NodeKey<'a> {
     id: &'a str,
 }
 
-/// Returns the members in a configuration. Remote nodes are configuration and stay as they are.
+/// Returns the members in a configuration. Remote nodes are not members and are restored unchanged.
 fn members_of(configuration: &Element) -> Vec<NodeKey<'_>> {
     let nodes = configuration.child("nodes").into_iter();
     let nodes = nodes.flat_map(Element::children);
@@ -129,7 +129,7 @@ impl<'a> NodeMap<'a> {
             ("expression", Some("#id")) => {
                 match self.by_id(element.get("value")) {
                     Some((_, Some(new))) => element.set("value", new.id),
-                    // The id may belong to another node now.
+                    // The node is left out. Invalidate its id, which another node may have now.
                     Some((old, None)) => element.set("value", &format!("former-{}", old.id)),
                     None => {}
                 }
@@ -166,8 +166,8 @@ impl<'a> NodeMap<'a> {
     }
 }
 
-/// Updates an id that tools derive from a node's id or name. Otherwise it would collide with the
-/// id that they derive later for another node.
+/// Updates an element id that tools derived from the old node's id or name. The old element id
+/// could collide with one that tools derive later for another node.
 fn renumber(
     element: &mut Element,
     old: NodeKey<'_>,

@@ -161,7 +161,8 @@ fn adapt_configuration(
     let nodes = NodeMap::new(old, new, &args.renames, &args.without)?;
     let mut configuration = nodes.adapted();
     if has_resources(current) {
-        // What agents and fence handlers wrote about the data is newer than the backup.
+        // Load as `crm configure load replace` does, to keep what agents and fence handlers have
+        // recorded about the resources' data: it is newer than the backup.
         let mut session = ConfigSession::new(current.clone());
         let input = LoadInput {
             name: "the backup",

@@ -34,12 +34,13 @@ pub struct GuardClient {
 }
 
 impl GuardClient {
-    /// Creates a client, for this process, of the guard that listens in this directory.
+    /// Creates a client for the guard that listens in `dir`. The guard will watch the current
+    /// process.
     pub fn new(dir: &Path) -> Self {
         Self::for_process(std::process::id().cast_signed(), dir)
     }
 
-    /// Creates a client for another process; 0 means no process.
+    /// Like `new`, but the guard will watch the process `pid`; 0 means no process.
     pub(super) fn for_process(pid: i32, dir: &Path) -> Self {
         Self {
             pid,

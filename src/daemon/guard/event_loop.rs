@@ -46,7 +46,7 @@ pub fn run(
 #[derive(Debug)]
 pub(super) struct GuardJob {
     pub(super) tasks: Vec<StopTask>,
-    /// The daemon has been killed, and its agents are to be killed, too.
+    /// Whether the guard has killed the daemon and must also kill the daemon's agents.
     pub(super) replaces_daemon: bool,
 }
 
@@ -178,8 +178,9 @@ fn may_feed(state: &GuardState, watchdog: Option<&Watchdog>, now: Mono) -> bool 
     state.may_feed(now) && watchdog.is_some_and(|it| it.may_keep_running(now, state.heard))
 }
 
-/// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that no more
-/// keepalives are sent: neither by this guard nor by a successor, which waits for this one to exit.
+/// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that the
+/// watchdog resets the machine: this guard sends no more keepalives, and a new guard cannot start
+/// until this one exits.
 fn disarm_or_hang(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     let Some(mut watchdog) = watchdog else {
         return Ok(());
@@ -285,9 +286,9 @@ fn process_messages(
         daemon.read();
         while let Some(end) = daemon.buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = daemon.buffer.drain(..=end).collect();
-            // A guard outlives its daemon, and the next daemon may be newer. Messages that were
-            // added after the first release and expect a response therefore start with `?`, so that
-            // a guard that does not know them still responds.
+            // A guard outlives its daemon, so the next daemon may be newer and send unknown
+            // messages. Requests added after the first release therefore start with `?`, which
+            // makes the guard respond even if it does not know the request.
             let (expects_response, message) = match line.strip_prefix(b"?") {
                 Some(message) => (true, message),
                 None => (false, &line[..]),
@@ -520,8 +521,8 @@ mod tests {
         until("a connection from the next daemon", || next.connect());
     }
 
-    /// Leases keep arriving during shutdown. An error would make the daemon start another, useless
-    /// guard.
+    /// The daemon keeps sending leases during shutdown. An error would make it start an unnecessary
+    /// new guard.
     #[test]
     fn missing_guard_is_not_an_error_after_sign_off() {
         let stopped = run_guard(|dir| {

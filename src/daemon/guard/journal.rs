@@ -80,7 +80,8 @@ impl Journal {
                 .lines()
                 .filter_map(|line| serde_json::from_str(line).ok());
             for message in messages.chain(lease.map(GuardMessage::Lease)) {
-                // Replay with timestamp 0: no daemon is known to be alive.
+                // Replay with timestamp 0, so that old messages do not suggest that a daemon is
+                // alive.
                 state.handle_message(Mono(0), message);
             }
             if state.stop_calls().is_empty() {

@@ -67,8 +67,9 @@ pub enum GuardMessage {
     MayRun(StopCall),
     /// This resource is definitely not running here.
     Gone(RscId),
-    /// The lease was renewed: its expiry, and when a majority last heard from the node. This does
-    /// not prove that the rest of the daemon works.
+    /// The lease was renewed. The fields are its expiry time and the time when a majority last
+    /// heard from the node. The lease thread sends this message, so it does not prove that the rest
+    /// of the daemon works.
     Renewed(u64, u64),
     /// Whether a resource may be promoted; sent before its [`GuardMessage::MayRun`].
     Promoted(RscId, bool),

@@ -18,8 +18,8 @@ use crate::rpc::{NodeConfig, Paths};
 use crate::terms::CrmExit;
 use crate::{agent_env, log, runtime};
 
-/// How long a daemon waits for a guard to appear, and how often it logs while it waits for a guard
-/// that is stopping resources.
+/// How long a daemon waits for a guard to start. Also the interval between log messages while the
+/// daemon waits for a guard to finish stopping resources.
 const STARTUP_TIMEOUT_MS: u32 = 30_000;
 /// Interval between checks that the awaited guard is still alive.
 const RESPAWN_CHECK_INTERVAL_MS: u64 = 500;

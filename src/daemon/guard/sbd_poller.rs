@@ -353,7 +353,7 @@ mod tests {
                 ..disk.header
             };
             Disk::create(&settings.slots.devices[0], header).expect("writable");
-            // A busy machine may miss the time limit for the header.
+            // Retry, because reading the header may time out on a busy machine.
             until("the timeout", || {
                 let mut watchdog = Watchdog::arm(&settings, Mono::now());
                 watchdog.status(Mono::now()).timeout_ms == expected_ms

@@ -16,9 +16,9 @@ use crate::clock::Mono;
 use crate::sbd::{Mailbox, Message};
 use crate::terms::Disks;
 
-/// Number of missed polls after which a slot counts as unreadable. A slot is polled twice per loop
-/// interval of its disk, so that when two nodes fence each other, the first pill takes effect
-/// before the second.
+/// Number of missed polls after which a slot counts as unreadable. A slot is polled twice per SBD
+/// loop timeout (from the disk header), so that when two nodes fence each other, the first poison
+/// pill takes effect before the second.
 const MAX_MISSED_POLLS: u64 = 5;
 
 /// How this machine self-fences.
@@ -120,8 +120,8 @@ pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<D
     Ok(Disks::new(disks.iter().map(|disk| disk.uuid)))
 }
 
-/// Returns how many disks must be read to overlap with any majority that a poison pill was written
-/// to.
+/// Returns how many disks must be read so that at least one of them has any poison pill that was
+/// written to a majority of the disks.
 fn read_quorum(disks: usize) -> usize {
     disks - disks / 2
 }
@@ -149,19 +149,20 @@ pub(super) struct SlotReading {
 /// The combined state of all slots.
 #[derive(Debug)]
 pub(super) struct SbdState {
-    /// Per disk: its status, when it was last read, and after how many milliseconds that is stale.
+    /// Per disk: its status, when it was last read, and for how many milliseconds a read stays
+    /// valid.
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
     /// The watchdog timeout, in milliseconds.
     timeout_ms: u64,
-    /// Set once peers may rely on this node honouring poison pills. Holds the time up to which, as
-    /// far as an earlier guard process knew, no pill had been sent.
+    /// `Some` once peers may rely on this node to honour poison pills. The value is the latest time
+    /// at which an earlier guard process knew that no pill had been sent.
     relied_on: Option<Mono>,
     action: Option<SelfFenceAction>,
 }
 
 impl SbdState {
-    /// `relied_on`: an earlier guard read a slot during this boot, so peers may rely on this guard
-    /// too.
+    /// Creates the state. Set `relied_on` if an earlier guard read a slot during this boot, because
+    /// peers may then rely on this guard to honour poison pills too.
     pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, relied_on: bool) -> Self {
         let disk = |device: &String| SharedDisk {
             device: device.clone(),
@@ -287,8 +288,8 @@ mod tests {
         let disk_failed_at = Mono(1_000);
         for (now, heard, keeps_running) in [
             (4_900, 0, true),
-            // With the last keepalive now, the reset is at 10 s: one second before a pill sent at 1
-            // s is assumed to have taken effect.
+            // A last keepalive at 5 s resets the machine at 10 s. A pill sent at 1 s is assumed to
+            // have taken effect one second later, at 11 s.
             (5_000, 0, false),
             (60_000, 58_000, true),
             (62_000, 58_000, false),

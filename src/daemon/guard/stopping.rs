@@ -131,7 +131,7 @@ impl ResourceStopper<'_> {
     }
 
     /// Stops a resource once its predecessors have stopped, or by force when its deadline arrives.
-    /// Returns true if it has certainly been stopped, or demoted if that is all it needs.
+    /// Returns true if the resource has certainly stopped or, for a demote-only task, been demoted.
     async fn stop_in_order(&self, task: &StopTask) -> bool {
         let mut ended = self.ended.subscribe();
         let deadline = || async {
@@ -168,8 +168,8 @@ impl ResourceStopper<'_> {
             true => true,
             false => self.force_stop(task).await,
         };
-        // For all other resources, processes that a clean stop left behind are still killed at the
-        // deadline.
+        // Cancel the kill at the deadline only for demoted resources and lingering agents. For all
+        // others, the kill removes any processes that a clean stop left behind.
         if is_clean && (is_lingering || !task.stops) {
             let _ = self.progress.send(Progress::Done(task.call.rsc.clone()));
         }

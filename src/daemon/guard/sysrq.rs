@@ -75,7 +75,7 @@ impl Sysrq {
 mod tests {
     use super::*;
 
-    /// The keys that a temporary file receives in place of the trigger.
+    /// Self-fences with a temporary file as the trigger, and returns the sysrq keys written to it.
     fn keys(how: SelfFenceAction, count: usize) -> String {
         let file = tempfile::NamedTempFile::new().expect("a temporary file");
         let sysrq = Sysrq(file.reopen().expect("the file exists"));

@@ -32,7 +32,8 @@ pub(crate) struct GuardState {
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
     plan: StopPlan,
-    /// The daemon has held no lease yet, so it does not know when the previous daemon's lease ends.
+    /// Whether the daemon has held no lease yet. Such a daemon does not know when its predecessor's
+    /// lease ends.
     is_daemon_new: bool,
     /// The value of `heard` when the independent IP addresses (which the short lease covers) were
     /// last removed. They are removed at most once per renewal.

@@ -91,7 +91,7 @@ pub(super) struct Watchdog {
     is_nowayout: bool,
     status: WatchdogStatus,
     keepalive_at: Mono,
-    /// Only open if the watchdog is a kernel device.
+    /// The sysrq trigger; opened only if the watchdog is a kernel device.
     sysrq: Option<Sysrq>,
     sbd: SbdState,
     pollers: Option<SlotPollers>,
@@ -264,7 +264,7 @@ impl Watchdog {
             _ => {}
         }
         if let Some(sysrq) = self.sysrq.take() {
-            // A power-off that hangs is followed by a reset, no later than the watchdog would fire.
+            // If the power-off hangs, reset the machine no later than the watchdog would have.
             let grace_ms = self.keepalive_at.plus(self.status.timeout_ms).since(now);
             let grace_ms = if self.device.is_some() {
                 grace_ms
@@ -280,7 +280,8 @@ impl Watchdog {
         self.sbd.record_clean_shutdown();
     }
 
-    /// Whether the machine is not self-fencing and cannot have missed a poison pill.
+    /// Whether the machine may keep running: it is not self-fencing and cannot have missed a poison
+    /// pill.
     pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
         !self.is_self_fencing && self.sbd.may_keep_running(now, heard)
     }

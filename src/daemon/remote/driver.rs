@@ -577,7 +577,7 @@ impl Driver {
     }
 
     /// Sends `Bye` and drops the connection's sender. The connection closes once the remote node
-    /// has received it or is gone.
+    /// has received `Bye` or is gone.
     fn disconnect(&mut self, rsc: &RscId, attempt: AttemptId) {
         let Some(remote) = self.connections.get_mut(rsc) else {
             return;

@@ -128,7 +128,8 @@ fn serve(options: &RemoteArgs) -> u8 {
 /// Loads this node's identity. A newly started container waits for the cluster to assign one.
 async fn load_identity(options: &RemoteArgs, paths: &Paths) -> Result<RemoteConfig, rpc::Error> {
     let authkey = Path::new(AUTHKEY);
-    // The key file alone is not conclusive: container hosts and former Pacemaker nodes have it too.
+    // The key file alone does not prove that this is a container: container hosts and former
+    // Pacemaker nodes have it too.
     let contained = options.called_by_container || pid1::is_contained();
     let has_identity = RemoteConfig::is_there(paths) || paths.config().exists();
     if contained && !has_identity && authkey.exists() {

@@ -81,8 +81,8 @@ async fn supervise_child() -> std::io::Result<u8> {
         let forwarded = tokio::select! {
             _ = child_exits.recv() => {
                 if let Some(code) = reap_exited(child) {
-                    // Process group 1 addresses all other processes. Those that outlast the timeout
-                    // are killed.
+                    // This is `kill(-1)`, which signals all other processes. Those that outlast the
+                    // timeout are killed when PID 1 exits.
                     let _ = kill_process_group(Pid::INIT, Signal::TERM);
                     let _ = tokio::time::timeout(SHUTDOWN_GRACE, reap_all(&mut child_exits)).await;
                     return Ok(code);

@@ -71,7 +71,7 @@ pub(super) struct RemoteSession {
     connection: Option<ConnectionId>,
     next: u64,
     unacknowledged: VecDeque<(u64, Vec<Report>)>,
-    /// Operations that wait until their pending entry is written.
+    /// Operations that cannot start until their pending history entry is written to the CIB.
     pending: BTreeSet<i64>,
     stopping: bool,
 }

@@ -271,8 +271,8 @@ fn pending_operations(cib: &Cib, node: &NodeName) -> Vec<(OpKey, TransitionKey)>
         .collect()
 }
 
-/// Whether a previous host already wrote this failure but could not acknowledge it. Writing it
-/// again would count it twice.
+/// Whether the member that previously held the connection already wrote this failure, but could not
+/// acknowledge it to the remote node. A second write would count the failure twice.
 fn is_already_recorded(cib: &Cib, node: &NodeName, report: &Report) -> bool {
     let Report::Result(result) = report else {
         return false;

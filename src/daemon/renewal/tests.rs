@@ -10,7 +10,7 @@ use crate::raft::{ClusterChange, Credential, Member, MemberRole};
 const DAY_S: i64 = 86_400;
 
 struct Node {
-    /// Survives a crash.
+    /// The credentials on disk, which survive a crash.
     disk: LocalCredentials,
     /// How much of the log it has applied.
     applied: usize,
@@ -152,8 +152,8 @@ impl World {
                 }
             }
             RenewalStep::Propose(change @ KeyChange::Uses { .. }) => {
-                // The driver announces this once no open connection uses an older certificate; a
-                // restart has the same effect.
+                // The driver announces a certificate only once no open connection uses an older
+                // one. A restart also closes such connections.
                 self.settle(id);
                 self.write(change);
             }

@@ -437,7 +437,7 @@ mod tests {
             .expect_err("the operation has no name");
         let all = Command::transaction(vec![late, nameless]);
         validate_whole_cib(&all, SchemaStrictness::Lenient).expect_err("the last part is invalid");
-        // Obsolete syntax from shells older than the schema is converted.
+        // Obsolete syntax, as written by older versions of crmsh or pcs, is converted.
         let master = with(
             r#"<master id="m"><primitive id="db" class="ocf" provider="pacemaker" type="Stateful"/></master>"#,
         );

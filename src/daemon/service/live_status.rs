@@ -81,7 +81,7 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
     let Some(input) = effective_input(command) else {
         return Ok(());
     };
-    // A write with a wrong digest is rejected when it is applied.
+    // Let a write with a wrong digest pass: it is rejected later, when it is applied.
     if command.op == Op::Replace && input.is("cib") && has_wrong_digest(command) {
         return Ok(());
     }
@@ -199,7 +199,7 @@ mod tests {
         for (op, target) in [
             (Op::Replace, Target::Whole),
             (Op::Replace, section("all")),
-            // A section that the input lacks stands for the whole document.
+            // If the input lacks the target section, the whole document is used.
             (Op::Replace, section("tags")),
             (Op::Replace, section("resources")),
             (Op::Replace, Target::XPath("/cib".into())),

@@ -18,8 +18,8 @@ impl Service {
     pub(super) async fn check_removal(&self, node: &str) -> Result<(), Failure> {
         self.raft.barrier().await.map_err(write_failure)?;
         let id = self.resolve_member(node)?;
-        // In two-node mode, a peer that this node has continued without may still respond, but it
-        // neither votes nor runs resources.
+        // In two-node mode, this node may have become the sole voter. Its peer may then still
+        // respond, but neither votes nor runs resources.
         let superseded = self.raft.two_node().is_some_and(|it| it.peer == id)
             && !self.raft.voters().iter().any(|set| set.contains(&id))
             && is_released(&self.raft.local(), id);

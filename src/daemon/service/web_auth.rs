@@ -190,7 +190,7 @@ impl Service {
             made_ms: claims.made_ms,
             until_s: claims.until_s,
         };
-        // Offline members learn of the token later, and accept it in the meantime.
+        // Offline members receive the register entry later. They accept the token even without it.
         self.update_token_register(|ledger| ledger.add(entry))
             .await?;
         Ok(WebAuthResponse::Text(text.0))

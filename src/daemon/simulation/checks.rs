@@ -319,8 +319,8 @@ impl World {
         }
     }
 
-    /// A node is probed again after its daemon restarts, so the loss of the resources that it ran
-    /// before no longer needs proof.
+    /// Records a daemon start. The node is probed again, so resources that it ran earlier may start
+    /// elsewhere without proof of its loss.
     pub(super) fn record_daemon_start(&mut self, n: usize) {
         self.checks.unproven_losses.retain(|_, (of, _)| *of != n);
     }

@@ -24,8 +24,8 @@ impl World {
         let node = &self.nodes[n];
         let is_available = node.up && node.paused_until <= self.now && !node.machine.is_alone();
         self.schedule_client_action(after);
-        // A node that has just started may not have seen the changes to revert yet, so the check is
-        // repeated later.
+        // A node that has just started may not have seen the operator's changes yet, so a later
+        // client action repeats this check.
         let done =
             is_burst_over && (self.operator_changes_reverted(n) || self.has_pending_writes());
         if done || !is_available {

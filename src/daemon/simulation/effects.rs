@@ -179,8 +179,8 @@ impl World {
                 self.schedule_daemon_event(n, after, DaemonEvent::Coordinator(planned));
                 continue;
             }
-            // Record the fencing decision now, against what the coordinator knows at this point.
-            // Events that arrive before the effect is performed count as after the decision.
+            // Record the fencing decision now, so that it is checked against what the coordinator
+            // knew when it decided. More events may arrive before the effect is performed.
             if let coordinator::Effect::Fence { target, action, .. } = &effect
                 && action.kills()
             {

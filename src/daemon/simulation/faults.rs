@@ -28,7 +28,7 @@ enum FaultMix {
     /// All fault classes are about equally likely.
     #[default]
     Anything,
-    /// Leaders are lost, as are voters during elections; machines reboot within about a second.
+    /// Leaders crash, and voters crash during elections. Machines reboot within about a second.
     Elections,
     /// Nodes are fenced by unreliable devices while messages are delayed.
     Fencing,
@@ -307,8 +307,8 @@ impl World {
                 "node: power-off"
             }
             Fault::PowerOffMany => {
-                // As in a rack outage: log entries that were acknowledged before they were synced
-                // are lost on several nodes at once.
+                // Several nodes lose power at once, as in a rack outage. They all lose any log
+                // entries that they acknowledged before syncing.
                 for n in 0..self.nodes.len() {
                     if self.random_below(3) > 0 {
                         self.power_off(n, "fault on several nodes");

@@ -469,7 +469,8 @@ impl World {
         }
     }
 
-    /// Fires the due timers of the state machines, Raft and the daemon's tick. Usually none is due.
+    /// Fires the due timers of the state machines, Raft and the daemon's tick. Usually no timer is
+    /// due.
     pub(super) fn fire_timers(&mut self, n: usize) {
         let now = self.now;
         if now < self.nodes[n].idle_until {

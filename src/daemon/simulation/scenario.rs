@@ -29,7 +29,7 @@ pub struct Scenario {
     /// Whether the cluster level is raised during the run, switching from leader-granted to
     /// voter-granted leases.
     pub raised: bool,
-    /// Whether the cluster is at level 3, and which faults it gets there.
+    /// Whether the cluster is at level 3 and, if so, which faults are injected.
     pub takeover: Takeover,
 }
 
@@ -155,7 +155,7 @@ pub const SCENARIOS: [Scenario; 13] = [
     },
 ];
 
-/// Scenarios at cluster level 3. They run by name.
+/// Scenarios at cluster level 3. They run only when selected by name.
 pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "takeover",
@@ -224,7 +224,7 @@ pub(super) const EXTERNAL_SERVICE: &str = "external";
 /// With [`Takeover::Mixed`]: an unmanaged resource that runs on the first node from the beginning.
 pub(super) const UNMANAGED_RESOURCE: &str = "unmanaged";
 
-/// A large cluster; no seed picks it.
+/// A large cluster. It runs only when selected by name.
 const LARGE_CLUSTER: Scenario = Scenario {
     name: "hundred",
     nodes: 100,
@@ -247,8 +247,8 @@ impl Scenario {
         all.find(|s| s.name == name)
     }
 
-    /// Returns the scenario needed to expose a seeded bug in cluster level 3 takeover. For other
-    /// bugs, returns `None`, and the seed picks the scenario.
+    /// Returns the scenario that exposes a seeded bug, if the bug affects takeover at cluster level
+    /// 3. Returns `None` for other bugs; the seed then picks the scenario.
     pub(super) fn for_bug(bug: Bug) -> Option<Self> {
         Self::named(match bug {
             Bug::SuspectIsLost => "interruptions-fencing",

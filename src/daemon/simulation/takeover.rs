@@ -174,8 +174,8 @@ impl World {
         let target = self.random_below(self.nodes.len() as u64) as usize;
         let (id, boot) = (self.nodes[target].id, self.nodes[target].boot.to_string());
         if self.random_below(4) == 0 {
-            // Delete the node's operation history, as pushing a CIB that was saved before the node
-            // ran anything would.
+            // Delete the node's operation history. This imitates pushing an old CIB, saved before
+            // the node ran any resource.
             let history = Element::new("lrm").with("id", id.to_string());
             return Some(Command::delete("status", history));
         }

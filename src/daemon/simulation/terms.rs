@@ -35,8 +35,8 @@ pub(super) struct TermHistory {
     pub(super) newest_start: u64,
     /// The newest term in which fencing of each node was requested.
     fencing: BTreeMap<usize, u64>,
-    /// The nodes whose fencing each coordinator has requested since its `CommandAuthority` last
-    /// changed.
+    /// Fencing requests as (coordinator, target) pairs. A coordinator's entries are cleared when
+    /// its `CommandAuthority` changes.
     fencing_requested: BTreeSet<(usize, usize)>,
     /// The incarnation that was reported dead, by coordinator and fenced node.
     reported_dead: BTreeMap<(usize, usize), u64>,
@@ -102,7 +102,8 @@ impl World {
     /// same node, and `led_at` is when it last led.
     fn check_deposed(&mut self, (before, led_at): (usize, u64), n: usize, term: u64) {
         let now = self.now;
-        // Whether a fault or pause at `since` had its full effect before the leader last led.
+        // Whether a fault or pause at `since` was over long enough before `led_at` that it cannot
+        // explain the loss of leadership.
         let calm = |since: u64| since + LEADER_KNOWN_WITHIN_MS < led_at;
         let all_calm = self.faults.is_network_healthy(led_at)
             && calm(self.faults.changed_at)
@@ -265,8 +266,8 @@ impl World {
         self.checks.terms.fencing_requested.retain(|(m, _)| *m != n);
     }
 
-    /// Records that a coordinator was notified of a live node. The last messages of a previously
-    /// unseen incarnation may arrive after its death.
+    /// Records that a coordinator was notified that a node is alive. For a new incarnation, the
+    /// notification may be based on messages that arrived after that incarnation died.
     pub(super) fn record_incarnation(&mut self, n: usize, from: usize, incarnation: u64) {
         let terms = &mut self.checks.terms;
         if terms.reported_alive.insert((n, from), incarnation) != Some(incarnation) {

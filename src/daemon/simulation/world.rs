@@ -220,8 +220,8 @@ impl World {
         };
         if scenario.raised {
             world.raised_at = match world.has_takeover() {
-                // Raise the level after the nodes have joined but before the faults begin, since
-                // they assume cluster level 3.
+                // Raise the level after the nodes have joined, but before the faults begin: the
+                // faults assume cluster level 3.
                 true => 3_000,
                 false => 4_000 + world.random_below(40_000),
             };
@@ -481,7 +481,8 @@ impl World {
                     return;
                 }
                 if node.paused_until > self.now {
-                    // Messages queued in its sockets are lost if the process exits.
+                    // Tie the message to this incarnation: a paused daemon that exits loses the
+                    // messages queued in its sockets.
                     let again = Box::new(SimEvent::DaemonEvent(
                         n,
                         node.incarnation,

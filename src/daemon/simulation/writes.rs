@@ -17,8 +17,7 @@ use crate::terms::{NodeId, Term, TransitionKey};
 
 /// Entries between two snapshots.
 const SNAPSHOT_INTERVAL: usize = 32;
-/// Interval, in log entries, at which each node applies the entry itself instead of reusing the
-/// cached result.
+/// Each node applies one in this many log entries itself, instead of reusing the cached result.
 const REAPPLY_INTERVAL: usize = 16;
 
 /// Retry interval, in milliseconds.

@@ -108,8 +108,8 @@ fn guard_stays_while_resources_run_without_a_lease_and_exits_when_idle() {
     assert_eq!(state.decide(Mono(159_000)), GuardDecision::Leave);
 }
 
-/// The daemon sends the lease first. If the order were ever reversed, the guard would not intervene
-/// immediately.
+/// The daemon sends the lease before it starts a resource. Even if the start came first, the guard
+/// must not intervene immediately.
 #[test]
 fn start_before_the_first_lease_gets_the_silence_timeout() {
     let mut state = GuardState::default();
