@@ -32,7 +32,7 @@ pub struct InitArgs {
     /// Name of the cluster
     #[arg(long, default_value = "systole")]
     cluster: String,
-    /// Continue the configuration history in this file, written by `systole backup`
+    /// Import the configuration history from this file, written by `systole backup`
     #[arg(long, value_name = "BACKUP")]
     history: Option<PathBuf>,
     /// Succeed without a change if this node is already a member of a cluster with that name. The

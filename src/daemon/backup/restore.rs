@@ -97,7 +97,10 @@ pub fn restore(args: &RestoreArgs) -> ExitCode {
                 CrmExit::DISCONNECTED,
             ];
             match unknown.contains(&failure.exit) {
-                true => warn("the secrets were restored; `crm cib log` shows if the rest was"),
+                true => warn(
+                    "the secrets were restored; run `crm cib log` to check whether the \
+                     configuration was restored too",
+                ),
                 false => revert_secrets(daemon, &archive.secrets, &previous),
             }
             return Err(admin_failure(failure));

@@ -234,7 +234,7 @@ impl Watchdog {
     pub(super) fn reset(&mut self, now: Mono) {
         if self.device.is_some() && !self.is_self_fencing {
             self.is_self_fencing = true;
-            tracing::error!("this machine is fenced by its watchdog");
+            tracing::error!("watchdog fencing: this machine is resetting itself");
             self.self_fence(now, SelfFenceAction::Reset);
         }
     }
@@ -531,8 +531,8 @@ impl CachedWatchdogStatus {
         } else if option_ms > 0 && option_ms < own_ms {
             Some(format!(
                 "stonith-watchdog-timeout is {text}, but the watchdog of {name} has a timeout of \
-                 {own_ms} ms, so the cluster waits that long instead; set the option to at least \
-                 twice the watchdog timeout"
+                 {own_ms} ms, so the cluster waits for the watchdog timeout instead; set the \
+                 option to at least twice the watchdog timeout"
             ))
         } else {
             None

@@ -47,8 +47,8 @@ impl Service {
             Err(why) => {
                 let message = format!(
                     "cannot assign these addresses to `{name}`: {why}; nothing was changed. \
-                     Configure the addresses on the machine first, or, if it is down and will \
-                     have them, use --force and add them to its node.toml"
+                     Configure the addresses on the machine first. If the machine is down, use \
+                     --force and add the addresses to its node.toml"
                 );
                 return Err((CrmExit::UNSATISFIED, message));
             }
