@@ -35,7 +35,8 @@ fn decide(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     bencher.bench(|| schedule(&cib, &input));
 }
 
-/// Expected: at most 20 % slower than without causes.
+/// The same run as `decide`, but recording the cause of each decision. Expected: at most 20 %
+/// slower.
 #[divan::bench(args = sizes(), sample_count = 10)]
 fn decide_with_causes(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let cib = cluster(size);
@@ -46,9 +47,9 @@ fn decide_with_causes(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'st
     bencher.bench(|| schedule(&cib, &input));
 }
 
-/// Incremental run after a small change, as in the daemon: one node attribute and one recorded
-/// result. Expected: the time of the steps after fact reading, plus a few nanoseconds per history
-/// entry.
+/// Incremental run, as in the daemon, after one node attribute and one operation result have
+/// changed. Expected: the time of a full run without `read_facts`, plus a few nanoseconds per
+/// history entry.
 #[divan::bench(args = sizes(), sample_count = 20)]
 fn decide_after_a_change(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let before = cluster(size);
@@ -103,7 +104,8 @@ fn changed(cib: &Element) -> Element {
     cib
 }
 
-/// Expected: most of the time of `decide` when no actions are needed.
+/// Reads the facts from the CIB, the first step of a run. Expected: this step takes most of the
+/// time of `decide` if no actions are needed.
 #[divan::bench(args = sizes(), sample_count = 10)]
 fn read_facts(bencher: divan::Bencher<'_, '_>, size: (usize, usize, &'static str)) {
     let cib = cluster(size);

@@ -164,7 +164,7 @@ fn one(client: usize, value: u64) -> Command {
     Command::modify("crm_config", set).or_create()
 }
 
-/// Returns 10 MB of stopped resources.
+/// Returns a 10 MB `resources` section in which all resources are stopped.
 fn big() -> Element {
     let mut all = Element::new("resources");
     for n in 0..1500 {

@@ -56,8 +56,8 @@ pub(super) struct WebRequest {
     addrs: Option<ConnectionAddrs>,
     auth: Option<AuthMethod>,
     host: String,
-    /// The request's origin according to the browser: `Sec-Fetch-Site`, and `Origin`, which older
-    /// browsers send too.
+    /// The `Sec-Fetch-Site` header, which says where the request came from. For older browsers,
+    /// which lack it, the `Origin` header in the next field is used.
     fetch_site: String,
     origin: String,
     /// The requested path.
@@ -168,8 +168,8 @@ impl WebRequest {
     /// # Errors
     /// Why the request is rejected.
     pub(super) fn check_csrf(&self) -> Result<(), (StatusCode, String)> {
-        // Another site cannot forge a bearer token. A browser that sends a session cookie also
-        // sends its origin.
+        // A request with a bearer token needs no check, because another site cannot forge the
+        // token. A request with a session cookie comes from a browser, so it must state its origin.
         let may_omit_origin = match &self.auth {
             Some(AuthMethod::Token(client)) if !client.is_cookie => return Ok(()),
             Some(_) => false,

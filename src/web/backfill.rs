@@ -68,7 +68,7 @@ fn load_decisions(socket: &Path, data: &Path) -> Option<Vec<EventLogEntry>> {
         }
     }
     entries.reverse();
-    // The same decision repeats until it has been carried out.
+    // Drop duplicates: the policy engine repeats a decision until it has been carried out.
     entries.dedup_by(|later, earlier| later.kind == earlier.kind);
     Some(entries)
 }

@@ -36,7 +36,7 @@ pub(super) struct FeedEntry {
     /// Completed resource operations.
     #[serde(skip)]
     pub(super) operations: Vec<ClusterEventRecord>,
-    /// The transitions of those operations and of pending ones.
+    /// The transitions to which the completed and the pending operations belong.
     #[serde(skip)]
     pub(super) transitions: BTreeSet<i64>,
 }
@@ -83,7 +83,7 @@ impl ChangeFeed {
             self.version.clone_from(&notice.version);
             return;
         }
-        // A write without effect, or a notice that was delivered twice.
+        // Ignore a write that changed nothing, and a notice that was delivered twice.
         if !has_gap && (notice.index < self.latest_index() || notice.version == self.version) {
             return;
         }
@@ -201,7 +201,8 @@ fn collect_operations(found: &mut FeedEntry, path: &str, part: &Element) {
         let number = number.filter(|number| *number >= 0);
         found.transitions.extend(number);
         let event = operation_event(op.get("on_node").unwrap_or_default(), rsc, op);
-        // The same operation is recorded as both the last operation and the last failure.
+        // Skip duplicates: the CIB records a failed operation both as the last operation and as the
+        // last failure.
         if let Some(event) =
             event.filter(|event| !event.routine && !found.operations.contains(event))
         {

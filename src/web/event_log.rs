@@ -28,7 +28,7 @@ pub(super) struct EventLogEntry {
 /// The kind of event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum EventLogKind {
-    /// A node was declared lost; the event starts when it was last heard.
+    /// A node was declared lost. The event starts when the node was last heard from.
     NodeLost(String),
     /// A node came online.
     NodeOnline(String),

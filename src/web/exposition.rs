@@ -122,8 +122,8 @@ fn write_buckets(out: &mut String, name: &str, labels: &str, histogram: &Histogr
     for (bound, count) in bounds.chain([f64::INFINITY]).zip(&histogram.counts) {
         sum += count;
         let bound = match format_number(bound) {
-            // Write whole bounds as OpenMetrics does (`1.0`) in both formats, so that the `le`
-            // label is the same in either.
+            // Write integer bucket bounds as OpenMetrics does (`1.0`) in both formats, so that the
+            // `le` label does not depend on the format.
             whole if !whole.contains(['.', 'I']) => format!("{whole}.0"),
             text => text,
         };

@@ -23,7 +23,7 @@ const RESULT_TTL_MS: u64 = 3_600_000;
 /// Timeout for the checks, which wait for unreachable nodes.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Number of dangers, warnings and notes.
+/// Number of findings of each severity: danger, warning and note.
 pub(super) type FindingCounts = [usize; 3];
 
 /// Refreshes the findings forever.

@@ -12,7 +12,7 @@ use systole_admin::analysis::forecast::WorstCase;
 
 /// Minimum interval between forecasts.
 const MIN_INTERVAL_MS: u64 = 60_000;
-/// A forecast that takes longer than this switches to the longer interval.
+/// If a forecast takes longer than this, the next one is due only after `SLOW_INTERVAL_MS`.
 const SLOW_THRESHOLD_MS: u64 = 5_000;
 const SLOW_INTERVAL_MS: u64 = 3_600_000;
 

@@ -103,7 +103,7 @@ impl Locale {
             let range = parts.next().unwrap_or_default().to_ascii_lowercase();
             let weight = parts.find_map(|it| it.strip_prefix("q=").or(it.strip_prefix("Q=")));
             let weight: f32 = weight.map_or(1.0, |it| it.trim().parse().unwrap_or(0.0));
-            // Ignore the region: a regional variant is better than another language.
+            // Ignore the region: a user who asks for `de-AT` prefers German to any other language.
             let locale = match range.split('-').next() {
                 Some("en" | "*") => Self::En,
                 Some("de") => Self::De,

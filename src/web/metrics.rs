@@ -147,7 +147,8 @@ impl Metrics {
             self.follower.set_cib(snapshot.cib.clone());
             states.push((Mono::now(), snapshot.cib.clone()));
         }
-        // To a partitioned node, all other nodes and their resources appear to be down.
+        // Do not track outages without quorum: to a partitioned node, all other nodes and their
+        // resources appear to be down.
         if !snapshot.status.quorate {
             return None;
         }

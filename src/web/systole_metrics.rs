@@ -141,7 +141,7 @@ fn number(value: &Value) -> f64 {
 
 /// Counters that are initialized to 0, so that their first increment shows as an increase. Each
 /// entry is the metric name, the label that names a node or resource, a second label, and the
-/// values of the second label. An empty label is absent.
+/// values of the second label. An empty label name means that the metric has no such label.
 const ZERO_INITIALIZED_COUNTERS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_fencing", "node", "result", &["success", "failed"]),
     (

@@ -40,7 +40,7 @@ pub(crate) fn tokens(lab: &Lab) {
         .refused(102, &["certificate belongs to another cluster"]);
     std::thread::sleep(Duration::from_millis(2100));
     join(&short).refused(110, &["expired", "make a new one with `systole token`"]);
-    // The expiry time inside the token is not trusted.
+    // Extending the expiry time inside the token has no effect.
     let longer = forged(&short, |token| {
         token["e"] = (token["e"].as_i64().unwrap() + 3600).into()
     });

@@ -106,8 +106,9 @@ fn missing(programs: &str) -> Option<&str> {
 fn run_in_child(name: &str) -> Result<(), Failed> {
     let me = std::env::current_exe()?;
     let mut child = Command::new(me);
-    // Clients leave files in their working directory: crmsh's `wait_for_startup` creates `1`.
-    // It is world-readable because agents change to other users.
+    // Use a temporary working directory, because clients leave files in it: crmsh's
+    // `wait_for_startup` creates a file named `1`. The directory is world-readable because agents
+    // switch to other users.
     let directory = tempfile::tempdir()?;
     std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o755))?;
     child.env(SCENARIO, name).current_dir(directory.path());

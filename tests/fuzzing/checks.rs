@@ -16,8 +16,8 @@ use crate::ordering_cycles;
 /// Maximum number of consecutive transitions before the cluster must be stable.
 const ROUNDS: i64 = 8;
 
-/// Prefix for the kinds of liveness problems, in which nothing unsafe happens but the desired state
-/// is not reached. Pacemaker 2.1 has them too, on the same or other CIBs.
+/// Prefix of the problem kinds that are liveness failures: nothing unsafe happens, but the desired
+/// state is not reached. Pacemaker 2.1 has such failures too, though not always on the same CIBs.
 pub(crate) const STUCK: &str = "stuck:";
 
 /// A failed property: a one-line kind and the details.
@@ -65,7 +65,8 @@ fn unguarded(cib: &Element) -> Result<(), Problem> {
             format!("{first}\n--\n{second}"),
         ));
     }
-    // A CIB that fails schema validation must produce a result, but not a correct one.
+    // For a CIB that fails schema validation, the engine must return a result, but the result need
+    // not be correct.
     if !schema::check(&Cib::new(cib.clone())).is_empty() {
         return Ok(());
     }
@@ -178,8 +179,8 @@ fn settles(cib: &Element, first: Outcome, kept: &mut SchedulerCache) -> Result<(
         match execute(&outcome.graph, &mut draft, &known, &[]) {
             // The status lists a node twice, so it cannot be simulated.
             Err(_) => return Ok(()),
-            // The cycle comes from contradictory ordering constraints; any other would have been
-            // reported above.
+            // This cycle comes from contradictory ordering constraints. Any other cycle would have
+            // been reported above.
             Ok(_) if circle => return Ok(()),
             Ok(done) if done.ending == TransitionEnd::Terminated => {
                 return Err(Problem::new(

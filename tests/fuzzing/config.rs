@@ -572,8 +572,8 @@ fn bundle(dice: &mut Dice, world: &mut World) -> Element {
             promotable,
         };
         bundle.push(primitive(dice, world, inside, false));
-        // Generate no history: it never runs outside its container, so a host's entry with that
-        // name is another resource.
+        // Generate no history for the bundled primitive. It never runs outside its container, so an
+        // entry with its name on a host would belong to another resource.
         world.primitives.pop();
     }
     bundle

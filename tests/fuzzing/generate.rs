@@ -93,8 +93,8 @@ fn live(dice: &mut Dice, cib: Element) -> Element {
     }
 }
 
-/// The simulator records a cancellation as a result, whereas a real node removes the monitor's
-/// entry. Does the latter.
+/// Removes the history entries of cancelled monitors, as a real node does. The simulator instead
+/// records each cancellation as a result.
 fn forget_cancelled(cib: &mut Element) {
     for at in places(cib) {
         let Some(entry) = cib.at_mut(&at).filter(|element| element.is("lrm_resource")) else {

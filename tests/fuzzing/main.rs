@@ -102,9 +102,9 @@ fn main() -> ExitCode {
 /// Checks all properties. Failure to converge is reported only if Pacemaker converges on the same
 /// CIB.
 ///
-/// Gap: one in three or four thousand generated CIBs is such a case and fails the run. Known
-/// causes: colocations that pull in both directions, two clone instances that swap places on one
-/// node, and duplicate status entries.
+/// Known gap: on one generated CIB in 3,000 to 4,000, only Pacemaker converges, which fails the
+/// run. Known causes: colocations that pull in both directions, two clone instances that swap
+/// places on one node, and duplicate status entries.
 fn hold(cib: &Element) -> Result<(), Problem> {
     let result = checks::hold(cib);
     let is_stuck = matches!(&result, Err(problem) if problem.kind.starts_with(checks::STUCK));

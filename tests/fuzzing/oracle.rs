@@ -151,8 +151,8 @@ fn same(kind: &str, want: &[String], got: &[String]) -> Result<(), Problem> {
         errors: String::new(),
     };
     let text = difference.to_string();
-    // Put the shape of the difference in the kind, so that shrinking cannot drift to a different
-    // one.
+    // Include the shape of the difference (see `shape`) in the problem kind, so that shrinking
+    // cannot drift to another difference.
     let shape: BTreeSet<String> = text.lines().map(shape).collect();
     let shape: Vec<String> = shape.into_iter().take(3).collect();
     Err(Problem {
@@ -172,8 +172,8 @@ fn shape(line: &str) -> String {
     }
 }
 
-/// Whether a score line is for a clone instance. These are printed for each tentative assignment,
-/// which 3.0 reverts. (rules/placement §13.4 4c, §22)
+/// Whether a score line is for a clone instance. Such lines are printed for each tentative
+/// assignment, and Pacemaker 3.0 reverts those assignments. (rules/placement §13.4 4c, §22)
 fn of_an_instance(line: &str) -> bool {
     line.split_whitespace()
         .next()

@@ -80,7 +80,7 @@ pub(crate) fn status(dice: &mut Dice, world: &World) -> Element {
 }
 
 fn node(dice: &mut Dice, world: &World, name: &str, id: &str) -> Element {
-    // in_ccm, crmd, join, expected
+    // The values of the attributes `in_ccm`, `crmd`, `join` and `expected`.
     let words = match dice.below(100) {
         0..74 => ["true", "online", "member", "member"],
         74..82 => ["false", "offline", "down", "down"],
@@ -154,7 +154,8 @@ fn node(dice: &mut Dice, world: &World, name: &str, id: &str) -> Element {
     state
 }
 
-/// Returns a primitive's names on a node: that of the history entry and that of the fail count.
+/// Returns the two names that a primitive has on a node: one in its history entry, and one in its
+/// fail count.
 fn entry_ids(dice: &mut Dice, primitive: &Primitive) -> Vec<(String, String)> {
     let id = &primitive.id;
     match primitive.instances {

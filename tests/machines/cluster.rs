@@ -14,7 +14,8 @@ pub(crate) const HOSTS: [&str; 3] = ["host1", "host2", "host3"];
 /// The virtual IP used in the guide.
 pub(crate) const ADDRESS: &str = "192.0.2.100";
 
-/// The stop timeout of the database. Without fencing, its recovery waits this long after the lease.
+/// The stop timeout of the database. Without fencing, the database is recovered only this long
+/// after the lost node's lease has expired.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(crate) struct Cluster {
@@ -57,7 +58,8 @@ impl Cluster {
         install(self, host, &block(PAGE, "On every machine"));
     }
 
-    /// Waits until `asked` reports the resource running, and returns its host.
+    /// Waits until the host `asked` reports the resource as running, and returns the host that runs
+    /// it.
     pub(crate) fn host_of(&self, rsc: &str, asked: &str) -> String {
         let line = format!(
             "crm_resource --locate -r {rsc} | grep -o 'running on: host[0-9]' | grep -o 'host.'"
@@ -65,7 +67,7 @@ impl Cluster {
         self.until(asked, &line)
     }
 
-    /// Waits until `asked` reports the database running on a machine other than `lost`.
+    /// Waits until the host `asked` reports the database as running on a machine other than `lost`.
     pub(crate) fn await_takeover(&self, lost: &str, asked: &str) {
         let locate = "crm_resource --locate -r db";
         let line = format!("! {locate} | grep -q {lost} && {locate} | grep -q running");
@@ -80,8 +82,8 @@ impl Cluster {
     }
 }
 
-/// Installs the package in `/root`. Selects the `wan` timing profile, because emulated machines are
-/// slow.
+/// Installs the package by running `lines` in `/root`. Selects the `wan` timing profile, because
+/// emulated machines are slow.
 pub(crate) fn install(lab: &Lab, host: &str, lines: &[String]) {
     for line in lines {
         lab.run(host, &format!("cd /root; {line}"));
@@ -121,7 +123,8 @@ pub(crate) fn has_release_package() -> bool {
     std::env::var_os("SYSTOLE_PACKAGES").is_some() || crate::fixtures::in_ci()
 }
 
-/// The package under test: a prebuilt one, else in CI a release build, else this debug build.
+/// Returns the package under test: the prebuilt one in `SYSTOLE_PACKAGES`, if set. Otherwise it
+/// packages a release build in CI, and this debug build elsewhere.
 pub(crate) fn package() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dir = match std::env::var_os("SYSTOLE_PACKAGES") {

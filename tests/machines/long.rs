@@ -65,7 +65,7 @@ fn cable(cluster: &Cluster) {
     let other = HOSTS.iter().find(|other| **other != host).unwrap();
     cluster.power("unplug", &[&host]);
     cluster.await_takeover(&host, other);
-    // The address must be gone here before any other machine has it.
+    // The lost host must have released the address by the time another machine takes over.
     cluster.run(
         &host,
         &format!("! ip -4 address | grep -q 'inet {ADDRESS}/'"),

@@ -38,7 +38,8 @@ use cluster::Cluster;
 /// A test, which receives a healthy cluster and must leave it healthy.
 type Test = (&'static str, fn(&Cluster));
 
-/// Tests that reinstall the package under a running daemon. An emulated debug build restarts too slowly for its lease.
+/// Tests that need a release build, because they reinstall the package under a running daemon. On
+/// an emulated machine, a debug build cannot restart before its lease expires.
 const NEED_RELEASE: [&str; 3] = [
     "a_package_upgrade_restarts_no_resource",
     "package_removal_keeps_data_and_purge_deletes_it",

@@ -65,7 +65,8 @@ fn reboot(cluster: &Cluster) {
     let before = cluster.run(&host, "cat /proc/sys/kernel/random/boot_id");
     let ping = cluster.ping(ADDRESS);
     cluster.run(&host, "systemctl reboot --no-block");
-    // The node shut down gracefully, so its loss needs no proof and no operation fails.
+    // The node shuts down gracefully, so the others need no proof that it is down, and no operation
+    // fails.
     cluster.await_takeover(&host, other);
     cluster.until(
         &host,

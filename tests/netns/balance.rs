@@ -252,7 +252,7 @@ fn connections_survive_a_balancer_process_failure() {
         assert_eq!(noticed.code, 190, "{noticed:?}");
         until(&lab, &["host2", "host3"]);
     }
-    // If the process is dead at stop, its table is still removed.
+    // Stop removes the nftables table even if the virtual server's process is dead.
     shell(&lab, "host1", &format!("kill -KILL $(cat {PROCESS})"));
     done(&lab, "stop");
     assert!(!shell(&lab, "host1", "nft list tables").contains("systole_lb_web"));
@@ -286,7 +286,8 @@ fn reports_stopped_only_after_the_table_is_removed() {
         }
         assert!(has_table());
     }
-    // The next process also knows about the table, whatever its parameters are.
+    // After the virtual server's process is killed, stop still finds the table, whatever the
+    // parameters are.
     shell(&lab, "host1", &format!("kill -KILL $(cat {PROCESS})"));
     assert_eq!(agent("stop").code, 1);
 

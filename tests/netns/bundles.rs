@@ -124,7 +124,7 @@ fn draw_image(lab: &Lab) -> PathBuf {
     let programs = [program, Path::new("/bin/busybox")];
     let libraries = Command::new("ldd").args(programs).output().unwrap().stdout;
     let libraries = String::from_utf8(libraries).unwrap();
-    // A path followed by a colon is the program itself.
+    // In the output of `ldd`, a path followed by a colon names the program, not a library.
     let paths = libraries
         .split_whitespace()
         .filter(|word| word.starts_with('/'));
@@ -322,8 +322,8 @@ fn replicas_run_in_podman_containers() {
         .unwrap();
 }
 
-/// A member holds the connections to both the remote node and its container, and sends the remote
-/// node the files that its containers need.
+/// A bundle runs on a remote node. A cluster member holds the connections to both the remote node
+/// and the container, and sends the remote node the files that its containers need.
 fn remote_node_hosts_containers() {
     let groups = Groups::new();
     let Some(lab) = hosts(2) else { return };
@@ -343,7 +343,8 @@ fn remote_node_hosts_containers() {
     let dir = lab.disk("host2").display().to_string();
     let argv = [program.as_str(), "remote", "--dir", &dir];
     lab.start("host2", "remote", &argv, &[]).unwrap();
-    // The remote node itself listens on the default port on all addresses.
+    // Give the bundle another control port, because the remote node itself listens on the default
+    // port on all addresses.
     let bundle = bundle(&groups, 1).replace(" network ", " network control-port=3131 ");
     let remote = format!(
         "{bundle}primitive host2 ocf:pacemaker:remote params server={} op monitor interval=10s\n\

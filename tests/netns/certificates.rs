@@ -51,11 +51,13 @@ fn rotation_does_not_interrupt_writes() {
             .cluster
             .wait("the certificates to be recorded", 20_000, known)
             .unwrap();
-        // Avoid the host with the address, which would be fenced when its files are tampered with.
+        // Avoid the host that holds the virtual IP: it would be fenced when its files are tampered
+        // with.
         let victim = names.iter().find(|it| **it != leader && **it != active);
         let victim = victim.or(names.iter().find(|it| **it != leader)).unwrap();
         copy(stage, victim, false);
-        // Without the CA key it must, like a witness, ask another node to sign its certificate.
+        // Without the CA key, this host must ask another node to sign its certificate, as a witness
+        // does.
         std::fs::remove_file(stage.lab.disk(victim).join("ca.key")).unwrap();
         restarted(stage, victim);
         std::thread::sleep(Duration::from_secs(2));
@@ -128,14 +130,15 @@ fn rotation_does_not_interrupt_writes() {
             .anywhere(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         copy(stage, victim, true);
-        // The host trusts both CAs, so only its own certificate is old. Hide the CA key so that it
-        // cannot sign a new one.
+        // Make the host trust both CAs, so that only its own certificate is old. Hide the CA key so
+        // that the host cannot sign a new certificate.
         let disk = stage.lab.disk(victim);
         std::fs::write(disk.join("ca.pem"), format!("{trusted}{before}")).unwrap();
         let away = disk.join("away");
         std::fs::rename(disk.join("ca.key"), &away).unwrap();
         restarted(stage, victim);
-        // The host's loss is proven only after its last lease, a long one, has expired.
+        // Allow time for the host's last lease, which is a long one, to expire. Only then is the
+        // host proven lost.
         let refused = || !stage.cluster.online(&leader).contains(victim);
         stage
             .cluster

@@ -353,7 +353,8 @@ fn guard_stops_the_resources_of_a_frozen_daemon() {
     });
 }
 
-/// As above, but the daemon freezes before it has seen a start complete.
+/// Like `guard_stops_the_resources_of_a_frozen_daemon`, but the daemon freezes before it has seen
+/// the resource's start complete.
 fn guard_stops_a_resource_that_was_just_started() {
     on_stage(true, |stage| {
         stage

@@ -63,7 +63,8 @@ fn power_cut_loses_unsynced_data() {
         let boot = "cat /proc/sys/kernel/random/boot_id";
         let before = sh(stage, host, boot);
         restart(stage, host);
-        // The daemon's syncs may have persisted the other file's name, but not its contents.
+        // The file `lost` may exist but must be empty: the daemon's syncs may have persisted its
+        // name, but not its contents.
         let left = "cat $1/synced; cat $1/lost 2>/dev/null; ls /tmp /run /dev/shm";
         let left = sh(stage, host, left);
         assert!(

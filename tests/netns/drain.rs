@@ -80,8 +80,8 @@ fn until_gone(lab: &Lab, host: &str, ip: &str) {
     }
 }
 
-/// Two addresses drain at once. Whichever finishes first, the old host must still not answer ARP
-/// for the other.
+/// Two addresses drain at once. When one has finished, the old host must still not answer ARP
+/// requests for the other.
 fn two_addresses_drain_on_one_interface() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {
@@ -122,8 +122,8 @@ fn two_addresses_drain_on_one_interface() {
     }
 }
 
-/// The new host's own connections survive the loss of the process that monitors the old host,
-/// however long they are idle.
+/// On the new host, the process that monitors the old host is killed. Connections made to the new
+/// host survive, however long they are idle.
 fn connections_survive_the_loss_of_the_watcher() {
     let lab = lab(3);
     let Some(talk) = Talk::begin(&lab, &HOSTS) else {

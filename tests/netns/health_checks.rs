@@ -23,7 +23,7 @@ const TIMES: &str =
 const PAUSE: f64 = 2.0;
 const RETRY_PAUSE: f64 = 0.5;
 const TIMEOUT: f64 = 1.0;
-/// Time that two cores need to run 30 programs in sequence.
+/// Timing tolerance in seconds: the time that two cores need to run 30 programs in sequence.
 const SLACK: f64 = 0.8;
 const FIRST_PORT: u16 = 8001;
 
@@ -185,7 +185,8 @@ fn failures_are_detected_at_the_documented_times() {
     );
     fs::write(dir.join("9001"), "tcp").unwrap();
     fs::write(dir.join("9002"), "closed").unwrap();
-    // Three servers whose quorum is gained when all are up and lost when none is.
+    // A virtual server with three real servers. It gains quorum when all three are up, and loses it
+    // when all are down.
     let mut trio = format!(
         "{TIMES} quorum 2; hysteresis 1; quorum_up \"{text}/told quorum up\"; quorum_down \"{text}/told quorum down\"; \
          sorry_server 10.77.0.2 9001;"
@@ -222,7 +223,7 @@ fn failures_are_detected_at_the_documented_times() {
     once(&said, "quorum up", 0.0, SLACK, &mut faults);
     assert_eq!(said.len(), 2, "no other server may change state: {said:?}");
 
-    // Trigger all failure kinds at once, and kill one of the three.
+    // Trigger all failure kinds at once, and kill one of the three quorum servers.
     let broken = now();
     for kind in &kinds {
         be(&dir, kind, kind.bad);
@@ -264,7 +265,7 @@ fn failures_are_detected_at_the_documented_times() {
         "{said:?}"
     );
 
-    // All kinds recover, and the remaining two of the three are killed.
+    // All failure kinds recover. Kill the remaining two quorum servers.
     let mended = now();
     for kind in &kinds {
         be(&dir, kind, kind.good);
@@ -289,7 +290,7 @@ fn failures_are_detected_at_the_documented_times() {
         once(&said, what, from, to, &mut faults);
     }
 
-    // Two servers do not regain quorum, but three do.
+    // Two running servers are not enough to regain quorum; all three are needed.
     let returned = now();
     webs = hosts[1..].iter().map(|host| nginx(&lab, host)).collect();
     wait(PAUSE + 2.0 * SLACK);

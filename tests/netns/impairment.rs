@@ -53,7 +53,8 @@ fn impairments_take_effect() {
             twice * 10 > good * 11 && twice * 10 < good * 20,
             "{twice} of {good}"
         );
-        // A probe and its reply are 60 bytes each, and ARP uses more than half of this rate.
+        // Limit the bandwidth to 30 kbit/s. ARP uses more than half of that, and a probe and its
+        // reply are 60 bytes each.
         let narrow = answers_in_2_s(Some(Impairment::Narrow { kbit: 30 }));
         assert!(narrow > 0 && narrow * 10 < good * 7, "{narrow} of {good}");
         let late_us = boot_us();

@@ -267,8 +267,8 @@ fn balanced(client: &Client<'_>, servers: [Job; 2]) {
         (1, "host4")
     };
     let kill = || lab.signal(&servers[at], Signal::KILL).unwrap();
-    // The tutorial checks every 6 s and retries three times, 3 s apart. Until then, persistence
-    // keeps the client on its server.
+    // The tutorial checks every 6 s and retries three times, 3 s apart. Until the last retry fails,
+    // session persistence keeps the client on the dead server.
     client.sees("its server is killed", kill, &[then], 25 * SECOND);
     let crash = || lab.crash("host1").unwrap();
     client.sees("the balancer is lost", crash, &[then], 10 * SECOND);

@@ -104,7 +104,7 @@ fn browsers_and_api_clients_log_in_remotely() {
     };
     cluster.wait("a common web CA", 30_000, known).unwrap();
 
-    // W1: a login link works only once.
+    // A login link works only once.
     let (text, status) = visitor.browse(&at("host1", "/nodes"));
     assert_eq!(status, "303", "{text}");
     let link = visitor.link("host1");
@@ -142,7 +142,7 @@ fn browsers_and_api_clients_log_in_remotely() {
     let (text, status) = metrics("host1");
     assert!(status == "401" && text.contains("was revoked"), "{text}");
 
-    // W7: login works on the minority side of a partition.
+    // Login works on the minority side of a partition.
     lab.cut_from_hosts("host3").unwrap();
     let alone = || {
         let told = cluster.crm("host3", &["cluster", "status", "--json"]);

@@ -55,7 +55,7 @@ mod vrrp;
 mod vrrp_sync_groups;
 mod writer;
 
-/// A scenario fails by panicking.
+/// A scenario's name and its function, which panics on failure.
 type Scenario = (&'static str, fn());
 
 const SCENARIO: &str = "SYSTOLE_SCENARIO";
@@ -176,7 +176,8 @@ fn inside(name: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The logs vanish with the namespaces, and a rare failure may not come again.
+/// Prints the daemons' logs after a failure, because they vanish with the namespaces and a rare
+/// failure may not recur.
 fn print_daemon_logs() {
     const LINES: usize = 40;
     let hosts = std::fs::read_dir("/run/systole-lab").into_iter().flatten();

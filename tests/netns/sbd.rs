@@ -197,8 +197,8 @@ fn fences_only_nodes_that_watch_their_slot() {
     let said = fs::read_to_string(&dog).unwrap();
     assert!(said.starts_with("timeout_ms=2000 "), "{said}");
 
-    // Without its disk, the node keeps running while its peers hear it. Once isolated, it resets
-    // within the message timeout.
+    // A node that loses its SBD disk keeps running as long as its peers hear from it. If it is also
+    // isolated, it resets within the message timeout.
     fs::write(&disk.device, vec![0; 1 << 20]).unwrap();
     thread::sleep(Duration::from_secs(6));
     let fed = fs::read_to_string(&dog).unwrap();

@@ -1,4 +1,5 @@
-//! Takeover, judged by a log that the resources' own agent and processes write.
+//! Takeover scenarios. They are checked against logs that the resources' agent and processes write
+//! themselves.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -40,8 +41,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
 ];
 
-/// Logs its actions. With `ticks` it runs a process that logs its node, and its stop takes 6 s.
-/// Like `ping` and database agents, it sets its attribute in every monitor.
+/// An agent that logs its actions. With the parameter `ticks`, it also runs a process that logs its
+/// node name, and the stop action takes 6 s. Like `ping` and database agents, it sets its node
+/// attribute in every monitor.
 const AGENT: &str = r#"#!/bin/sh
 state="$HA_RSCTMP/logged-$OCF_RESOURCE_INSTANCE"
 node="$OCF_RESKEY_CRM_meta_on_node"
@@ -75,17 +77,17 @@ esac
 exit 0
 "#;
 
-/// A service on host2 whose stop takes longer than its grace.
+/// A service on host2 whose stop outlasts the grace period after lease expiry.
 const SLOW: &str = "primitive slow ocf:systole:logged params log=LOG ticks=TICKS op monitor interval=2s\n\
                     location at slow 100: host2\n";
 
-/// The same service outside its cgroup.
+/// Like `SLOW`, but the service runs outside the resource's cgroup.
 const DELEGATED: &str = "primitive slow ocf:vendor:delegating params log=LOG ticks=TICKS \
                          op monitor interval=2s op stop timeout=8s\n\
                          location at slow 100: host2\n";
 
-/// Leaves a helper in the resource's cgroup. The service runs in the daemon's cgroup and without
-/// the agent's environment, as if another daemon had started it.
+/// An agent that leaves only a helper process in the resource's cgroup. The service runs in the
+/// daemon's cgroup and without the agent's environment, as if another daemon had started it.
 const DELEGATING_AGENT: &str = r#"#!/bin/sh
 agent="$(dirname "$0")/../systole/logged"
 [ "$1" = start ] || exec "$agent" "$1"
@@ -114,7 +116,7 @@ struct Logged<'a> {
 }
 
 impl<'a> Logged<'a> {
-    /// A cluster that runs the configuration, once the log has all of `awaited`.
+    /// Starts a cluster with this configuration, and waits until the log contains all of `awaited`.
     fn start(lab: &'a Lab, configuration: &[&str], awaited: &[&str]) -> Self {
         let cluster = Cluster::found(lab, None).unwrap();
         cluster.await_all_online(60_000).unwrap();
@@ -223,7 +225,8 @@ fn a_reload_causes_no_resource_action() {
     assert_eq!(it.read("actions"), before);
 }
 
-/// The documented procedure: maintenance mode while an older release may lead.
+/// Upgrades by the documented procedure: the cluster stays in maintenance mode for as long as the
+/// leader may run the older release.
 fn upgrade_causes_no_resource_action(commit: &str) {
     let Some(release) = released().into_iter().find(|it| it.ends_with(commit)) else {
         return crate::skip(&format!("the release {commit} is missing"));

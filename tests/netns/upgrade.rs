@@ -137,7 +137,7 @@ fn check(stage: &Stage<'_>, written: usize) {
     let silence = record.silence(record.answers[0].at_us, boot_us());
     println!("{written} writes, longest outage {:.0} ms", silence.ms());
     assert!(silence.ms() < 500.0, "{silence:?}\n{}", record.turns());
-    // Use the kernels' record, because the client cannot distinguish a quick move and move back
-    // from two holders.
+    // Use the kernels' record of who held the address. To the client, an address that quickly moves
+    // away and back looks the same as one that two hosts hold.
     assert_eq!(stage.lab.held_twice_us(stage.vip), 0, "{}", record.turns());
 }

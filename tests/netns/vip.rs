@@ -231,8 +231,8 @@ fn ipv6() {
     assert_eq!(code(&lab, "host2", "stop", vip), 0);
 }
 
-/// The daemon and the guard are both killed, so no process can stop the address. It still expires
-/// with its lease.
+/// The daemon and the guard are both killed, so no process can remove the address. The address
+/// still disappears when its lease expires.
 fn address_expires_without_daemon_and_guard() {
     let lab = lab(3);
     let cluster = Cluster::found(&lab, None).unwrap();

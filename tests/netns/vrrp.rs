@@ -456,8 +456,8 @@ fn address_of_a_frozen_speaker_expires() {
     );
 }
 
-/// Migrates as the cluster does: release on the source and become master on the target immediately,
-/// before an external router notices.
+/// Migrates the speaker as the cluster does: the source releases the address and the target becomes
+/// master immediately, before an external router notices.
 fn moves_within_the_cluster() {
     if !has_partner() {
         return;
@@ -517,8 +517,8 @@ fn clients_keep_the_virtual_mac() {
         let before = now();
         done(&lab, host, "start", &parameters);
         answered_by(&lab, &record, host, before, "with a virtual MAC");
-        // The host also sends its own traffic to the client, which must not overwrite the virtual
-        // MAC for the address.
+        // The host also sends its own traffic to the client. That traffic must not replace the
+        // virtual MAC in the client's neighbour cache.
         std::thread::sleep(2 * SECOND);
         let neighbour = learnt();
         assert!(neighbour.contains("00:00:5e:00:01:33"), "{neighbour}");

@@ -103,8 +103,8 @@ fn all_members_are_master_or_none() {
     shell(&lab, "host1", "ip link set eth1 up");
     both_at(&lab, "host1", "it is up again");
 
-    // One priority is below the peer's, but the peer's sync group stays backup because it does not
-    // win both elections.
+    // Lower one speaker's priority below the peer's. The peer's sync group stays backup, because it
+    // does not win both elections.
     good(&leg(&lab, "reload-agent", "gw-out", "priority=50"));
     std::thread::sleep(6 * SECOND);
     both_at(&lab, "host1", "one priority is low");
@@ -263,7 +263,8 @@ fn two_interfaces_share_a_vrid() {
     let master = || lab.holders(IN) == ["host1"] && lab.holders(OUT) == ["host1"];
     until("both are master", 8 * SECOND, master);
     assert_eq!(links(), both);
-    // With the first speaker gone, the restarted second one still finds its own interface.
+    // Stop the first speaker, then kill and restart the second. The second must still find its own
+    // interface.
     start("stop", "in");
     shell(&lab, "host1", "kill -9 $(pgrep -f '[a]gent vrrp speak')");
     start("start", "out");

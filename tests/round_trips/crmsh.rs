@@ -1,6 +1,6 @@
 //! Driver for Debian's crmsh, the other side of the round trips. One process handles many cases,
-//! using shadow files. crmsh echoes each input line, which attributes its output to cases. If it
-//! crashes, a new process handles the remaining cases.
+//! using shadow files. crmsh echoes each input line, so the driver can attribute the output to
+//! cases. If crmsh crashes, a new process handles the remaining cases.
 
 use std::collections::BTreeMap;
 use std::fs;

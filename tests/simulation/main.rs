@@ -14,9 +14,9 @@ fn number(name: &str, usual: u64) -> u64 {
         .unwrap_or(usual)
 }
 
-/// Bugs that need many seeds; they are searched for only if `SYSTOLE_SIM_BUG_SEEDS` is set.
-/// `found.txt` lists the first seed and the check that detected each bug, as printed by
-/// `lab sim --hunt --seeds 300`. The seeds change with anything that changes a run.
+/// Bugs that take many seeds to detect; they are searched for only if `SYSTOLE_SIM_BUG_SEEDS` is
+/// set. For each bug, `found.txt` lists the first seed and the check that detected it, as printed
+/// by `lab sim --hunt --seeds 300`. Any code change that alters a run also alters those seeds.
 const RARE: [Bug; 14] = [
     Bug::OldTermWrites,
     Bug::CondemnForgotten,

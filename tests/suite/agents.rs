@@ -239,7 +239,7 @@ async fn own_counter() {
     let file = lab.path("count");
     let params = [("file", file.as_str()), ("period", "0.02")];
     lab.life(agent, &params).await;
-    // If it was stopped right after starting, it may not have counted yet.
+    // The file may be empty or missing if the counter was stopped right after it started.
     let count = || {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         text.split(' ')
@@ -295,7 +295,7 @@ async fn own_counter_does_not_run_when_its_pid_file_cannot_be_written() {
         .find(|path| path.extension().is_some_and(|end| end == "pid"))
         .expect("the PID file is written");
     lab.expect(agent, "stop", &params, 0).await;
-    // If it was stopped right after starting, it may not have counted yet.
+    // The file may be empty or missing if the counter was stopped right after it started.
     let before = std::fs::read_to_string(&file).unwrap_or_default();
     // Simulate a full disk: the file can be opened, but writes fail.
     std::os::unix::fs::symlink("/dev/full", &pid_file).expect("a link");

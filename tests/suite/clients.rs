@@ -123,7 +123,7 @@ fn content_valid_in_another_schema_does_not_block_changes() {
     assert_eq!(with("acls", &role("/cib/configuration/")), Some(0));
     let itself = "<rsc_colocation id='c' rsc='a' with-rsc='a' score='1'/>";
     assert_eq!(with("constraints", itself), Some(0));
-    // Pacemaker would reject this too.
+    // A reference to a missing resource is rejected, as in Pacemaker.
     let stranger = "<rsc_colocation id='c' rsc='a' with-rsc='z' score='1'/>";
     assert_eq!(with("constraints", stranger), Some(78));
     // New content is validated strictly.

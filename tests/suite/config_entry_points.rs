@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use crate::one_node::{Node, SYSTOLE};
 
-/// Returns a CIB in an old schema, with an epoch above those used for earlier entry points.
-/// `operation` holds the monitor's attributes.
+/// Returns a CIB in an old schema. Its `admin_epoch` grows with `door`, the number of the entry
+/// point, so that it replaces earlier CIBs. `operation` holds the monitor's attributes.
 fn old(door: usize, operation: &str) -> String {
     let epoch = 9 + door;
     format!(

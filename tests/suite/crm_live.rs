@@ -40,7 +40,7 @@ fn shell_commands_take_effect_in_the_cluster() {
     );
     assert!(node.ok("crm help resource").contains("move"));
 
-    // Running monitors pick up a changed timeout, once.
+    // Running monitors pick up a changed timeout only once, so the cluster still settles.
     node.ok("crm -w configure op_defaults timeout=33s");
 
     node.ok("crm -w resource stop d");
@@ -222,8 +222,8 @@ fn daemonized_crm_mon_detaches_and_updates_its_output_file() {
     let node = Node::start();
     let path = |name: &str| node.dir.path().join(name).display().to_string();
     let (page, pid) = (path("page.xml"), path("pid"));
-    // This reads standard output to EOF, so it returns only if the background process has closed
-    // it.
+    // `node.ok` reads standard output to EOF, so it returns only if the background process has
+    // closed its standard output.
     let line = format!("crm_mon -d -i 1 --output-as=xml --output-to={page} -p {pid}");
     assert_eq!(node.ok(&line), "");
     let pid: i32 = std::fs::read_to_string(pid)
@@ -349,7 +349,7 @@ fn guard_with_watchdog_locks_its_code_in_memory_and_little_else() {
         resident >= program,
         "only {resident} KiB of {program} KiB are resident"
     );
-    // Constants and libraries take about as much again.
+    // Constants and libraries take about as much memory as the program's code.
     let most = 2 * program + 64 * 1024;
     assert!(
         resident < most,

@@ -224,7 +224,8 @@ fn daemon_stores_secrets_and_cib_copy_allows_offline_changes() {
 
     let (code, told) = node.refused("crm configure delete d");
     assert!(code == 107 && told.contains("runs on n1"), "{code} {told}");
-    // Nothing runs from a copy of the CIB, so the deletion is allowed there.
+    // Deleting the resource from a copy of the CIB is allowed, because that affects nothing that is
+    // running.
     let copy = node.dir.path().join("copy.xml");
     std::fs::write(&copy, node.ok("cibadmin -Q")).expect("a file");
     node.ok(&format!("crm -c {} configure delete d", copy.display()));

@@ -37,7 +37,7 @@ fn imported_configuration_keeps_all_members() {
         r#"<node id="7" uname="old7" type="normal"/>"#,
     ];
     for (round, nodes) in kinds.into_iter().enumerate() {
-        // Raise the epoch, because an older CIB does not replace a newer one.
+        // Raise `admin_epoch`, because an older CIB does not replace a newer one.
         let text = old(nodes, 100 * (round + 1));
         std::fs::write(node.dir.path().join("old.xml"), text).expect("a file");
         let doors = [
@@ -140,7 +140,7 @@ fn newly_joined_node_is_not_fenced() {
     let status = cluster.say(1, "crm status");
     assert!(status.contains("OFFLINE: [ n4 ]"), "{status}");
 
-    // After its first start, it is treated like any other node.
+    // Once n4 has started for the first time, it is fenced on failure like any other node.
     cluster.daemon(4);
     let online = |c: &Cluster| c.say(1, "crm status").contains("Online: [ n1 n2 n3 n4 ]");
     cluster.eventually("n4 is online", online);
@@ -231,7 +231,7 @@ fn failed_fencing_shows_how_to_confirm_manually() {
 #[test]
 fn isolated_node_can_be_stopped() {
     let mut cluster = Cluster::start();
-    // With this policy the isolated node would keep running its resources.
+    // With `no-quorum-policy=ignore`, losing quorum does not stop the isolated node's resources.
     cluster.say(
         1,
         "crm configure property stonith-enabled=false no-quorum-policy=ignore",

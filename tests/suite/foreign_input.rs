@@ -55,7 +55,7 @@ fn cib(nodes: &str, resources: &str, status: &str) -> String {
     )
 }
 
-/// crmsh verifies every change this way before it commits.
+/// Before crmsh commits a change, it runs `crm_verify` on a CIB without a status section.
 #[test]
 fn verify_ignores_node_state_without_a_status_section() {
     let file = CibFile::new(&cib(NODES, FENCE, ""));

@@ -408,7 +408,7 @@ fn rejected_scraper_is_shown_the_setting_to_change() {
     assert!(body.contains(&file.display().to_string()), "{body}");
     let line = "from = [\"192.0.2.0/24\", \"127.0.0.1\"]";
     assert!(body.contains(&format!("[metrics]\n{line}\n")), "{body}");
-    // No restart is needed.
+    // The changed setting applies without a restart.
     let text = std::fs::read_to_string(&file).expect("a file");
     std::fs::write(&file, text.replace("from = [\"192.0.2.0/24\"]", line)).expect("writable");
     assert!(web.text().contains("\nsystole_up 1\n"));

@@ -31,7 +31,8 @@ fn all_own_agents_pass_ocf_tester() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let place = dir.path();
     let program = place.join("systole");
-    // The other user may not have access to the build directory.
+    // Link or copy the binary, because the user that runs the agents may not have access to the
+    // build directory.
     if std::fs::hard_link(SYSTOLE, &program).is_err() {
         std::fs::copy(SYSTOLE, &program).expect("the binary can be copied");
     }

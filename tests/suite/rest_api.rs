@@ -85,7 +85,7 @@ const MOVING: [&str; 8] = [
     "score",
 ];
 
-/// Whether `crm` outputs this field in addition to a legacy field, which it replaces in the API.
+/// Whether `crm` outputs this field next to a legacy field. In the API, it replaces that field.
 fn is_beside(name: &str) -> bool {
     name.ends_with("_at") || name.ends_with("_word") || name == "proven"
 }
@@ -277,7 +277,8 @@ const SAME: [(&str, &str, &str, &str, &str); 20] = [
     ("/moves", "/moves", "crm status --json", "/moves", "moves"),
     ("/trial", "/trial", "crm status --json", "/trial", "trial"),
     ("/doctor", "/doctor", "crm doctor --json", "", "findings"),
-    // Repeated with an unconfirmed change pending, which adds more to compare.
+    // The test makes an unconfirmed change before these last two entries, so that there is more to
+    // compare.
     ("/trial", "/trial", "crm status --json", "/trial", "trial"),
     ("/cluster", "/cluster", "crm cluster status --json", "", ""),
 ];

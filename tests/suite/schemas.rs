@@ -65,7 +65,7 @@ fn validator_and_relax_ng_schemas_agree() {
                 documents.push((name, parsed(&fs::read(&path).unwrap())));
             }
         }
-        // The built-in examples are still checked.
+        // Without the recorded CIBs, the built-in examples are still checked.
         None => eprintln!(
             "skipped: no recorded CIBs (shared/conformance/scheduler/cases/xml) beside the project"
         ),

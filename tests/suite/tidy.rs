@@ -37,8 +37,8 @@ const ORDER: [&str; 30] = [
     "rpc",
 ];
 
-/// Crates that are a stack of components. Each of the other crates is one component, and the
-/// compiler checks its imports.
+/// Crates that consist of several layered components. Each of the other crates is one component, so
+/// the compiler checks its imports.
 const CRATES: [&str; 3] = ["core/", "host/", "cluster/"];
 
 /// Modules that never import each other; `node` and `daemon` connect them.
@@ -93,7 +93,7 @@ const FRONT_ENDS: [&str; 2] = ["cmd", "tools"];
 /// Maximum number of files in an import cycle.
 const LARGEST_CYCLE: usize = 6;
 
-/// Modules that touch no clock, file, network, process or random number. Their tests may.
+/// Modules that use no clock, file, network, process or random number. Their tests are exempt.
 const PURE: [&str; 12] = [
     "blocks",
     "terms",
@@ -124,20 +124,20 @@ const IMPURE: [&str; 12] = [
     "std::thread",
 ];
 
-/// Lines in a file, its tests at the bottom included.
+/// Maximum number of lines in a file, including its tests.
 const LONGEST: usize = 900;
 
-/// Files that are longer all the same, and how long each may be. Ratchet: numbers only fall.
+/// Files that may exceed `LONGEST`, each with its own limit. These limits may only be lowered.
 const LONGER: [(&str, usize); 0] = [];
 
 struct Source {
-    /// Relative to `src`, with `/`.
+    /// The file's path relative to `src`, with `/` as the separator.
     name: String,
     text: String,
 }
 
 impl Source {
-    /// The name within its crate.
+    /// Returns the file's path without the directory of a crate in `CRATES`.
     fn within(&self) -> &str {
         let mut crates = CRATES.iter();
         crates
@@ -145,7 +145,7 @@ impl Source {
             .unwrap_or(&self.name)
     }
 
-    /// The first folder, or the file itself when it stands alone.
+    /// Returns the file's component: its top-level directory, or its own name if it is in none.
     fn component(&self) -> &str {
         let first = self
             .within()
@@ -163,13 +163,13 @@ impl Source {
         self.name.ends_with("/tests.rs") || self.name.contains("/tests/")
     }
 
-    /// The text up to its tests.
+    /// Returns the file's text up to its first `#[cfg(test)]`.
     fn code(&self) -> &str {
         let end = self.text.find("#[cfg(test)]").unwrap_or(self.text.len());
         &self.text[..end]
     }
 
-    /// Lines of code, numbered from 1, comments left out.
+    /// Returns the lines of code with their 1-based numbers, omitting comment lines.
     fn code_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         let lines = self
             .code()
@@ -285,7 +285,8 @@ fn pure_modules_do_no_io() {
         }) {
             continue;
         }
-        // A moment is a value: only who asks for the present one touches the clock.
+        // Importing `Mono` is allowed: a timestamp is just a value, and only reading the current
+        // time is impure.
         let lines = source
             .code_lines()
             .filter(|(_, line)| *line != "use crate::clock::Mono;");
@@ -401,7 +402,7 @@ fn sources_have_no_todo_markers() {
     assert_none(complaints);
 }
 
-/// The module that a file is: `admin/ops/mod.rs` is `admin::ops`.
+/// Returns a file's module path: `admin/ops/mod.rs` is `admin::ops`.
 fn module(source: &Source) -> Vec<&str> {
     let name = source.within();
     let name = name.strip_suffix(".rs").unwrap_or(name);
@@ -412,7 +413,8 @@ fn module(source: &Source) -> Vec<&str> {
         .collect()
 }
 
-/// Reads one path, or a tree of them in braces over any number of lines. Comes back with what follows.
+/// Parses one path, or a use tree in braces that may span several lines, into `found`. Returns the
+/// remaining text.
 fn read_paths<'t>(text: &'t str, before: &[&'t str], found: &mut Vec<Vec<&'t str>>) -> &'t str {
     let mut path = before.to_vec();
     let mut rest = text.trim_start();
@@ -421,7 +423,7 @@ fn read_paths<'t>(text: &'t str, before: &[&'t str], found: &mut Vec<Vec<&'t str
             rest = list.trim_start();
             while !rest.is_empty() && !rest.starts_with('}') {
                 rest = read_paths(rest, &path, found);
-                // `as NAME` and `*` say nothing about where it comes from.
+                // Skip `as NAME` and `*`, which are not part of the imported path.
                 rest = &rest[rest.find([',', '}']).unwrap_or(rest.len())..];
                 rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
             }
@@ -440,7 +442,7 @@ fn read_paths<'t>(text: &'t str, before: &[&'t str], found: &mut Vec<Vec<&'t str
     }
 }
 
-/// From the top of the crate, what a path means that is said in this module.
+/// Resolves a path that is written in `module` to a path from the crate root.
 fn absolute<'t>(module: &[&'t str], path: &[&'t str]) -> Vec<&'t str> {
     let ups = path.iter().take_while(|word| **word == "super").count();
     let (base, rest) = match path.first() {
@@ -457,14 +459,14 @@ fn absolute<'t>(module: &[&'t str], path: &[&'t str]) -> Vec<&'t str> {
     base.iter().chain(rest).copied().collect()
 }
 
-/// All that a file takes from elsewhere in the crate, and in which line it begins to say so.
+/// Returns the paths that a file imports from its own crate, each with the line on which it starts.
 fn taken(source: &Source) -> Vec<(usize, Vec<&str>)> {
     let own = module(source);
     let (code, mut found) = (source.code(), Vec::new());
     for word in ["crate::", "super::"] {
         for (at, _) in code.match_indices(word) {
             let line = &code[code[..at].rfind('\n').map_or(0, |end| end + 1)..at];
-            // Not in a comment, not the middle of a path.
+            // Skip matches in a comment or in the middle of a path.
             let inside = line.ends_with(|c: char| c.is_alphanumeric() || matches!(c, '_' | ':'));
             if inside || line.trim_start().starts_with("//") || line.ends_with("(in ") {
                 continue;
@@ -562,7 +564,8 @@ fn import_cycles_stay_small() {
         for (_, path) in taken(&sources[*at]) {
             // A parent that re-exports its children creates no cycle.
             let behind = path.len() > own.len() && path.starts_with(own);
-            // A crate root imports the modules of lower crates for the whole crate.
+            // Ignore edges to a crate root, which imports the modules of lower crates on behalf of
+            // the whole crate.
             let is_inside = |other: &usize| !behind && !sources[*other].name.ends_with("lib.rs");
             if let Some(other) = file_of(&path).filter(is_inside) {
                 reached[*at][other] = true;

@@ -299,7 +299,7 @@ impl Cluster {
         let log = |n: usize| {
             let text = std::fs::read_to_string(self.dir.path().join(format!("log{n}")));
             let text = text.unwrap_or_default();
-            // The writer triggers policy engine runs constantly, so drop those lines.
+            // Drop the lines about policy engine runs, which the writer triggers constantly.
             let lines = text.lines().filter(|line| !line.contains("nothing to do"));
             let lines: Vec<&str> = lines.collect();
             let last = &lines[lines.len().saturating_sub(60)..];
@@ -382,8 +382,8 @@ fn rolling_upgrade_loses_no_acknowledged_write() {
         assert_eq!(cluster.ok(&new, 2, &["crm", "configure", "show"]), before);
         assert_eq!(cluster.level(3), (OURS, String::new()));
 
-        // A downgrade is no longer possible: the old binary must advise an upgrade, not just
-        // deleting the data.
+        // A downgrade is no longer possible. The old binary must refuse to start, and its error
+        // must advise an upgrade rather than only advise deleting the data.
         cluster.stop(3);
         let home = cluster.home(3).display().to_string();
         let refused = cluster.run(&old, 3, &["daemon", "--dir", &home]);

@@ -1,5 +1,5 @@
-//! `systole watch`: comparison with Pacemaker's `crm_simulate` on recorded cases and, without it,
-//! with what a cluster actually did.
+//! Tests of `systole watch`. It compares our decisions with those of Pacemaker's `crm_simulate` or,
+//! if that is not installed, with what a cluster actually did.
 
 #![allow(
     clippy::disallowed_methods,
@@ -185,7 +185,8 @@ fn differing_decision_is_reported_per_resource() {
     );
 }
 
-/// With a directory of inputs and no peer, the next input shows what the cluster decided.
+/// With a directory of inputs and no Pacemaker `crm_simulate`, the next input shows what the
+/// cluster decided.
 #[test]
 fn without_a_peer_the_next_input_is_the_reference() {
     let folder = tempfile::tempdir().expect("a folder");

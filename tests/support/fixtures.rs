@@ -8,9 +8,9 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Set to `1`, tests that lack their external data are skipped in CI as well.
+/// If this variable is `1`, tests that lack their external data are skipped even in CI.
 const WITHOUT_DATA: &str = "SYSTOLE_WITHOUT_EXTERNAL_DATA";
-/// Names a file to which every skip is appended.
+/// This variable names a file to which every skip is appended.
 const SKIP_LOG: &str = "SYSTOLE_SKIP_LOG";
 
 /// Whether the tests run in CI, where a missing requirement is a failure.
@@ -18,14 +18,14 @@ pub(crate) fn in_ci() -> bool {
     std::env::var("CI").is_ok_and(|value| !["", "0", "false"].contains(&value.as_str()))
 }
 
-/// Reports a test that cannot run and that CI does not insist on.
+/// Reports a test as skipped, without failing in CI.
 pub(crate) fn skip(why: &str) {
     let thread = std::thread::current();
     let line = match thread.name().filter(|name| *name != "main") {
         Some(test) => format!("SKIPPED: {test}: {why}\n"),
         None => format!("SKIPPED: {why}\n"),
     };
-    // Not `eprintln!`: the harness hides what a passing test prints.
+    // Avoid `eprintln!`, whose output the test harness hides if the test passes.
     let _ = std::io::stderr().write_all(line.as_bytes());
     if let Some(path) = std::env::var_os(SKIP_LOG) {
         let log = std::fs::File::options().append(true).open(path);

@@ -60,7 +60,7 @@ impl Stage<'_> {
     }
 }
 
-/// W1: login with a one-time code.
+/// Login with a one-time code.
 fn note(stage: &Stage<'_>, anna: &Browser) {
     let link = stage.link("host1");
     anna.go(&link);
@@ -79,7 +79,7 @@ fn note(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W8, first half: a read-only token cannot make changes.
+/// A read-only token cannot make changes.
 fn looking(stage: &Stage<'_>, anna: &Browser) {
     let token = stage.token("host1", &["--name", "wall", "--scope", "read"]);
     anna.go(&stage.at("host1", "/"));
@@ -111,7 +111,7 @@ fn looking(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W8, second half: ACLs restrict what is shown.
+/// ACLs restrict what is shown.
 fn part(stage: &Stage<'_>, anna: &Browser) {
     let role = [
         "configure",
@@ -199,7 +199,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
     anna.forget();
 }
 
-/// W3: the node that serves the page fails.
+/// The node that serves the page fails.
 fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     // Log in on both nodes.
     anna.go(&stage.link("host2"));

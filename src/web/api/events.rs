@@ -1,7 +1,7 @@
 //! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
 //! that reconnects, to this node or another, sends the last index it received and either gets all
-//! later changes or a `reset`. Writes of one group commit share an index, so a client that resumes
-//! from that index misses any of them that it had not yet received.
+//! later changes or a `reset`. Writes that are committed together share an index, so a client that
+//! has received only some of these writes and resumes from their index misses the others.
 //!
 //! ```text
 //!   operation, change, ...   individual events, each containing its index

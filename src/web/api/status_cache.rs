@@ -93,8 +93,8 @@ impl StatusCache {
             return Ok(Arc::clone(cached));
         }
         tokio::time::sleep(DEBOUNCE_DELAY).await;
-        // A change between here and the daemon's response is included in the state, and is reported
-        // again later.
+        // Read the counters before the snapshot. A change that happens in between is then in the
+        // snapshot and is also reported again later, so it cannot be missed.
         let (number, index) = (self.hub.notification_count(), self.hub.latest_index());
         let snapshot = self.metrics.lock().await.snapshot().await?;
         let (socket, group, cib) = (

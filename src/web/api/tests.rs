@@ -93,8 +93,9 @@ fn schemas() -> Map<String, Value> {
     all
 }
 
-/// Files each renamed schema under its new name, and keeps the released name as a deprecated
-/// reference to it, for generated clients. Types of other crates declare their released names.
+/// Moves each renamed schema to its new name. The released name stays as a deprecated alias, so
+/// that generated clients keep working. This is done here because types in other crates still
+/// declare their released names.
 fn apply_standard_names(schemas: &mut Map<String, Value>) {
     schemas.values_mut().for_each(rename_references);
     for (released, standard) in RENAMED_SCHEMAS {

@@ -469,7 +469,7 @@ pub(super) fn rejection_response(status: StatusCode, why: &str) -> Response {
     (status, format!("{why}\n")).into_response()
 }
 
-/// A rejection that is decided without waiting for anything.
+/// A rejection that needs neither the request body nor a response from the daemon.
 #[derive(Debug)]
 pub(super) struct EarlyRejection {
     status: StatusCode,

@@ -347,7 +347,7 @@ async fn each_rejection_names_its_limit() {
         .await;
     assert_eq!(fits.status, StatusCode::OK, "{}", fits.text);
 
-    // After ten failures of either kind, even a valid code is rejected; other addresses are
+    // After ten wrong codes or tokens, even a valid code is rejected. Other addresses are
     // unaffected.
     for guess in 0..10 {
         let response = match guess % 2 {
@@ -373,7 +373,7 @@ async fn each_rejection_names_its_limit() {
         fixture.send("192.0.2.8", &line, &[], "").await.status,
         StatusCode::OK
     );
-    // Event streams are limited until one is closed.
+    // At the limit, a new event stream is rejected until an open one is closed.
     let mut open = Vec::new();
     let status = loop {
         let request = Request::get("/api/v1/events").header("host", "host1");
@@ -401,7 +401,7 @@ async fn each_rejection_names_its_limit() {
         )
         .await;
     assert_eq!(again.status, StatusCode::OK);
-    // The burst limit for requests.
+    // Requests beyond the burst limit are rejected.
     let mut answered = 0;
     while fixture
         .send("192.0.2.9", "GET /login", &[], "")

@@ -36,11 +36,11 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_HEADER_BYTES: u32 = 32 << 10;
 /// Maximum number of concurrent HTTP/2 streams per connection.
 const MAX_HTTP2_STREAMS: u32 = 64;
-/// Interval for checking for a new certificate. Members that start simultaneously each create a CA,
-/// and soon agree on one.
+/// Interval between checks for a new certificate. It is short because members that start
+/// simultaneously each create a CA, and soon afterwards all switch to one of these CAs.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
-/// Timeout for the first certificate. It may require creating a CA, which waits for unreachable
-/// members.
+/// Timeout for fetching the first certificate. The daemon may have to create a CA first, and then
+/// waits for unreachable members.
 const FIRST_CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a renewal check, during which no connections are accepted.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -38,7 +38,7 @@ pub(super) const CONFIRM_TIMEOUT_S: u64 = 300;
 pub(super) enum ActionTarget {
     Resource(String),
     Node(String),
-    /// The configuration after this change.
+    /// The number of a configuration change. A rollback restores the configuration after it.
     Change(u64),
 }
 

@@ -85,7 +85,7 @@ pub(super) fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, ESCAPES).to_string()
 }
 
-/// Renders a shell command that one click selects.
+/// Renders a shell command as code that the user can select with one click.
 pub(super) fn shell_command(text: &str) -> Markup {
     html! { code.cmd { (text) } }
 }

@@ -146,7 +146,7 @@ pub(super) fn handle_request(
         Ok(plan) => DraftCheck::Valid(Box::new(plan), notes),
         Err(failure) => DraftCheck::Invalid(failure),
     };
-    // Without a rejection, this was only a validation request.
+    // If nothing was rejected, the user only asked to validate the text.
     let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
     let content = render_page(context, form, &draft, &check, rejection)?;
     Ok(PageResponse::Page(status, content))

@@ -225,7 +225,8 @@ impl Incident {
 }
 
 /// Groups events into incidents, oldest first. A configuration change starts a new incident, since
-/// it causes what follows. So does a node loss, unless the current incident already has one.
+/// it causes what follows. A node loss also starts one, unless the current incident already
+/// contains a node loss.
 pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
     events.sort_by_key(|it| (it.from_ms, it.kind));
     let mut all: Vec<Incident> = Vec::new();

@@ -17,8 +17,8 @@ use systole_admin::analysis::events::load_events;
 use systole_admin::analysis::forecast::DrillResult;
 use systole_admin::analysis::problems::ClusterProblem;
 
-/// Maximum number of services shown. The rest are on their own view, since this one is reloaded on
-/// every change.
+/// Maximum number of services shown. The others are listed in a separate view, because the overview
+/// is reloaded on every change and must stay small.
 const MAX_SERVICES: usize = 30;
 const MAX_EVENTS: usize = 8;
 /// Maximum number of names in the headline.
@@ -231,7 +231,8 @@ fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -
                 li.bad {
                     (render_icon("bad"))
                     h3 { (about(&it.what)) }
-                    // A full sentence starts with a name, which must not be capitalized.
+                    // If the text is already a full sentence, it starts with a name, which must not
+                    // be capitalized.
                     p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize(&it.why)))) } }
                     p { (locale.details_prefix()) " " span lang="en" { (render_hint(&it.look)) } }
                 }

@@ -94,7 +94,8 @@ impl PageContext {
             self.cib(),
         );
         granted.map_err(|denied| crm_message(&format!("{denied}.")))?;
-        // Any role may request a change; the ACLs decide whether the user can write anything.
+        // The check above lets any role request a change, so also check that the ACLs give this
+        // user write access to something.
         let mut origin = Origin::default();
         self.caller.sign(&mut origin, self.cib());
         let root = self.cib().root();

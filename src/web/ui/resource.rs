@@ -223,7 +223,8 @@ fn render_scores(
     }
 }
 
-/// Renders the forecast for the resource and its members if any node that it runs on is lost.
+/// Renders what would happen to the resource and its members after the loss of each node that it
+/// runs on.
 fn render_loss_forecast(
     context: &PageContext,
     row: Option<&ResourceRow>,

@@ -277,7 +277,8 @@ fn changes(s: &mut Session<'_>) {
         has_times("//primitive[@id='tp']", 0)(stage, ran)?;
         has("//rsc_order[@id='o3']//resource_ref[@id='tp2']")(stage, ran)?;
         stage.settle();
-        // The history of the old name is cleared, so its deletion is not rescheduled forever.
+        // The history under the old name must be gone, or the cluster would keep scheduling its
+        // deletion.
         has_times("//lrm_resource[@id='tp']", 0)(stage, ran)
     });
     s.step("configure primitive d9 ocf:systole:Dummy", runs("d9", 1));

@@ -396,7 +396,8 @@ fn agents(s: &mut Session<'_>) {
     );
     s.step(
         "ra list ocf systole",
-        // Agents whose names also exist in resource-agents are available only by their full names.
+        // Our agents that share a name with one in resource-agents are not listed. They are
+        // available only by their full names.
         prints(&["check", "counter", "portcheck"]),
     );
     s.step("ra list stonith", prints(&["fence_hook"]));
@@ -412,8 +413,8 @@ fn agents(s: &mut Session<'_>) {
 
 fn tickets(s: &mut Session<'_>) {
     s.step("cluster wait_for_startup 10", succeeds);
-    // crmsh has a typo in a redirection there and loses this command's exit status, so run it
-    // directly.
+    // `wait_for_startup` runs this command but loses its exit status, because of a typo in a
+    // redirection in crmsh. Run the command directly to check the status.
     s.shell("crm_mon -bD1", succeeds);
     s.step(
         "-F site ticket grant ticketA",

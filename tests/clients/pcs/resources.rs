@@ -10,7 +10,8 @@ pub(super) fn agents(s: &mut Session<'_>) {
     s.step("resource providers", prints(&["systole"]));
     s.step(
         "resource agents ocf:systole",
-        // Agents whose names also exist in resource-agents are available only by their full names.
+        // Our agents that share a name with one in resource-agents are not listed. They are
+        // available only by their full names.
         prints(&["check", "counter", "portcheck"]),
     );
     s.step(
@@ -162,7 +163,8 @@ pub(super) fn where_they_run(s: &mut Session<'_>) {
 const FAILED: &str = "//status//nvpair[@name='fail-count-d1#monitor_5000']";
 
 pub(super) fn failures(s: &mut Session<'_>) {
-    // The move is rejected if d1 is already there. The following steps run on host1.
+    // The following steps run on host1, so move d1 there. Ignore the exit status, because the move
+    // is rejected if d1 is already there.
     s.shell(
         "$C resource move d1 host1 --wait=30 || true",
         on("d1", &["host1"]),
@@ -190,7 +192,7 @@ pub(super) fn failures(s: &mut Session<'_>) {
         prints(&["No failcounts for resource 'd1'"]),
     );
     s.step("resource refresh d1", runs("d1", 1));
-    // Some operators do this before they call pcs.
+    // Inject a failure with `crm_resource`, as some operators do, and check that pcs shows it.
     s.shell(
         "crm_resource --fail -r d1 -N host1 && sleep 1 && $C resource failcount show d1",
         |stage, ran| {

@@ -23,8 +23,8 @@ async fn numeric_check_output_becomes_an_attribute() {
         ("CRM_meta_interval", "1000"),
     ];
     lab.expect(agent, "start", &params, 0).await;
-    // Leading zeros do not mean octal. Non-numeric output takes effect only the second time in a
-    // row.
+    // Leading zeros do not mean octal. Non-numeric content takes effect only if two consecutive
+    // monitors read it.
     for text in ["010\n", " -7\r\nmore", "x", "x", "3"] {
         std::fs::write(&file, text).expect("writable");
         lab.expect(agent, "monitor", &params, 0).await;
@@ -312,7 +312,7 @@ async fn notify_reports_each_state_change_once() {
         ("reload-agent", false, "true"),
         ("monitor", true, "false"),
         ("monitor", true, "false"),
-        // A restart of the notifier alone is no change.
+        // Restarting only the notifier does not count as a state change.
         ("stop", true, "false"),
         ("start", true, "false"),
         ("stop", false, "false"),
@@ -331,7 +331,7 @@ async fn notify_reports_each_state_change_once() {
         ];
         lab.expect(agent, task, &params, 0).await;
     }
-    // The last stop waits for the scripts.
+    // The last stop action waits for the notify scripts, so the log is complete.
     let expected = ["BACKUP", "FAULT", "MASTER", "BACKUP", "STOP"];
     let expected = expected.map(|state| format!("INSTANCE V {state} 0\n"));
     let calls = std::fs::read_to_string(&log).expect("the script ran");

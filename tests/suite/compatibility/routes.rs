@@ -92,7 +92,8 @@ fn every_released_route_is_served() {
     }
 }
 
-/// Only the TLS listener for remote clients serves these routes, so this checks their match arms.
+/// Only the TLS listener for remote clients serves these routes, so this test looks for their match
+/// arms in the source instead of requesting them.
 #[test]
 fn released_login_routes_are_defined() {
     let sources = read_sources(&repository().join("src/web"));

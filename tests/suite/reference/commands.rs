@@ -90,8 +90,8 @@ fn link(heading: &str, text: &str) -> String {
     format!("[`{text}`](#{})", heading.replace(' ', "-"))
 }
 
-/// Appends the sections of a command and its subcommands. Options that equal one of the top-level
-/// command are listed only there.
+/// Appends the sections of a command and its subcommands. Options that the top-level command also
+/// has are listed only in its section.
 fn write_tree(page: &mut Page, command: &str, global: &[Entry]) {
     let words: Vec<&str> = command.split(' ').chain(["-h"]).collect();
     let help = Help::parse(&output(words[0], &words[1..]));
