@@ -173,7 +173,7 @@ impl AdmissionControl {
             AuthMethod::Token(client) if head.uri.path() == "/api/v1/events" => {
                 let stream_guard = StreamGuard::acquire(&self.streams, &client.caller.user);
                 let why =
-                    "the limit of 8 event streams per user is reached: close a page or a stream";
+                    "too many open event streams (limit: 8 per user): close a page or a stream";
                 Some(stream_guard.ok_or_else(|| too_many_requests(why, 10))?)
             }
             _ => None,
@@ -313,7 +313,7 @@ impl AdmissionControl {
         match limiter.has_token(client_ip, Mono::now()) {
             true => Ok(()),
             false => Err(too_many_requests(
-                "the limit of 10 wrong codes or tokens per minute is reached: wait a few seconds",
+                "too many failed logins (limit: 10 wrong codes or tokens per minute): retry in 6 s",
                 6,
             )),
         }

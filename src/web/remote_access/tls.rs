@@ -246,9 +246,8 @@ pub(super) async fn serve_connection(
         let admission = Arc::clone(&admission);
         async move {
             if is_full {
-                let why = format!(
-                    "the limit of {MAX_CONNECTIONS} open connections is reached: try again soon"
-                );
+                let why =
+                    format!("too many open connections (limit: {MAX_CONNECTIONS}): try again soon");
                 return Ok(rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
             Ok::<_, std::convert::Infallible>(admission.handle(addrs, request.map(Body::new)).await)

@@ -117,7 +117,8 @@ texts! {
         zh "资源状态未知。如果守护进程此前在运行，看护进程（guard）会监控它启动的资源；此节点的运行租约到期后，其他节点将接管。"
     }
     how_to_start_daemon {
-        en "Start it: `systemctl start systole` Read its log: `journalctl -u systole -e`"
+        en "Start the daemon with `systemctl start systole`. Read its log with \
+            `journalctl -u systole -e`."
         de "Starten: `systemctl start systole` Log anzeigen: `journalctl -u systole -e`"
         zh "启动：`systemctl start systole` 查看日志：`journalctl -u systole -e`"
     }

@@ -79,7 +79,7 @@ texts! {
         zh "确认失效后 {time}"
     }
     downtime_at_most(time: &str) {
-        en "at most {time} after the loss is proven (by its timeouts)"
+        en "at most {time} after the loss is proven (based on operation timeouts)"
         de "höchstens {time} nach dem Ausfallnachweis (laut Timeouts)"
         zh "确认失效后最长 {time}（按超时设置计算）"
     }
