@@ -30,9 +30,11 @@ mod current {
 
     /// The command-line interface, and the administration layer below it.
     pub mod cli {
-        pub use systole_admin::{access, bootstrap, failure, out, scheduler_inputs, schemas, show};
+        pub use systole_admin::{
+            access, bootstrap, failure, links, out, scheduler_inputs, schemas, show,
+        };
         pub use systole_cli::{
-            args, cmd, completions, dispatch, entry, links, man, prompt, shell, tools, watch,
+            args, cmd, completions, dispatch, entry, man, prompt, shell, tools, watch,
         };
     }
 }

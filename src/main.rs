@@ -326,7 +326,7 @@ fn main() -> ExitCode {
             cli::completions::print(shell, &program, Systole::command())
         }
         Command::Links { force, dir } => daemon::links(&dir, force),
-        Command::Man { dir } => daemon::man(&dir, Systole::command()),
+        Command::Man { dir } => cli::man::run(&dir, Systole::command()),
         Command::Schemas { dir } => daemon::schemas(&dir),
         Command::Agent(rest) => {
             let name = rest

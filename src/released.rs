@@ -187,7 +187,7 @@ pub mod cli {
     }
     pub mod links {
         pub use self::{LinkReport as Made, create as make};
-        pub use systole_cli::links::*;
+        pub use systole_admin::links::*;
     }
     pub mod out {
         pub use self::OutputWriter as Out;
@@ -279,6 +279,7 @@ pub mod counts {
 
 pub mod daemon {
     pub use self::{InitArgs as Init, JoinArgs as Join, StopArgs as Stop, TokenArgs as Token};
+    pub use systole_cli::man::run as man;
     pub use systole_daemon::*;
     pub mod guard {
         pub use self::{

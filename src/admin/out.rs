@@ -7,8 +7,11 @@
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::Mutex;
+
+use crate::terms::CrmExit;
 
 /// An output stream, file or other writer.
 pub struct OutputWriter {
@@ -123,6 +126,30 @@ impl Write for OutputBuffer {
     fn flush(&mut self) -> std::io::Result<()> {
         Ok(())
     }
+}
+
+/// Runs a `systole` command, prints its output or error, and returns the exit code.
+#[doc(hidden)]
+pub fn run_and_report(
+    command: &str,
+    action: impl FnOnce() -> Result<String, (CrmExit, String)>,
+) -> ExitCode {
+    let (exit, written) = match action() {
+        Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),
+        Ok(text) => (
+            CrmExit::OK,
+            writeln!(OutputWriter::on(std::io::stdout()), "{text}"),
+        ),
+        Err((exit, message)) => (
+            exit,
+            writeln!(
+                OutputWriter::on(std::io::stderr()),
+                "systole {command}: {message}"
+            ),
+        ),
+    };
+    let exit = if written.is_err() { CrmExit::IO } else { exit };
+    ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }
 
 #[cfg(test)]

@@ -224,6 +224,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_tool_gets_a_link() {
+        let entry_points = ["crm", "crm_simulate"].into_iter().chain(names());
+        assert_eq!(
+            systole_admin::links::names().collect::<Vec<_>>(),
+            entry_points.collect::<Vec<_>>()
+        );
+    }
+
+    #[test]
     fn every_tool_option_has_help_text() {
         let mut missing = Vec::new();
         for name in names() {

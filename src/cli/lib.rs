@@ -7,8 +7,8 @@
 //! `crate::process`.
 
 use systole_admin::{
-    access, analysis, api_version, bootstrap, change, completion, decode, duration, failure, ops,
-    out, reports, scheduler_inputs, show, terminal, waiting,
+    access, analysis, api_version, bootstrap, change, completion, corosync_conf, decode, duration,
+    failure, ops, out, reports, scheduler_inputs, show, terminal, waiting,
 };
 use systole_cluster::{attributes, fencer, raft, rpc};
 use systole_core::{cib, graph, language, policy, simulate, terms, xml};
@@ -21,7 +21,6 @@ pub mod completions;
 pub mod dispatch;
 pub mod entry;
 pub(crate) mod import;
-pub mod links;
 pub mod man;
 pub mod prompt;
 pub mod shell;

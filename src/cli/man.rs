@@ -4,12 +4,13 @@
 
 use std::io::{Error, Result};
 use std::path::Path;
+use std::process::ExitCode;
 
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
 
-use super::{args::CrmArgs, cmd::simulate, dispatch};
+use super::{args::CrmArgs, cmd::simulate, dispatch, out::run_and_report, terms::CrmExit};
 
 /// The manual section for system administration commands.
 const MAN_SECTION: &str = "8";
@@ -21,6 +22,15 @@ const SETTINGS_MAN_PAGE: &str = include_str!("man/systole.toml.5");
 
 /// `systole` commands whose options clap does not know; they have separate pages.
 const SEPARATELY_DOCUMENTED: &[&str] = &["crm", "simulate", "demo", "lab", "agent"];
+
+/// Runs `systole man`.
+#[doc(hidden)]
+pub fn run(dir: &Path, systole: Command) -> ExitCode {
+    run_and_report("man", || {
+        let written = write(dir, systole).map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
+        Ok(format!("{written} manual pages in {}", dir.display()))
+    })
+}
 
 /// Writes all pages into `dir`, creating it if needed. Returns the number of pages.
 ///

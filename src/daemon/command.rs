@@ -350,7 +350,7 @@ pub fn token(token: &TokenArgs) -> ExitCode {
 pub fn links(dir: &Path, force: bool) -> ExitCode {
     run_and_report("links", || {
         let program = std::env::current_exe().map_err(|e| (CrmExit::OS, e.to_string()))?;
-        let report = systole_cli::links::create(dir, &program, force)
+        let report = systole_admin::links::create(dir, &program, force)
             .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
         let mut text = format!("{} links in {}", report.links, dir.display());
         for path in &report.kept {
@@ -373,15 +373,6 @@ pub fn links(dir: &Path, force: bool) -> ExitCode {
              directory that comes earlier in PATH"
         });
         Err((CrmExit::EXISTS, text))
-    })
-}
-
-/// Writes the manual pages.
-pub fn man(dir: &Path, systole: clap::Command) -> ExitCode {
-    run_and_report("man", || {
-        let written = systole_cli::man::write(dir, systole)
-            .map_err(|e| (CrmExit::CANNOT_CREATE, e.to_string()))?;
-        Ok(format!("{written} manual pages in {}", dir.display()))
     })
 }
 

@@ -49,7 +49,7 @@ mod web_token;
 
 #[doc(hidden)]
 pub use backup::{BackupArgs, RestoreArgs, backup, restore};
-pub use command::{InitArgs, JoinArgs, TokenArgs, init, join, links, man, schemas, token, unit};
+pub use command::{InitArgs, JoinArgs, TokenArgs, init, join, links, schemas, token, unit};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
 pub use start::{Options, run};

@@ -14,7 +14,7 @@ use crate::raft::Member;
 use crate::rpc::{NodeConfig, PeerCall, PeerRequest};
 use crate::terms::{ExecStatus, NodeId, NodeName, Verb};
 use crate::{executor, fencer};
-use systole_cli::tools::corosync::conf;
+use systole_admin::corosync_conf;
 
 /// Converts the member list into an event for the attribute manager.
 pub(super) fn members_event(members: &BTreeMap<NodeId, Member>) -> Event {
@@ -31,13 +31,13 @@ pub(super) type MemberListWriter = Box<dyn Fn(&BTreeMap<NodeId, Member>) + Send 
 /// Returns a callback that maintains `corosync.conf` in the node directory. Systole does not need
 /// the file, so write errors are only logged.
 pub(super) fn corosync_conf_writer(data: &Path, config: &NodeConfig) -> MemberListWriter {
-    let path = data.join(conf::NAME);
+    let path = data.join(corosync_conf::NAME);
     let (cluster, uuid) = (
         config.cluster_name.clone(),
         config.cluster.simple().to_string(),
     );
     Box::new(move |members| {
-        let text = conf::text(&cluster, &uuid, members.values());
+        let text = corosync_conf::text(&cluster, &uuid, members.values());
         if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
             return;
         }

@@ -1,12 +1,9 @@
 //! The result of an operator command: success, or an exit status and an error message.
 
-use std::io::Write as _;
-use std::process::ExitCode;
-
 use crate::raft::{self, WriteResponse};
 use crate::rpc;
 use crate::terms::CrmExit;
-use systole_admin::out::OutputWriter;
+pub(super) use systole_admin::out::run_and_report;
 
 /// Exit status and error message.
 pub(super) type Failure = (CrmExit, String);
@@ -36,27 +33,4 @@ pub(super) fn write_failure(e: raft::Error) -> Failure {
         _ => CrmExit::ERROR,
     };
     (exit, e.to_string())
-}
-
-/// Runs a command, prints its output or error, and returns the exit code.
-pub(super) fn run_and_report(
-    command: &str,
-    action: impl FnOnce() -> Result<String, Failure>,
-) -> ExitCode {
-    let (exit, written) = match action() {
-        Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),
-        Ok(text) => (
-            CrmExit::OK,
-            writeln!(OutputWriter::on(std::io::stdout()), "{text}"),
-        ),
-        Err((exit, message)) => (
-            exit,
-            writeln!(
-                OutputWriter::on(std::io::stderr()),
-                "systole {command}: {message}"
-            ),
-        ),
-    };
-    let exit = if written.is_err() { CrmExit::IO } else { exit };
-    ExitCode::from(u8::try_from(exit.0).unwrap_or(1))
 }

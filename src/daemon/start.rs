@@ -534,7 +534,7 @@ pub(super) fn prepare_directories(paths: &Paths, program: &Path) -> anyhow::Resu
     let restricted = restrict_permissions(&paths.data);
     restricted.with_context(|| format!("failed to set permissions on {}", paths.data.display()))?;
     crate::agents::install(&paths.data.join("agents"), program)?;
-    let report = systole_cli::links::create(&paths.data.join("tools"), program, true)?;
+    let report = systole_admin::links::create(&paths.data.join("tools"), program, true)?;
     for (path, description) in &report.left {
         tracing::warn!(
             path = %path.display(),

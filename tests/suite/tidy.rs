@@ -53,7 +53,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 31] = [
+const CLI: [&str; 32] = [
     "out",
     "terminal",
     "failure",
@@ -61,6 +61,8 @@ const CLI: [&str; 31] = [
     "duration",
     "waiting",
     "schemas",
+    "links",
+    "corosync_conf",
     "api_version",
     "scheduler_inputs",
     "bootstrap",
@@ -82,7 +84,6 @@ const CLI: [&str; 31] = [
     "complete",
     "prompt",
     "man",
-    "links",
     "entry",
     "tests",
 ];

@@ -8,7 +8,7 @@ pub mod attribute;
 pub mod cibadmin;
 pub mod codes;
 #[doc(hidden)]
-pub mod corosync;
+pub(crate) mod corosync;
 pub mod crm_mon;
 pub mod crm_verify;
 pub mod crmadmin;

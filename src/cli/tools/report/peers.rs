@@ -14,13 +14,14 @@ use crate::{
     access::send_request,
     cib::status::node_state::NodeState,
     clock::Mono,
+    corosync_conf,
     failure::Failure,
     process::{self, ProcessExit, ProcessSpec},
     rpc::{
         AdminRequest, AdminResponse, NodeReportPartRequest, Paths, ReportPartRequest,
         ReportPartResponse, ReportPartSpec,
     },
-    tools::{corosync::conf, tool::Tool},
+    tools::tool::Tool,
 };
 
 use super::ReportArgs;
@@ -106,8 +107,8 @@ fn known_nodes(tool: &mut Tool, paths: &Paths) -> Vec<(String, String)> {
                 (it.name.to_string(), host.unwrap_or_default())
             })
             .collect(),
-        _ => conf::parse_nodes(
-            &std::fs::read_to_string(paths.data.join(conf::NAME)).unwrap_or_default(),
+        _ => corosync_conf::parse_nodes(
+            &std::fs::read_to_string(paths.data.join(corosync_conf::NAME)).unwrap_or_default(),
         ),
     };
     if let Ok(cib) = tool.access.cib() {

@@ -3,14 +3,44 @@
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use super::dispatch;
-
-/// Entry point names in addition to those of the tools.
-const EXTRA_ENTRY_POINTS: &[&str] = &["crm", "crm_simulate"];
+/// The crm shell, the scheduler simulator, and the tools in the CLI's dispatch table.
+const NAMES: &[&str] = &[
+    "crm",
+    "crm_simulate",
+    "attrd_updater",
+    "cibadmin",
+    "corosync-cfgtool",
+    "corosync-cmapctl",
+    "corosync-quorumtool",
+    "crm_attribute",
+    "crm_diff",
+    "crm_error",
+    "crm_failcount",
+    "crm_master",
+    "crm_mon",
+    "crm_verify",
+    "crm_node",
+    "crm_report",
+    "crm_resource",
+    "crm_rule",
+    "crm_ticket",
+    "iso8601",
+    "crm_shadow",
+    "crm_standby",
+    "crmadmin",
+    "pacemaker-attrd",
+    "pacemaker-based",
+    "pacemaker-controld",
+    "pacemaker-execd",
+    "pacemaker-fenced",
+    "pacemaker-schedulerd",
+    "pacemakerd",
+    "stonith_admin",
+];
 
 /// Returns all names under which the binary can be invoked.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    EXTRA_ENTRY_POINTS.iter().copied().chain(dispatch::names())
+    NAMES.iter().copied()
 }
 
 /// The result of creating the links.

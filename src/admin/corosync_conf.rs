@@ -35,7 +35,7 @@ pub fn text<'m>(
 
 /// Parses the name and first address of each node from such a file.
 #[must_use]
-pub(crate) fn parse_nodes(text: &str) -> Vec<(String, String)> {
+pub fn parse_nodes(text: &str) -> Vec<(String, String)> {
     let (mut nodes, mut address) = (Vec::new(), String::new());
     for line in text.lines() {
         match line.trim().split_once(": ") {
