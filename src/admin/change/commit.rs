@@ -131,14 +131,8 @@ fn perform_action(
     }
     let mut notes = Vec::new();
     match change {
-        ChangeRequest::Resource {
-            id,
-            deed: operation,
-        } => operation.apply(access, id, &mut notes)?,
-        ChangeRequest::Node {
-            name,
-            deed: operation,
-        } => operation.apply(access, name)?,
+        ChangeRequest::Resource { id, operation } => operation.apply(access, id, &mut notes)?,
+        ChangeRequest::Node { name, operation } => operation.apply(access, name)?,
         ChangeRequest::Text { .. } | ChangeRequest::Rollback { .. } => {}
     }
     Ok(CommitOutcome {

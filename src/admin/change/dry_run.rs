@@ -78,10 +78,7 @@ impl ChangeRequest {
                 restore_configuration(&mut session, earlier, &BTreeSet::new());
                 vec![validate_session(&session, &mut notes)?]
             }
-            Self::Resource {
-                id,
-                deed: operation,
-            } => {
+            Self::Resource { id, operation } => {
                 let mut copy = InMemoryCib(old.clone());
                 match operation {
                     ResourceOperation::Restart => {
@@ -98,10 +95,7 @@ impl ChangeRequest {
                     }
                 }
             }
-            Self::Node {
-                name,
-                deed: operation,
-            } => {
+            Self::Node { name, operation } => {
                 let mut copy = InMemoryCib(old.clone());
                 node::ensure_node_exists(&mut copy, name)?;
                 match operation {

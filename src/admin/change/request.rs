@@ -38,14 +38,14 @@ pub enum ChangeRequest {
         /// Id of the resource.
         id: String,
         /// The action.
-        deed: ResourceOperation,
+        operation: ResourceOperation,
     },
     /// An action on a node.
     Node {
         /// Name of the node.
         name: String,
         /// The action.
-        deed: NodeOperation,
+        operation: NodeOperation,
     },
 }
 
@@ -143,14 +143,10 @@ impl ChangeRequest {
                 LoadMode::Update => "crm configure load update FILE".to_owned(),
             },
             Self::Rollback { number } => format!("crm cib rollback {number}"),
-            Self::Resource {
-                id,
-                deed: operation,
-            } => format!("crm resource {}", operation.command_args(id)),
-            Self::Node {
-                name,
-                deed: operation,
-            } => format!("crm node {}", operation.command_args(name)),
+            Self::Resource { id, operation } => {
+                format!("crm resource {}", operation.command_args(id))
+            }
+            Self::Node { name, operation } => format!("crm node {}", operation.command_args(name)),
         }
     }
 
@@ -159,17 +155,13 @@ impl ChangeRequest {
     pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
             Self::Text { .. } | Self::Rollback { .. } => false,
-            Self::Resource {
-                deed: operation, ..
-            } => matches!(
+            Self::Resource { operation, .. } => matches!(
                 operation,
                 ResourceOperation::Restart
                     | ResourceOperation::Cleanup { .. }
                     | ResourceOperation::Refresh { .. }
             ),
-            Self::Node {
-                deed: operation, ..
-            } => !matches!(
+            Self::Node { operation, .. } => !matches!(
                 operation,
                 NodeOperation::Standby {
                     until_reboot: false

@@ -34,18 +34,12 @@ fn cluster() -> InMemoryCib {
 
 fn resource_change(id: &str, operation: ResourceOperation) -> ChangeRequest {
     let id = id.to_owned();
-    ChangeRequest::Resource {
-        id,
-        deed: operation,
-    }
+    ChangeRequest::Resource { id, operation }
 }
 
 fn node(name: &str, operation: NodeOperation) -> ChangeRequest {
     let name = name.to_owned();
-    ChangeRequest::Node {
-        name,
-        deed: operation,
-    }
+    ChangeRequest::Node { name, operation }
 }
 
 fn move_change(id: &str, to_node: &str) -> ChangeRequest {

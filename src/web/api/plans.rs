@@ -312,14 +312,7 @@ pub(super) fn resource_action(request: &mut ApiRequest) -> Result<ApiResponse, P
             ));
         }
     };
-    commit_or_plan(
-        request,
-        &ChangeRequest::Resource {
-            id,
-            deed: operation,
-        },
-        options,
-    )
+    commit_or_plan(request, &ChangeRequest::Resource { id, operation }, options)
 }
 
 pub(super) fn node_action(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
@@ -340,14 +333,7 @@ pub(super) fn node_action(request: &mut ApiRequest) -> Result<ApiResponse, Probl
             return Err(unknown_action(other, valid_actions));
         }
     };
-    commit_or_plan(
-        request,
-        &ChangeRequest::Node {
-            name,
-            deed: operation,
-        },
-        options,
-    )
+    commit_or_plan(request, &ChangeRequest::Node { name, operation }, options)
 }
 
 fn unknown_action(action: &str, valid_actions: &str) -> Problem {
@@ -376,14 +362,7 @@ pub(super) fn create_move(request: &mut ApiRequest) -> Result<ApiResponse, Probl
             lasting: lifetime,
         },
     };
-    commit_or_plan(
-        request,
-        &ChangeRequest::Resource {
-            id,
-            deed: operation,
-        },
-        options,
-    )
+    commit_or_plan(request, &ChangeRequest::Resource { id, operation }, options)
 }
 
 /// Clears a move or ban constraint, and any equivalent ones for the same resource and node.
@@ -397,12 +376,5 @@ pub(super) fn clear_move(request: &mut ApiRequest) -> Result<ApiResponse, Proble
     })?;
     let operation = ResourceOperation::Clear { node: found.node };
     let id = found.resource;
-    commit_or_plan(
-        request,
-        &ChangeRequest::Resource {
-            id,
-            deed: operation,
-        },
-        options,
-    )
+    commit_or_plan(request, &ChangeRequest::Resource { id, operation }, options)
 }

@@ -136,7 +136,7 @@ impl UiAction {
         let change = match &self.target {
             ActionTarget::Resource(id) => ChangeRequest::Resource {
                 id: id.clone(),
-                deed: match self.kind {
+                operation: match self.kind {
                     UiActionKind::Move => ResourceOperation::Move {
                         node: to,
                         lasting: lifetime,
@@ -157,7 +157,7 @@ impl UiAction {
             },
             ActionTarget::Node(name) => ChangeRequest::Node {
                 name: name.clone(),
-                deed: match self.kind {
+                operation: match self.kind {
                     UiActionKind::Standby => NodeOperation::Standby {
                         until_reboot: false,
                     },
