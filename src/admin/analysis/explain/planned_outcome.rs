@@ -326,7 +326,8 @@ pub(super) fn describe_outcome(
 /// already mentions; if `to` is the only one, returns an empty string.
 fn promotion_node_suffix(to: &str, here: &[&str]) -> String {
     match here {
-        [one] if one.starts_with(to) => String::new(),
+        // A label may continue after the name, as in "n1 (promoted)".
+        [one] if *one == to || one.starts_with(&format!("{to} (")) => String::new(),
         _ => format!(" on {to}"),
     }
 }
@@ -380,4 +381,15 @@ fn lost_node(outcome: &Outcome, rsc: RscIdx) -> Option<&str> {
     let first = active.iter().find(lost)?;
     let all = active.iter().all(|node| lost(&node));
     (all && facts.options.fencing_enabled).then(|| cause_text::name(outcome, *first))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn promotion_names_a_node_whose_name_is_a_prefix_of_the_active_one() {
+        assert_eq!(promotion_node_suffix("n1", &["n10"]), " on n1");
+        assert_eq!(promotion_node_suffix("n1", &["n1"]), "");
+    }
 }
