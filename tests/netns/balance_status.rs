@@ -201,7 +201,7 @@ fn shows_the_vrrp_master() {
         &["gw drops the adverts of 10.77.0."],
     );
     set("advert_int", "1");
-    let cure = "`crm resource param gw set priority 151` takes the addresses over.";
+    let cure = "`crm resource param gw set priority 151` moves the addresses to the cluster.";
     let why = prints(&cluster, &lab, &["explain", "gw"], &[cure]);
     println!("{why}");
     set("priority", "151");

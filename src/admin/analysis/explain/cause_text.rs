@@ -248,7 +248,7 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
         Cause::Recovery { rsc } => describe_recovery(outcome, *rsc),
         Cause::Restart { rsc } => format!("{} must be restarted", id(rsc)),
         Cause::Interrupted => "a live migration was interrupted".to_owned(),
-        Cause::Unknown => "not yet known whether it is active there".to_owned(),
+        Cause::Unknown => "its state on that node has not been probed yet".to_owned(),
         Cause::Operation { id } => format!("operation {id} is configured"),
         Cause::Cancelled(why) => format!("cancelled: {why}"),
         Cause::Forget(why) => format!("failures are cleared: {why}"),

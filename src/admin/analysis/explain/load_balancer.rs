@@ -94,7 +94,8 @@ fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &Story) -> Vec<String> {
     let mut sentences = vec![format!("For {since}: {}.", status.text)];
     if let (Some(from), Some(theirs)) = (status.master, status.master_priority) {
         let (why, remedy) = why_not_preempted(facts, rsc, status.priority, theirs);
-        let remedy = remedy.map(|remedy| format!(" {} takes the addresses over.", set(&remedy)));
+        let remedy =
+            remedy.map(|remedy| format!(" {} moves the addresses to the cluster.", set(&remedy)));
         sentences.push(format!(
             "{from} is master: {why}.{}",
             remedy.unwrap_or_default()

@@ -47,7 +47,7 @@ pub fn downtime_suffix(result: &DrillResult, rsc: &str) -> String {
             ..
         } => format!(", {} after the loss is proven", span::readable(*ms)),
         Interruption { worst_ms, .. } => format!(
-            ", at most {} after the loss is proven (by its timeouts)",
+            ", at most {} after the loss is proven (based on operation timeouts)",
             span::readable(*worst_ms)
         ),
     }

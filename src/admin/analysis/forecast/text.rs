@@ -77,7 +77,10 @@ fn format_downtime(it: &Interruption) -> String {
         return "remains stopped".to_owned();
     };
     let worst = if it.worst_ms > 0 {
-        format!(", at most {} by its timeouts", span::readable(it.worst_ms))
+        format!(
+            ", at most {} based on operation timeouts",
+            span::readable(it.worst_ms)
+        )
     } else {
         String::new()
     };
