@@ -18,6 +18,8 @@ pub mod policy;
 
 pub mod simulate;
 
+mod released;
+
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

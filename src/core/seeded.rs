@@ -259,7 +259,7 @@ impl Bug {
 
     /// The bugs in voter-granted leases that exploring all interleavings of grants and refusals
     /// must detect.
-    pub const PROMISES: [Self; 12] = [
+    pub const QUORUM_LEASE: [Self; 12] = [
         Self::PromiseForgotten,
         Self::PromiseAtOnce,
         Self::RefusalForgotten,

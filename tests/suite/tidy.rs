@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules of [`CRATES`] in dependency order: each imports only itself and earlier ones.
-const ORDER: [&str; 30] = [
+const ORDER: [&str; 31] = [
     "seeded",
     "terms",
     "xml",
@@ -35,6 +35,8 @@ const ORDER: [&str; 30] = [
     "alerts",
     "node",
     "rpc",
+    // Each crate's deprecated method names: they may use any module, and no module uses them.
+    "released",
 ];
 
 /// Crates that consist of several layered components. Each of the other crates is one component, so
@@ -53,7 +55,7 @@ const SIBLINGS: [&str; 7] = [
 ];
 
 /// Layers of the crates `admin` and `cli`, lowest first: a file imports its own layer and those below it.
-const CLI: [&str; 32] = [
+const CLI: [&str; 33] = [
     "out",
     "terminal",
     "failure",
@@ -85,6 +87,7 @@ const CLI: [&str; 32] = [
     "prompt",
     "man",
     "entry",
+    "released",
     "tests",
 ];
 

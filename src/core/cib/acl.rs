@@ -46,7 +46,7 @@ pub enum AccessLevel {
 impl Acl {
     /// Returns the ACL for the requesting user, or `None` if access is unrestricted: for root, for
     /// `hacluster`, and for all users unless `enable-acl` is set.
-    pub fn of(cib: &Cib, origin: &Origin) -> Option<Self> {
+    pub fn for_origin(cib: &Cib, origin: &Origin) -> Option<Self> {
         let user = origin.user.as_str();
         let trusted = user.is_empty() || user == "root" || user == "hacluster";
         if trusted || !options::boolean(cib, "enable-acl") {
@@ -93,7 +93,7 @@ impl Acl {
 
     /// Returns the elements at which access changes, keyed by child-index path. Always includes the
     /// root.
-    pub fn rights(&self, root: &Element) -> BTreeMap<Vec<usize>, AccessLevel> {
+    pub fn access_levels(&self, root: &Element) -> BTreeMap<Vec<usize>, AccessLevel> {
         let own = |marks: &PermissionMarks| {
             if marks.deny {
                 AccessLevel::Denied

@@ -15,7 +15,7 @@ use crate::xml::Element;
 /// # Errors
 /// Names the user and the denied action.
 pub fn is_change(cib: &Cib, command: &Command) -> Result<bool, Error> {
-    let Some(acl) = Acl::of(cib, &command.origin) else {
+    let Some(acl) = Acl::for_origin(cib, &command.origin) else {
         return Ok(true);
     };
     let mut dry_run = command.clone();
@@ -45,7 +45,7 @@ pub fn preview(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     if !command.op.writes() {
         return query(cib, command);
     }
-    let acl = Acl::of(cib, &command.origin);
+    let acl = Acl::for_origin(cib, &command.origin);
     let mut next = cib.clone();
     if is_change(cib, command)? {
         let mut dry_run = command.clone();

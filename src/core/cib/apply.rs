@@ -108,7 +108,7 @@ fn apply_with_validation(cib: &Cib, command: &Command, mode: ValidationMode) -> 
 /// Runs a query and omits what the user may not read.
 pub fn query(cib: &Cib, command: &Command) -> Result<Option<Element>, Error> {
     let (target, flags) = (&command.target, &command.flags);
-    match Acl::of(cib, &command.origin) {
+    match Acl::for_origin(cib, &command.origin) {
         Some(acl) => ops::query(&acl.redact(cib.root())?, target, flags).map(Some),
         None => ops::query(cib.root(), target, flags).map(Some),
     }
@@ -135,7 +135,7 @@ fn compute_change(
     if patch.changes.is_empty() {
         return Ok((cib.clone(), outcome.answer, patch));
     }
-    if let Some(acl) = Acl::of(cib, &command.origin) {
+    if let Some(acl) = Acl::for_origin(cib, &command.origin) {
         acl.check(old, &new, &patch)?;
     }
     check_feature_set(&new)?;
@@ -191,7 +191,7 @@ fn check_schema(old: &Cib, new: &Cib, mode: ValidationMode) -> Result<(), Error>
 
 /// Rejects a decrease of either epoch. `num_updates` may decrease.
 fn check_version(old: &Element, new: &Element, counters: &CounterUpdate) -> Result<(), Error> {
-    let (current, found) = (Version::of(old), Version::of(new));
+    let (current, found) = (Version::from_element(old), Version::from_element(new));
     let decreases = (found.admin_epoch, found.epoch) < (current.admin_epoch, current.epoch);
     if decreases && !matches!(counters, CounterUpdate::AsReceived) {
         return Err(Error::OldData { found, current });
@@ -201,7 +201,7 @@ fn check_version(old: &Element, new: &Element, counters: &CounterUpdate) -> Resu
 
 // Increments or sets the version counters after a change. rules/cluster §1.2
 fn update_version_counters(new: &mut Element, patch: &Patch, counters: &CounterUpdate) {
-    let mut version = Version::of(new);
+    let mut version = Version::from_element(new);
     match counters {
         CounterUpdate::AsReceived => return,
         CounterUpdate::Exactly(target) => version = *target,

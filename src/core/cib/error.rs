@@ -71,7 +71,7 @@ impl Error {
     }
 
     /// Returns the XML that tools print along with the message.
-    pub fn answer(&self) -> Option<&Element> {
+    pub fn details_xml(&self) -> Option<&Element> {
         match self {
             Error::Exists { failed, .. } => Some(failed),
             _ => None,

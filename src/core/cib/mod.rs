@@ -104,7 +104,7 @@ impl Cib {
 
     /// Returns the version. Missing or invalid counters are 0.
     pub fn version(&self) -> Version {
-        Version::of(&self.root)
+        Version::from_element(&self.root)
     }
 
     /// Computes the digest that nodes use to compare CIBs. Traverses the whole document.

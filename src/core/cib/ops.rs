@@ -402,7 +402,7 @@ fn replace_whole(
         );
         return Err(Error::Invalid(problem));
     }
-    let (current, found) = (Version::of(root), Version::of(input));
+    let (current, found) = (Version::from_element(root), Version::from_element(input));
     if found < current {
         return Err(Error::OldData { found, current });
     }
@@ -491,7 +491,7 @@ fn erase(root: &mut Element) {
 }
 
 fn increment_counter(root: &mut Element, counter: &str) {
-    let version = Version::of(root);
+    let version = Version::from_element(root);
     let at = COUNTER_ATTRIBUTES
         .iter()
         .position(|name| *name == counter)
@@ -504,7 +504,7 @@ fn increment_counter(root: &mut Element, counter: &str) {
 
 fn apply_patch_element(root: &mut Element, input: &Element) -> Result<CounterUpdate, Error> {
     let patch = Patch::from_element(input)?;
-    patch.check_source(Version::of(root))?;
+    patch.check_source(Version::from_element(root))?;
     let counters = patch
         .target
         .map_or(CounterUpdate::Managed, CounterUpdate::Exactly);
@@ -528,7 +528,7 @@ fn upgrade_all(root: &mut Element) -> Result<(), Error> {
             ..violation
         }])
     })?;
-    let admin_epoch = Version::of(root).admin_epoch.saturating_add(1);
+    let admin_epoch = Version::from_element(root).admin_epoch.saturating_add(1);
     *root = new;
     Version {
         admin_epoch,

@@ -24,7 +24,7 @@ pub(super) const COUNTER_ATTRIBUTES: [&str; 3] = ["admin_epoch", "epoch", "num_u
 
 impl Version {
     /// Reads the version from an element's attributes.
-    pub fn of(element: &Element) -> Self {
+    pub fn from_element(element: &Element) -> Self {
         let read = |name| element.get(name).and_then(text::integer).unwrap_or(0);
         let [admin_epoch, epoch, num_updates] = COUNTER_ATTRIBUTES.map(read);
         Self {

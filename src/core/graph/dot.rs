@@ -41,7 +41,7 @@ pub struct DotEdge {
 
 impl DotGraph {
     /// Builds a drawing of only the actions in the transition graph.
-    pub fn of(graph: &Graph) -> Self {
+    pub fn from_graph(graph: &Graph) -> Self {
         let mut drawing = DotGraph::default();
         for action in graph.actions() {
             let font = if action.kind == ActionKind::Pseudo {

@@ -209,7 +209,7 @@ impl Default for Graph {
 
 impl Action {
     /// Formats the action for display as `KEY on NODE`.
-    pub fn told(&self) -> String {
+    pub fn describe(&self) -> String {
         match &self.node {
             Some(node) => format!("{} on {}", self.key, node.name),
             None => self.key.clone(),

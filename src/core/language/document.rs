@@ -133,7 +133,7 @@ impl Document {
     }
 
     /// Takes the constraints that were redirected to another resource since the last call.
-    pub fn followed(&mut self) -> Vec<RedirectedConstraint> {
+    pub fn take_redirected_constraints(&mut self) -> Vec<RedirectedConstraint> {
         std::mem::take(&mut self.redirected_constraints)
     }
 
@@ -183,7 +183,7 @@ impl Document {
                     .positions
                     .find(section, id, |child| child.id() == Some(id))?;
                 let found = section.nodes()[at].as_element()?;
-                return Some((ObjectSection::of_tag(found.tag())?, found));
+                return Some((ObjectSection::from_tag(found.tag())?, found));
             }
             let mut objects = Vec::new();
             collect_objects(section, &mut objects);
@@ -349,7 +349,8 @@ impl Document {
             let former = self.find(object.id()).map(|(_, element)| element.clone());
             secret::unmask(&mut object.element, former.as_ref()).map_err(|name| {
                 let what = format!("{}: {}", object.id(), secret::unknown(&name));
-                SyntaxError::at(object.name_span.clone(), what).cure(secret::UNKNOWN_VALUE_HINT)
+                SyntaxError::at(object.name_span.clone(), what)
+                    .with_hint(secret::UNKNOWN_VALUE_HINT)
             })?;
         }
         Ok(())
@@ -362,7 +363,7 @@ impl Document {
             let mut named = object.references.iter().filter(|(name, _)| name == id);
             let duplicate_span = named.nth(1).map_or(&object.name_span, |(_, span)| span);
             return Err(SyntaxError::at(duplicate_span.clone(), what)
-                .cure("list each member once, and give each element a unique id"));
+                .with_hint("list each member once, and give each element a unique id"));
         }
         match object.place {
             ObjectSection::Resource => self.put_resource(object, mode),
@@ -424,17 +425,17 @@ impl Document {
         match former {
             Some(_) if mode == Mode::Create => {
                 Err(SyntaxError::at(object.name_span.clone(), format!("there is already an object {id:?}"))
-                    .cure(format!("choose another id, change it with: crm configure edit {id}, or replace it with: crm configure load update FILE")))
+                    .with_hint(format!("choose another id, change it with: crm configure edit {id}, or replace it with: crm configure load update FILE")))
             }
             Some(former) if !former.is(object.element.tag()) => Err(SyntaxError::at(
                 object.name_span.clone(),
                 format!("{id:?} is a {}, not a {}", former.tag(), object.element.tag()),
             )
-            .cure(format!("delete it first: crm configure delete {id}"))),
+            .with_hint(format!("delete it first: crm configure delete {id}"))),
             None if self.used_ids.contains(id) => {
                 let holder = self.configuration.find_id(id).map_or("element", Element::tag);
                 Err(SyntaxError::at(object.name_span.clone(), format!("the id {id:?} is taken by a <{holder}>"))
-                    .cure("choose another id"))
+                    .with_hint("choose another id"))
             }
             _ => Ok(()),
         }
@@ -687,16 +688,17 @@ impl Document {
         if path.len() > 1 && holder != collective && !self.batch.removes_member(holder, id) {
             let parent = holder;
             return Err(
-                SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}")).cure(
-                    format!("remove it from there first: crm configure edit {parent}"),
-                ),
+                SyntaxError::at(span, format!("{id:?} is already a member of {parent:?}"))
+                    .with_hint(format!(
+                        "remove it from there first: crm configure edit {parent}"
+                    )),
             );
         }
         let element = resources.at(&path).expect("the path was just found");
         if element.is("template") {
             return Err(
                 SyntaxError::at(span, format!("{id:?} is a template, not a resource"))
-                    .cure(format!("create a primitive from it: primitive ID @{id}")),
+                    .with_hint(format!("create a primitive from it: primitive ID @{id}")),
             );
         }
         Ok(element.clone())
@@ -731,7 +733,7 @@ fn collect_objects<'a>(section: &'a Element, found: &mut Vec<(ObjectSection, &'a
         _ => found.extend(
             section
                 .children()
-                .filter_map(|child| Some((ObjectSection::of_tag(child.tag())?, child))),
+                .filter_map(|child| Some((ObjectSection::from_tag(child.tag())?, child))),
         ),
     }
 }
@@ -753,8 +755,8 @@ fn dangling_reference_error(
 ) -> SyntaxError {
     let error = SyntaxError::at(span.clone(), message);
     match super::error::closest_match(name, known.iter().copied()) {
-        Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
-        None => error.cure(format!("create {name:?} first, or in the same file")),
+        Some(suggestion) => error.with_hint(format!("did you mean {suggestion:?}?")),
+        None => error.with_hint(format!("create {name:?} first, or in the same file")),
     }
 }
 

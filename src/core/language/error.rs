@@ -27,7 +27,7 @@ impl SyntaxError {
     }
 
     /// Adds a hint.
-    pub fn cure(mut self, help: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }

@@ -83,14 +83,14 @@ pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
             "the character U+{:04X} is not allowed in a CIB",
             u32::from(c)
         );
-        return Err(SyntaxError::at(at..at + c.len_utf8(), message).cure("remove it"));
+        return Err(SyntaxError::at(at..at + c.len_utf8(), message).with_hint("remove it"));
     }
     if let Some((at, c)) = source.char_indices().find(|(_, c)| !is_xml_char(*c)) {
         let text = format!(
             "the character {} is not allowed in a CIB",
             c.escape_unicode()
         );
-        return Err(SyntaxError::at(at..at + c.len_utf8(), text).cure("remove it"));
+        return Err(SyntaxError::at(at..at + c.len_utf8(), text).with_hint("remove it"));
     }
     let mut found = Vec::new();
     let mut comments = Vec::new();
@@ -217,7 +217,7 @@ fn tokenize(source: &str, range: Range<usize>) -> Result<Vec<StatementToken>, Sy
             at..at + 1,
             format!("the quote {quote_char} is never closed"),
         )
-        .cure(format!(
+        .with_hint(format!(
             "close it with {quote_char}, or escape a literal quote with a backslash"
         )));
     }

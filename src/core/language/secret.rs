@@ -25,14 +25,14 @@ pub struct SecretMasker {
 
 impl SecretMasker {
     /// Also masks names that match this glob pattern.
-    pub fn and(&mut self, glob: &str) -> Result<(), String> {
+    pub fn add_pattern(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
         self.patterns.push(pattern);
         Ok(())
     }
 
     /// Whether the value with this name is secret.
-    pub fn are(&self, name: &str) -> bool {
+    pub fn is_secret(&self, name: &str) -> bool {
         let case = MatchOptions {
             case_sensitive: false,
             ..MatchOptions::default()
@@ -57,7 +57,7 @@ impl SecretMasker {
     fn mask(&self, element: &mut Element) {
         let is_secret = |pair: &Element| match (pair.get("name"), pair.get("value")) {
             (Some(name), Some(value)) => {
-                self.are(name) && !value.is_empty() && !value.starts_with("lrm://")
+                self.is_secret(name) && !value.is_empty() && !value.starts_with("lrm://")
             }
             _ => false,
         };
@@ -155,7 +155,7 @@ mod tests {
     fn mask_and_unmask_round_trip() {
         let fence = read(FENCE);
         let mut secrets = SecretMasker::default();
-        assert!(secrets.are("auth_pass") && !secrets.are("passive"));
+        assert!(secrets.is_secret("auth_pass") && !secrets.is_secret("passive"));
         let masked = secrets.masked(&fence);
         let text = write::compact(&masked);
         assert!(
@@ -163,10 +163,10 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("lrm://"), "{text}");
-        secrets.and("i*").expect("a pattern");
+        secrets.add_pattern("i*").expect("a pattern");
         let text = write::compact(&secrets.masked(&fence));
         assert!(!text.contains("192.0.2.1"), "{text}");
-        assert!(secrets.and("[").is_err());
+        assert!(secrets.add_pattern("[").is_err());
         let mut restored = masked;
         unmask(&mut restored, Some(&fence)).expect("the original values are known");
         assert_eq!(restored, fence);

@@ -392,7 +392,7 @@ fn constraints_are_redirected_to_a_new_collective() {
             .put_all(objects, Mode::Create)
             .expect("all names exist");
         let shown = document.show(|section, _| section == ObjectSection::Constraint);
-        let followed = document.followed().into_iter();
+        let followed = document.take_redirected_constraints().into_iter();
         let redirections: Vec<String> = followed
             .map(|it| {
                 format!(

@@ -214,7 +214,11 @@ pub struct Causes {
 
 impl Causes {
     /// Returns the contributions to a resource's score on a node, in order.
-    pub fn of_score(&self, rsc: RscIdx, node: NodeIdx) -> impl Iterator<Item = &Contribution> {
+    pub fn score_contributions(
+        &self,
+        rsc: RscIdx,
+        node: NodeIdx,
+    ) -> impl Iterator<Item = &Contribution> {
         self.scores
             .iter()
             .filter(move |it| it.rsc == rsc && it.node.is_none_or(|on| on == node))

@@ -29,7 +29,7 @@ impl NodeSet {
     }
 
     /// Intersects this set with `other`.
-    pub fn keep(&mut self, other: &Self) {
+    pub fn intersect_with(&mut self, other: &Self) {
         self.first &= other.first;
         self.more.truncate(other.more.len());
         for (word, theirs) in self.more.iter_mut().zip(&other.more) {
@@ -86,7 +86,7 @@ mod tests {
         let mut few = NodeSet::default();
         few.insert(NodeIdx(63));
         few.insert(NodeIdx(65));
-        set.keep(&few);
+        set.intersect_with(&few);
         assert_eq!(set.iter().collect::<Vec<_>>(), [NodeIdx(63)]);
     }
 }

@@ -34,13 +34,13 @@ pub struct Outcome {
 impl Outcome {
     /// Describes the plan's action with this id, or returns `None` if there is none.
     #[must_use]
-    pub fn whom(&self, action: ActionId) -> Option<ActionDescriptor> {
+    pub fn describe_action(&self, action: ActionId) -> Option<ActionDescriptor> {
         collect_causes::describe_action(&self.plan, action)
     }
 
     /// Returns a drawing of the plan. `all` includes optional actions; `numbers` adds action ids.
     #[must_use]
-    pub fn drawing(&self, all: bool, numbers: bool) -> DotGraph {
+    pub fn to_dot_graph(&self, all: bool, numbers: bool) -> DotGraph {
         emit::drawing(&self.facts, &self.plan, &self.graph, all, numbers)
     }
 }

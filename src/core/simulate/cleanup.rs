@@ -205,7 +205,7 @@ mod tests {
         execute(
             &graph,
             &mut working_cib,
-            &KnownResources::of(&Facts::default()),
+            &KnownResources::from_facts(&Facts::default()),
             &[],
         )
         .expect("the node has one node_state");

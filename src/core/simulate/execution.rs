@@ -90,7 +90,7 @@ pub struct KnownResources<'f> {
 
 impl<'f> KnownResources<'f> {
     /// Collects all resource ids in the configuration and in the history.
-    pub fn of(facts: &'f Facts) -> Self {
+    pub fn from_facts(facts: &'f Facts) -> Self {
         let ids = facts.rscs.iter().map(|rsc| rsc.id.as_str());
         let history = facts.rscs.iter().filter_map(|rsc| rsc.history_id.as_ref());
         debug_assert!(facts.rscs.iter().all(|rsc| has_name(rsc, &rsc.id)));
@@ -429,7 +429,7 @@ mod tests {
         let executed = execute(
             graph,
             &mut working_cib,
-            &KnownResources::of(&facts),
+            &KnownResources::from_facts(&facts),
             &failures,
         )
         .expect("one state per node");
@@ -488,8 +488,13 @@ mod tests {
             let parsed = |kind| parse(read(kind, &name), &Limits::default()).expect("well-formed");
             let graph = crate::graph::read(&parsed("exp")).expect("a graph");
             let mut working_cib = WorkingCib::new(&parsed("xml"), 0);
-            let run = execute(&graph, &mut working_cib, &KnownResources::of(&facts), &[])
-                .expect("the node has one node_state");
+            let run = execute(
+                &graph,
+                &mut working_cib,
+                &KnownResources::from_facts(&facts),
+                &[],
+            )
+            .expect("the node has one node_state");
             // Resource names require the facts and are not compared here.
             let without_name = |line: &str| -> Vec<String> {
                 let fields = line.trim().trim_start_matches("* ").split_whitespace();

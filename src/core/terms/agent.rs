@@ -25,7 +25,7 @@ pub enum Standard {
 impl Standard {
     /// Returns the standard for a class name.
     #[must_use]
-    pub fn of(class: &str) -> Self {
+    pub fn from_class(class: &str) -> Self {
         const CLASSES: [(&str, Standard); 5] = [
             ("ocf", Standard::Ocf),
             ("systemd", Standard::Systemd),
@@ -70,7 +70,7 @@ impl AgentName {
     /// Returns the agent's standard.
     #[must_use]
     pub fn standard(&self) -> Standard {
-        Standard::of(&self.class)
+        Standard::from_class(&self.class)
     }
 
     /// Whether agents of this class have a provider. // rules/input §1.9
@@ -107,7 +107,7 @@ impl FromStr for AgentName {
     fn from_str(text: &str) -> Result<Self, InvalidAgent> {
         let invalid = || InvalidAgent { text: text.into() };
         let (class, rest) = text.split_once(':').ok_or_else(invalid)?;
-        let name = if Standard::of(class) == Standard::Ocf {
+        let name = if Standard::from_class(class) == Standard::Ocf {
             let (provider, kind) = rest.split_once(':').ok_or_else(invalid)?;
             if provider.is_empty() || kind.contains(':') {
                 return Err(invalid());

@@ -33,7 +33,7 @@ impl Comparison {
     ];
 
     /// Whether this is an ordering comparison, which requires both values to be set.
-    pub fn ranks(&self) -> bool {
+    pub fn is_ordering(&self) -> bool {
         matches!(
             self,
             Self::Less | Self::AtMost | Self::Greater | Self::AtLeast

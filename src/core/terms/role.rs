@@ -41,7 +41,7 @@ impl Role {
     }
 
     /// Returns the schema's spelling of a current or legacy role name given in any case.
-    pub fn spelled(text: &str) -> Option<&'static str> {
+    pub fn canonical_spelling(text: &str) -> Option<&'static str> {
         let old = ["Master", "Slave"].into_iter();
         let mut old = old.filter(|name| text.eq_ignore_ascii_case(name));
         old.next().or_else(|| Self::parse(text).map(Self::as_str))
@@ -73,8 +73,8 @@ mod tests {
     fn legacy_names_parse_and_roles_are_ordered() {
         assert_eq!(Role::parse("mAster"), Some(Role::Promoted));
         assert_eq!(Role::parse("slave"), Some(Role::Unpromoted));
-        assert_eq!(Role::spelled("mAster"), Some("Master"));
-        assert_eq!(Role::spelled("promoted"), Some("Promoted"));
+        assert_eq!(Role::canonical_spelling("mAster"), Some("Master"));
+        assert_eq!(Role::canonical_spelling("promoted"), Some("Promoted"));
         assert_eq!(Role::parse("x"), None);
         assert!(Role::Unknown < Role::Stopped && Role::Unpromoted < Role::Promoted);
     }

@@ -209,7 +209,7 @@ fn failed_create_returns_failed_elements() {
     );
     let error = applied.answer.unwrap_err();
     assert_eq!(
-        error.answer().unwrap().to_string(),
+        error.details_xml().unwrap().to_string(),
         r#"<failed><failed_update id="a" object-type="primitive" operation="cib_create" reason="File exists"><primitive id="a"/></failed_update></failed>"#
     );
 }

@@ -25,7 +25,7 @@ pub struct Move {
 
 impl Move {
     /// Parses a constraint. Returns `None` unless `move` or `ban` created it.
-    pub fn of(constraint: &Element, now_s: i64) -> Option<Move> {
+    pub fn from_constraint(constraint: &Element, now_s: i64) -> Option<Move> {
         let id = constraint.id()?;
         let prefer = id.starts_with("cli-prefer-");
         let ban = id.starts_with("cli-ban-") || id.starts_with("cli-standby-");
@@ -59,12 +59,12 @@ impl Move {
     pub fn all(cib: &Element, now_s: i64) -> Vec<Move> {
         let constraints = cib.descend(&["configuration", "constraints"]);
         let all = constraints.into_iter().flat_map(Element::children);
-        all.filter_map(|constraint| Move::of(constraint, now_s))
+        all.filter_map(|constraint| Move::from_constraint(constraint, now_s))
             .collect()
     }
 
     /// Whether the constraint has expired.
-    pub fn is_over(&self, now_s: i64) -> bool {
+    pub fn is_expired(&self, now_s: i64) -> bool {
         self.until_s.is_some_and(|end| end <= now_s)
     }
 }
@@ -88,7 +88,7 @@ mod tests {
     use crate::xml::{Limits, parse};
 
     fn read(text: &str) -> Option<Move> {
-        Move::of(&parse(text, &Limits::CIB).expect("well-formed"), 0)
+        Move::from_constraint(&parse(text, &Limits::CIB).expect("well-formed"), 0)
     }
 
     fn ban_with_rule(rule: &str) -> String {
@@ -105,7 +105,7 @@ mod tests {
         let ban = read(&text).expect("made by ban");
         assert_eq!((ban.rsc.as_str(), ban.node.as_deref()), ("db", Some("n1")));
         assert_eq!((ban.ban, ban.until_s), (true, Some(60)));
-        assert!(!ban.is_over(59) && ban.is_over(60));
+        assert!(!ban.is_expired(59) && ban.is_expired(60));
     }
 
     #[test]
@@ -121,13 +121,13 @@ mod tests {
             ),
             (false, None, Some("n2"))
         );
-        assert!(!preference.is_over(i64::MAX));
+        assert!(!preference.is_expired(i64::MAX));
         let after =
             ban_with_rule("<date_expression id='d' operation='gt' start='1970-01-01 00:01:00Z'/>");
         assert!(
             !read(&after)
                 .expect("the id marks it as a ban")
-                .is_over(i64::MAX)
+                .is_expired(i64::MAX)
         );
         assert_eq!(
             read("<rsc_location id='near' rsc='db' node='n1' score='1'/>"),

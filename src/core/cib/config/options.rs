@@ -55,7 +55,7 @@ const NO_EFFECT_PREFIX: &str = "No effect here: ";
 impl ClusterOption {
     /// For an option that has no effect in Systole, returns the text that explains what applies
     /// instead. Returns `None` for all other options.
-    pub fn instead(&self) -> Option<&'static str> {
+    pub fn no_effect_reason(&self) -> Option<&'static str> {
         self.help.strip_prefix(NO_EFFECT_PREFIX)
     }
 }

@@ -32,7 +32,11 @@ impl Patch {
             return Err(Error::Invalid(problem.into()));
         }
         let version = root.child("version");
-        let read = |tag| version.and_then(|v| v.child(tag)).map(Version::of);
+        let read = |tag| {
+            version
+                .and_then(|v| v.child(tag))
+                .map(Version::from_element)
+        };
         let mut changes = Vec::new();
         for change in root.children_named("change") {
             // Tools also emit changes without an `operation` attribute, for content that does not

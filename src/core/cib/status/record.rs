@@ -174,7 +174,7 @@ impl Default for FailCountOffsets {
 
 impl FailCountOffsets {
     /// Reads the settings from the cluster options.
-    pub fn of(cib: &Cib) -> Self {
+    pub fn from_cib(cib: &Cib) -> Self {
         use crate::cib::config::options;
         let start_is_fatal = options::boolean(cib, "start-failure-is-fatal");
         Self {

@@ -30,7 +30,7 @@ pub(super) fn parse_location(
     } else if let Some(pattern) = target.text.strip_prefix('/') {
         let pattern = pattern.strip_suffix('/').ok_or_else(|| {
             SyntaxError::at(target.span.clone(), "the pattern is not closed")
-                .cure("write it as /PATTERN/")
+                .with_hint("write it as /PATTERN/")
         })?;
         element.set("rsc-pattern", pattern);
     } else {
@@ -62,7 +62,7 @@ pub(super) fn parse_location(
                 token.span.clone(),
                 format!("{:?} is not expected here", token.text),
             )
-            .cure(
+            .with_hint(
                 "expressions are joined by \"and\" or \"or\"; another rule begins with \"rule\"",
             ));
         }
@@ -95,7 +95,7 @@ pub(super) fn parse_colocation(
                 .map_or(id.span.clone(), |(_, span)| span.clone());
             return Err(
                 SyntaxError::at(span, format!("{first:?} is colocated with itself"))
-                    .cure("name another resource as the second one"),
+                    .with_hint("name another resource as the second one"),
             );
         }
         element.set("rsc", first);
@@ -139,7 +139,7 @@ pub(super) fn parse_order(
                 token.span.clone(),
                 format!("{text:?} is not a valid order kind"),
             )
-            .cure("one of Mandatory:, Optional:, Serialize:"));
+            .with_hint("one of Mandatory:, Optional:, Serialize:"));
         };
         element.set("kind", kind);
         cursor.skip();
@@ -153,7 +153,7 @@ pub(super) fn parse_order(
                 .map_or(id.span.clone(), |(_, span)| span.clone());
             return Err(
                 SyntaxError::at(span, format!("{first:?} is ordered after itself"))
-                    .cure("name another resource as the second one"),
+                    .with_hint("name another resource as the second one"),
             );
         }
         element.set("first", first);
@@ -172,7 +172,7 @@ pub(super) fn parse_order(
                     token.span.clone(),
                     format!("{text:?} is neither true nor false"),
                 )
-                .cure("symmetrical=true or symmetrical=false")
+                .with_hint("symmetrical=true or symmetrical=false")
             })?;
             element.set("symmetrical", if value { "true" } else { "false" });
         } else {
@@ -192,7 +192,7 @@ pub(super) fn parse_ticket(
             token.span.clone(),
             format!("{:?} is not a ticket", token.text),
         )
-        .cure("write its name with a colon, for example ticketA:"));
+        .with_hint("write its name with a colon, for example ticketA:"));
     };
     let mut element = Element::new("rsc_ticket")
         .with("id", &id.text)
@@ -283,7 +283,7 @@ impl ResourceSetParser {
                                 piece.span.clone(),
                                 "sets cannot be nested",
                             )
-                            .cure(format!(
+                            .with_hint(format!(
                                 "close the set that began with {:?} first",
                                 earlier.text
                             )));
@@ -302,14 +302,14 @@ impl ResourceSetParser {
                                     piece.span,
                                     "the resource set is empty",
                                 )
-                                .cure("name at least one resource in it"));
+                                .with_hint("name at least one resource in it"));
                             }
                             _ => {
                                 return Err(SyntaxError::at(
                                     piece.span,
                                     "unmatched closing bracket",
                                 )
-                                .cure("sets are written ( a b ) or [ a b ]"));
+                                .with_hint("sets are written ( a b ) or [ a b ]"));
                             }
                         }
                         self.starts_new_set = true;
@@ -326,7 +326,7 @@ impl ResourceSetParser {
         match open {
             None => Ok(self),
             Some((token, _)) => Err(SyntaxError::at(token.span, "this set is never closed")
-                .cure("sets are written ( a b ) or [ a b ]")),
+                .with_hint("sets are written ( a b ) or [ a b ]")),
         }
     }
 
@@ -378,7 +378,7 @@ impl ResourceSetParser {
                 token.span.clone(),
                 format!("{:?} is not a valid resource name", token.text),
             )
-            .cure(format!(
+            .with_hint(format!(
                 "write RESOURCE or RESOURCE:{}",
                 self.suffix.to_uppercase()
             )));
@@ -396,7 +396,7 @@ impl ResourceSetParser {
             token.span.clone(),
             format!("{suffix:?} is not a valid {}", self.suffix),
         )
-        .cure(if self.suffix == "role" {
+        .with_hint(if self.suffix == "role" {
             "one of Started, Stopped, Promoted, Unpromoted (formerly Master and Slave)"
         } else {
             "one of start, stop, promote, demote"
@@ -415,14 +415,14 @@ impl ResourceSetParser {
                 token.span.clone(),
                 format!("{value:?} is neither true nor false"),
             )
-            .cure(format!("{name}=true or {name}=false"))
+            .with_hint(format!("{name}=true or {name}=false"))
         })?;
         if open.is_none() && self.starts_new_set {
             return Err(SyntaxError::at(
                 token.span.clone(),
                 format!("{:?} is outside of any set", token.text),
             )
-            .cure("write it within the brackets of its set"));
+            .with_hint("write it within the brackets of its set"));
         }
         self.explicit = true;
         let from = open.unwrap_or(self.sets.len().saturating_sub(1));

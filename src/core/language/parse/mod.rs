@@ -72,7 +72,7 @@ impl ObjectSection {
     }
 
     /// Returns where elements with this tag belong.
-    pub fn of_tag(tag: &str) -> Option<ObjectSection> {
+    pub fn from_tag(tag: &str) -> Option<ObjectSection> {
         Some(match tag {
             "node" => ObjectSection::Node,
             "primitive" | "group" | "clone" | "master" | "bundle" | "template" => {
@@ -122,7 +122,7 @@ pub struct Object {
 
 impl Object {
     /// Wraps an element that was read as XML.
-    pub fn of(section: ObjectSection, element: Element) -> Self {
+    pub fn from_element(section: ObjectSection, element: Element) -> Self {
         Object {
             place: section,
             element,
@@ -271,8 +271,8 @@ pub fn parse_statement(statement: &Statement) -> Result<Object, SyntaxError> {
                 format!("{token:?} is not an object type"),
             );
             return Err(match closest_match(token, KEYWORDS.iter().copied()) {
-                Some(meant) => error.cure(format!("did you mean {meant:?}?")),
-                None => error.cure(format!("one of: {}", KEYWORDS.join(", "))),
+                Some(meant) => error.with_hint(format!("did you mean {meant:?}?")),
+                None => error.with_hint(format!("one of: {}", KEYWORDS.join(", "))),
             });
         }
     };
@@ -323,7 +323,7 @@ fn without_id_prefix(tokens: &[StatementToken]) -> Cow<'_, [StatementToken]> {
 fn normalize_roles(element: &mut Element) {
     for name in ["role", "rsc-role", "with-rsc-role"] {
         let typed = element.get(name);
-        let spelled = typed.and_then(Role::spelled);
+        let spelled = typed.and_then(Role::canonical_spelling);
         if let Some(role) = spelled.filter(|role| typed != Some(role)) {
             element.set(name, role);
         }
@@ -359,18 +359,18 @@ fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), Synt
                 SyntaxError::at(statement.span.clone(), format!("<{tag}> is empty"))
             });
         }
-        _ => ObjectSection::of_tag(&tag),
+        _ => ObjectSection::from_tag(&tag),
     };
     match section {
         Some(ObjectSection::Topology) => Ok((ObjectSection::Topology, element)),
         Some(section) if element.id().is_some() => Ok((section, element)),
         Some(_) => Err(SyntaxError::at(statement.span.clone(), format!("the element <{tag}> has no id"))
-            .cure("give it an id=\"...\"")),
+            .with_hint("give it an id=\"...\"")),
         None => Err(SyntaxError::at(
             statement.span.clone(),
             format!("<{tag}> is not a configuration object"),
         )
-        .cure("one of primitive, template, group, clone, bundle, tag, a constraint, cluster_property_set")),
+        .with_hint("one of primitive, template, group, clone, bundle, tag, a constraint, cluster_property_set")),
     }
 }
 
@@ -461,7 +461,7 @@ impl<'a> Cursor<'a> {
             token.span.clone(),
             format!("{:?} is not a valid id for the {object_kind}", token.text),
         )
-        .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
+        .with_hint("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"))
     }
 
     /// Checks that no tokens remain.

@@ -30,7 +30,9 @@ pub(super) fn parse_node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
             token.span.clone(),
             format!("{:?} is not a valid node name", token.text),
         )
-        .cure("node [ID:] NAME[:TYPE] [attributes NAME=VALUE ...] [utilization NAME=VALUE ...]"));
+        .with_hint(
+            "node [ID:] NAME[:TYPE] [attributes NAME=VALUE ...] [utilization NAME=VALUE ...]",
+        ));
     }
     element.set("uname", name);
     if let Some(kind) = kind.filter(|kind| *kind != "normal") {
@@ -39,7 +41,7 @@ pub(super) fn parse_node(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
                 token.span.clone(),
                 format!("{kind:?} is not a node type"),
             )
-            .cure("one of member, remote, ping"));
+            .with_hint("one of member, remote, ping"));
         }
         element.set("type", kind);
     }
@@ -121,7 +123,7 @@ pub(super) fn parse_fencing_topology(
                 token.span.clone(),
                 format!("{:?} is not a list of fence devices", token.text),
             )
-            .cure("write NODE: DEVICE[,DEVICE...] ..., without spaces around commas"));
+            .with_hint("write NODE: DEVICE[,DEVICE...] ..., without spaces around commas"));
         }
         references.extend(
             token
@@ -176,7 +178,7 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
                 token.span.clone(),
                 format!("{:?} is not a permission", token.text),
             )
-            .cure("one of read, write, deny, followed by its target"));
+            .with_hint("one of read, write, deny, followed by its target"));
         }
         cursor.skip();
         let description = cursor.take_pair("description");
@@ -219,7 +221,7 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
                         "`{bare}` compares an attribute with an element and never matches: its \
                          quotes are missing"
                     );
-                    return Err(SyntaxError::at(token.span.clone(), text).cure(
+                    return Err(SyntaxError::at(token.span.clone(), text).with_hint(
                         "the shell and crm each strip one pair of quotes, so write: \
                          \"xpath:\\\"//nvpair[@name='ip']\\\"\"",
                     ));
@@ -236,7 +238,7 @@ fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>
                         token.span.clone(),
                         format!("{:?} is not a valid permission target", token.text),
                     )
-                    .cure("xpath:PATH, ref:ID, type:TAG, attr:NAME, or one of meta: params: utilization: location: property node nodeattr nodeutil status cib"));
+                    .with_hint("xpath:PATH, ref:ID, type:TAG, attr:NAME, or one of meta: params: utilization: location: property node nodeattr nodeutil status cib"));
                 }
             },
         }
@@ -311,8 +313,9 @@ pub(super) fn parse_alert(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxErro
     let path = cursor.next("the path of the alert agent")?;
     if path.pair().is_some() && !path.quoted {
         return Err(
-            SyntaxError::at(path.span.clone(), "the path of the alert agent is missing")
-                .cure("alert ID PATH [attributes ...] [meta ...] [select ...] [to RECIPIENT ...]"),
+            SyntaxError::at(path.span.clone(), "the path of the alert agent is missing").with_hint(
+                "alert ID PATH [attributes ...] [meta ...] [select ...] [to RECIPIENT ...]",
+            ),
         );
     }
     let mut element = Element::new("alert")

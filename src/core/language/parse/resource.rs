@@ -57,7 +57,7 @@ fn parse_agent_name(token: &StatementToken, element: &mut Element) -> Result<(),
     let parts: Vec<&str> = token.text.splitn(3, ':').collect();
     let invalid = |message: String| {
         Err(SyntaxError::at(token.span.clone(), message)
-            .cure("for example ocf:heartbeat:IPaddr2, systemd:nginx or stonith:fence_ipmilan"))
+            .with_hint("for example ocf:heartbeat:IPaddr2, systemd:nginx or stonith:fence_ipmilan"))
     };
     if token.pair().is_some() || parts.iter().any(|part| part.is_empty()) {
         return invalid(format!("{:?} is not a valid agent name", token.text));
@@ -124,7 +124,7 @@ pub(super) fn parse_sets_and_operations(
                 } else if let Some(token) = cursor.peek().filter(|token| token.pair().is_some()) {
                     // Reject the pair; it would otherwise become an agent parameter.
                     let what = format!("{:?} is not expected here", token.text);
-                    return Err(SyntaxError::at(token.span.clone(), what).cure(
+                    return Err(SyntaxError::at(token.span.clone(), what).with_hint(
                         "the keyword `operations` takes $id=ID or $id-ref=ID; use single quotes so \
                          that the shell does not expand $id",
                     ));
@@ -152,7 +152,7 @@ pub(super) fn parse_sets_and_operations(
                             token.span.clone(),
                             format!("{keyword:?} must follow an operation"),
                         )
-                        .cure("write it after op NAME ..."));
+                        .with_hint("write it after op NAME ..."));
                     }
                 }
             }
@@ -179,7 +179,7 @@ fn unexpected_section_error(token: &StatementToken, operations: bool) -> SyntaxE
             token.span.clone(),
             format!("{:?} is not expected here", token.text),
         )
-        .cure(format!("did you mean {meant:?}?")),
+        .with_hint(format!("did you mean {meant:?}?")),
         None => unexpected_token_error(token),
     }
 }
@@ -206,7 +206,7 @@ fn parse_operation(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
     if name.pair().is_some() {
         return Err(
             SyntaxError::at(name.span.clone(), "the name of the operation is missing")
-                .cure("for example: op monitor interval=10s timeout=20s"),
+                .with_hint("for example: op monitor interval=10s timeout=20s"),
         );
     }
     let mut element = Element::new("op").with("name", &name.text);
@@ -310,7 +310,7 @@ pub(super) fn parse_bundle(
                     token.span.clone(),
                     format!("{keyword:?} is not a bundle keyword"),
                 )
-                .cure("one of docker, podman, rkt, network, storage, meta, primitive"));
+                .with_hint("one of docker, podman, rkt, network, storage, meta, primitive"));
             }
         }
     }

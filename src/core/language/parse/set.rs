@@ -119,10 +119,11 @@ fn parse_pair_name<'a>(
     match rest.split_once(':') {
         Some((id, name)) if is_id(id) && !name.is_empty() => Ok((Some(id), name)),
         _ => Err(
-            SyntaxError::at(token.span.clone(), format!("{name:?} is not expected here")).cure(
-                "$id=ID and $id-ref=ID must directly follow params, meta, op, ...; write a \
+            SyntaxError::at(token.span.clone(), format!("{name:?} is not expected here"))
+                .with_hint(
+                    "$id=ID and $id-ref=ID must directly follow params, meta, op, ...; write a \
                      shared value as $ID:NAME=VALUE",
-            ),
+                ),
         ),
     }
 }
@@ -135,8 +136,10 @@ pub(super) fn unexpected_token_error(token: &StatementToken) -> SyntaxError {
         format!("expected name=value near {:?}", token.text),
     );
     match super::closest_match(&token.text, SECTION_KEYWORDS.iter().copied()) {
-        Some(suggestion) => error.cure(format!("did you mean {suggestion:?}?")),
-        None => error.cure("write name=value, with quotes around a value that contains spaces"),
+        Some(suggestion) => error.with_hint(format!("did you mean {suggestion:?}?")),
+        None => {
+            error.with_hint("write name=value, with quotes around a value that contains spaces")
+        }
     }
 }
 
@@ -201,7 +204,7 @@ pub(super) fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
                 token.span.clone(),
                 "a rule cannot mix \"and\" and \"or\"",
             )
-            .cure("write two rules, or nested rules as XML"));
+            .with_hint("write two rules, or nested rules as XML"));
         }
         combined = Some(operator);
         cursor.skip();
@@ -219,7 +222,7 @@ pub(super) fn invalid_score_error(token: &StatementToken) -> SyntaxError {
         token.span.clone(),
         format!("{:?} is not a score", token.text),
     )
-    .cure("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
+    .with_hint("a score is a whole number or [-]inf with a colon, for example 100: or -inf:")
 }
 
 fn is_attribute_name(text: &str) -> bool {
@@ -253,7 +256,7 @@ fn parse_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError> {
             token.span.clone(),
             format!("{:?} is not a comparison", token.text),
         )
-        .cure("[string:|integer:|number:|version:] and one of lt, gt, lte, gte, eq, ne"));
+        .with_hint("[string:|integer:|number:|version:] and one of lt, gt, lte, gte, eq, ne"));
     }
     let value = cursor.next("a value to compare with")?;
     let referred = ["param", "meta"].into_iter().find_map(|source| {
@@ -334,7 +337,7 @@ fn parse_date_expression(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxError
                 token.span.clone(),
                 format!("{other:?} is not a date expression"),
             )
-            .cure(
+            .with_hint(
                 "date lt END, date gt START, date in start=START end=END, or date spec hours=9-16",
             ));
         }

@@ -85,7 +85,7 @@ impl ActionScheduler<'_> {
             &mut self.plan,
             self.facts,
             rsc,
-            ActionKey::of(task),
+            ActionKey::non_recurring(task),
             task,
             optional,
             runnable,
@@ -95,7 +95,7 @@ impl ActionScheduler<'_> {
     fn summarize_activity(&self, leaf: RscIdx, activity: &mut InstanceActivity) {
         activity.active |= !self.facts.rscs[leaf].active.is_empty();
         let (mut starts, mut stops) = (false, false);
-        for idx in self.plan.of(leaf) {
+        for idx in self.plan.actions_of(leaf) {
             let action = self.plan.get(*idx);
             if action.required() {
                 starts |= action.task == Task::START && action.runnable();

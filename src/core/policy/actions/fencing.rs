@@ -76,7 +76,7 @@ pub(in super::super) fn find_or_create_fencing(
         None => {
             let idx = plan.new_action(
                 Task::FENCE,
-                ActionKey::of(name),
+                ActionKey::non_recurring(name),
                 None,
                 Some(node),
                 ActionFlags::OPTIONAL | ActionFlags::RUNNABLE,
@@ -412,8 +412,8 @@ impl ActionScheduler<'_> {
         });
         let known = |rsc: RscIdx| self.facts.known[rsc].contains(target);
         let known = known(rsc) || anonymous_parent.is_some_and(known);
-        for at in 0..self.plan.of(rsc).len() {
-            let idx = self.plan.of(rsc)[at];
+        for at in 0..self.plan.actions_of(rsc).len() {
+            let idx = self.plan.actions_of(rsc)[at];
             let action = self.plan.get(idx);
             match action.needs {
                 super::super::facts::OpRequirement::Fencing => {
@@ -440,7 +440,7 @@ impl ActionScheduler<'_> {
         let parent_stop = self.plan.newest(self.facts.top_of(rsc), Task::STOP, None);
         for stop in self
             .plan
-            .with_key_on(rsc, ActionKey::of(Task::STOP), target)
+            .with_key_on(rsc, ActionKey::non_recurring(Task::STOP), target)
         {
             self.plan
                 .get_mut(stop)
@@ -460,7 +460,7 @@ impl ActionScheduler<'_> {
         let lost = !node_state.online || node_state.unclean || self.plan.now.rscs[rsc].failed;
         for demote in self
             .plan
-            .with_key_on(rsc, ActionKey::of(Task::DEMOTE), target)
+            .with_key_on(rsc, ActionKey::non_recurring(Task::DEMOTE), target)
         {
             if !lost {
                 continue;
@@ -544,7 +544,7 @@ impl ActionScheduler<'_> {
             .point(&format!("do_shutdown-{}", facts.nodes[node].name));
         let idx = self.plan.new_action(
             Task::SHUTDOWN,
-            ActionKey::of(name),
+            ActionKey::non_recurring(name),
             None,
             Some(node),
             ActionFlags::RUNNABLE,

@@ -30,7 +30,7 @@ impl ActionScheduler<'_> {
                 &mut self.plan,
                 facts,
                 group,
-                ActionKey::of(*task),
+                ActionKey::non_recurring(*task),
                 *task,
                 true,
                 true,

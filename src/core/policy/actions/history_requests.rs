@@ -39,9 +39,9 @@ impl ActionScheduler<'_> {
                     self.plan.record_required(demote, || (**cause).clone());
                 }
                 ActionRequest::StopsOptional { rsc, node } => {
-                    for stop in self
-                        .plan
-                        .with_key_on(*rsc, ActionKey::of(Task::STOP), *node)
+                    for stop in
+                        self.plan
+                            .with_key_on(*rsc, ActionKey::non_recurring(Task::STOP), *node)
                     {
                         self.plan.get_mut(stop).flags.set(ActionFlags::OPTIONAL);
                     }

@@ -150,7 +150,7 @@ fn create_pseudo_action(
         Arc::clone(plan.name(operation)),
     );
     let action = plan.get_mut(idx);
-    action.flags.put(ActionFlags::RUNNABLE, runnable);
+    action.flags.set_to(ActionFlags::RUNNABLE, runnable);
     let plain = match phase {
         NotifyPhase::Pre | NotifyPhase::ConfirmedPre => NotifyPhase::Pre,
         NotifyPhase::Post | NotifyPhase::ConfirmedPost => NotifyPhase::Post,
@@ -313,7 +313,7 @@ fn collect_notify_data<'a>(
             (Role::Stopped, _) => lists.inactive.push(*leaf),
             _ => {}
         }
-        for idx in plan.of(*leaf) {
+        for idx in plan.actions_of(*leaf) {
             let action = plan.get(*idx);
             let Some(node) = action.node else { continue };
             let Some(at) = NOTIFIED_TASKS.iter().position(|task| *task == action.task) else {
@@ -414,8 +414,8 @@ fn create_notifications(
     notify_data: &NotifyData<'_>,
     any: bool,
 ) {
-    for at in 0..plan.of(rsc).len() {
-        let idx = plan.of(rsc)[at];
+    for at in 0..plan.actions_of(rsc).len() {
+        let idx = plan.actions_of(rsc)[at];
         let action = plan.get_mut(idx);
         let is_notified_task = matches!(
             action.task,
@@ -507,8 +507,8 @@ fn create_post_notification(
         pseudo_actions.post,
         notify_data,
     );
-    for at in 0..plan.of(rsc).len() {
-        let idx = plan.of(rsc)[at];
+    for at in 0..plan.actions_of(rsc).len() {
+        let idx = plan.actions_of(rsc)[at];
         let action = plan.get(idx);
         if action.interval_ms() > 0 && action.task != Task::CANCEL {
             plan.relate(pseudo_actions.post.1, idx, EdgeKinds::ORD);

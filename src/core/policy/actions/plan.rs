@@ -60,7 +60,7 @@ pub enum ActionKey {
 impl ActionKey {
     /// Returns the key of a non-recurring task.
     #[must_use]
-    pub fn of(task: Task) -> ActionKey {
+    pub fn non_recurring(task: Task) -> ActionKey {
         ActionKey::Op(task, 0)
     }
 
@@ -113,17 +113,17 @@ impl ActionFlags {
         self.0 &= !bits.0;
     }
     /// Sets `bits` if `on` is true, otherwise clears them.
-    pub fn put(&mut self, bits: ActionFlags, on: bool) {
+    pub fn set_to(&mut self, bits: ActionFlags, on: bool) {
         if on { self.set(bits) } else { self.clear(bits) }
     }
     /// Returns the union of both flag sets.
     #[must_use]
-    pub const fn and(self, other: ActionFlags) -> ActionFlags {
+    pub const fn union(self, other: ActionFlags) -> ActionFlags {
         ActionFlags(self.0 | other.0)
     }
     /// Returns the intersection with `bits`.
     #[must_use]
-    pub fn only(self, bits: ActionFlags) -> ActionFlags {
+    pub fn intersection(self, bits: ActionFlags) -> ActionFlags {
         ActionFlags(self.0 & bits.0)
     }
     /// Whether the action is required.
@@ -141,7 +141,7 @@ impl ActionFlags {
 impl std::ops::BitOr for ActionFlags {
     type Output = ActionFlags;
     fn bitor(self, other: ActionFlags) -> ActionFlags {
-        self.and(other)
+        self.union(other)
     }
 }
 
@@ -286,7 +286,7 @@ impl OrderingSide {
     /// Returns the side matching all actions of `rsc` for `task`.
     #[must_use]
     pub fn task(rsc: RscIdx, task: Task) -> OrderingSide {
-        OrderingSide::Of(rsc, ActionKey::of(task))
+        OrderingSide::Of(rsc, ActionKey::non_recurring(task))
     }
     /// Returns the side matching all actions of `rsc` with `key`.
     #[must_use]
@@ -482,19 +482,19 @@ impl Plan {
     }
     /// Returns a resource's own actions, oldest first.
     #[must_use]
-    pub fn of(&self, rsc: RscIdx) -> &[ActIdx] {
+    pub fn actions_of(&self, rsc: RscIdx) -> &[ActIdx] {
         &self.by_rsc[rsc]
     }
     /// Returns the actions without a resource, oldest first.
     #[must_use]
-    pub fn loose(&self) -> &[ActIdx] {
+    pub fn actions_without_resource(&self) -> &[ActIdx] {
         &self.without_resource
     }
 
     /// Returns all of a resource's actions with this key, oldest first.
     #[must_use]
     pub fn with_key(&self, rsc: RscIdx, key: ActionKey) -> Vec<ActIdx> {
-        let own = self.of(rsc).iter().copied();
+        let own = self.actions_of(rsc).iter().copied();
         own.filter(|idx| self.keys[*idx] == key).collect()
     }
 
@@ -507,7 +507,7 @@ impl Plan {
         key: ActionKey,
         from: usize,
     ) -> Option<(ActIdx, usize)> {
-        let rest = self.of(rsc).iter().enumerate().skip(from);
+        let rest = self.actions_of(rsc).iter().enumerate().skip(from);
         let mut same = rest.filter(|(_, idx)| self.keys[**idx] == key);
         same.next().map(|(at, idx)| (*idx, at + 1))
     }
@@ -559,7 +559,7 @@ impl Plan {
     /// Returns the newest action for this task, restricted to `node` if given. rules/actions §2 (d)
     #[must_use]
     pub fn newest(&self, rsc: RscIdx, task: Task, node: Option<NodeIdx>) -> Option<ActIdx> {
-        self.of(rsc).iter().rev().copied().find(|idx| {
+        self.actions_of(rsc).iter().rev().copied().find(|idx| {
             let action = self.get(*idx);
             action.task == task && (node.is_none() || action.node == node)
         })
@@ -568,7 +568,7 @@ impl Plan {
     /// Returns the resource's newest action with this key.
     #[must_use]
     pub fn newest_key(&self, rsc: RscIdx, key: ActionKey) -> Option<ActIdx> {
-        self.of(rsc)
+        self.actions_of(rsc)
             .iter()
             .rev()
             .copied()

@@ -22,7 +22,7 @@ fn nodes_with_known_state(facts: &Facts, rsc: RscIdx) -> NodeSet {
             let mut members = facts.rscs[rsc].children.iter();
             let first = members.next().map(|member| facts.known[*member].clone());
             members.fold(first.unwrap_or_default(), |mut all, member| {
-                all.keep(&facts.known[*member]);
+                all.intersect_with(&facts.known[*member]);
                 all
             })
         }
@@ -150,7 +150,8 @@ impl ActionScheduler<'_> {
                 .iter()
                 .filter(|other| other.container != replica.container)
             {
-                let first = OrderingSide::key(replica.container, ActionKey::of(Task::MONITOR));
+                let first =
+                    OrderingSide::key(replica.container, ActionKey::non_recurring(Task::MONITOR));
                 self.order(
                     first,
                     OrderingSide::task(other.container, Task::START),

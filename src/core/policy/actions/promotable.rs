@@ -13,7 +13,7 @@ impl ActionScheduler<'_> {
             // which is needed to match Pacemaker's output in the conformance cases.
             self.create_actions(instance);
             for leaf in self.plan.now.leaves(instance) {
-                for idx in self.plan.of(leaf) {
+                for idx in self.plan.actions_of(leaf) {
                     let action = self.plan.get(*idx);
                     promotes |= action.required() && action.task == Task::PROMOTE;
                     demotes |= action.required() && action.task == Task::DEMOTE;

@@ -43,7 +43,7 @@ impl ActionScheduler<'_> {
             for rsc in &fact.running {
                 active[*rsc] = true;
             }
-            for (at, entry) in facts.history.of(*node) {
+            for (at, entry) in facts.history.entries_on(*node) {
                 if entry.idle && !entry.rsc.is_some_and(|rsc| active[rsc]) {
                     continue;
                 }
@@ -73,7 +73,7 @@ impl ActionScheduler<'_> {
             return;
         }
         let active = fact.active.contains(&node);
-        if !recorded.is_of(fact) {
+        if !recorded.has_same_agent(fact) {
             let reason = "Device definition changed";
             fencing::require_unfencing(&mut self.plan, facts, Some(rsc), Some(node), reason);
             if active {

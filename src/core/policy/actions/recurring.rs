@@ -185,14 +185,17 @@ impl ActionScheduler<'_> {
                     .record_required(idx, || Cause::Operation { id: op.id.clone() });
             }
             if managed {
-                for probe in self
-                    .plan
-                    .with_key_on(rsc, ActionKey::of(Task::MONITOR), node)
+                for probe in
+                    self.plan
+                        .with_key_on(rsc, ActionKey::non_recurring(Task::MONITOR), node)
                 {
                     self.plan.relate(probe, idx, EdgeKinds::FIRST_GATES);
                 }
             }
-            for stop in self.plan.with_key_on(rsc, ActionKey::of(Task::STOP), node) {
+            for stop in self
+                .plan
+                .with_key_on(rsc, ActionKey::non_recurring(Task::STOP), node)
+            {
                 let (required, runnable) = (
                     self.plan.get(stop).required(),
                     self.plan.get(stop).runnable(),

@@ -94,7 +94,10 @@ impl ActionScheduler<'_> {
                 continue;
             }
             if action.task == Task::START {
-                for stop in self.plan.with_key(rsc, ActionKey::of(Task::STOP)) {
+                for stop in self
+                    .plan
+                    .with_key(rsc, ActionKey::non_recurring(Task::STOP))
+                {
                     if self.plan.get(stop).node.is_some_and(|from| from != node) {
                         self.order(
                             OrderingSide::task(connection, Task::START),

@@ -52,7 +52,15 @@ pub(in super::super) fn task_action(
     node: Option<NodeIdx>,
     optional: bool,
 ) -> ActIdx {
-    resource_action(plan, facts, rsc, ActionKey::of(task), task, node, optional)
+    resource_action(
+        plan,
+        facts,
+        rsc,
+        ActionKey::non_recurring(task),
+        task,
+        node,
+        optional,
+    )
 }
 
 /// Finds or creates a pseudo-action of a collective resource. rules/actions §3.5
@@ -81,7 +89,7 @@ pub(in super::super) fn named_pseudo_action(plan: &mut Plan, name: &str) -> ActI
         Some(idx) => idx,
         None => plan.new_action(
             name,
-            ActionKey::of(name),
+            ActionKey::non_recurring(name),
             None,
             None,
             ActionFlags::OPTIONAL | ActionFlags::PSEUDO | ActionFlags::RUNNABLE,
@@ -99,8 +107,8 @@ fn create_action(
     optional: bool,
 ) -> ActIdx {
     let mut flags = ActionFlags::RUNNABLE;
-    flags.put(ActionFlags::OPTIONAL, optional);
-    flags.put(ActionFlags::DC_SIDE, task == Task::LRM_DELETE);
+    flags.set_to(ActionFlags::OPTIONAL, optional);
+    flags.set_to(ActionFlags::DC_SIDE, task == Task::LRM_DELETE);
     let idx = plan.new_action(task, key, Some(rsc), node, flags);
     let interval = match key {
         ActionKey::Op(_, interval) => interval,
@@ -150,7 +158,7 @@ fn decide_runnable(plan: &mut Plan, facts: &Facts, idx: ActIdx, rsc: RscIdx) {
         let runnable = !facts.is_guest(node) || fencing::can_fence(plan, facts, node);
         let action = plan.get_mut(idx);
         action.reason = None;
-        action.flags.put(ActionFlags::RUNNABLE, runnable);
+        action.flags.set_to(ActionFlags::RUNNABLE, runnable);
         if !runnable {
             plan.record_blocked(idx, || Cause::NodeState("it can't be fenced"));
         }

@@ -124,8 +124,10 @@ impl ActionScheduler<'_> {
 
     fn schedule_promote(&mut self, rsc: RscIdx, node: Option<NodeIdx>, optional: bool) {
         let on = |scheduler: &mut Self, task: Task| match node {
-            Some(node) => scheduler.plan.with_key_on(rsc, ActionKey::of(task), node),
-            None => scheduler.plan.with_key(rsc, ActionKey::of(task)),
+            Some(node) => scheduler
+                .plan
+                .with_key_on(rsc, ActionKey::non_recurring(task), node),
+            None => scheduler.plan.with_key(rsc, ActionKey::non_recurring(task)),
         };
         let starts = on(self, Task::START);
         let blocked = starts

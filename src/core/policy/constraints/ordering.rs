@@ -516,7 +516,11 @@ fn migration_equivalents(
     (then, then_task): (RscIdx, Task),
 ) -> Vec<(Task, Task, EdgeKinds)> {
     let moves = |rsc: RscIdx| facts.rscs[rsc].flags.migratable;
-    if !moves(then) || first == then || facts.is_above(first, then) || facts.is_above(then, first) {
+    if !moves(then)
+        || first == then
+        || facts.is_ancestor(first, then)
+        || facts.is_ancestor(then, first)
+    {
         return Vec::new();
     }
     let plain = EdgeKinds::ORD;

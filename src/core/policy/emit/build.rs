@@ -117,8 +117,8 @@ impl Build<'_> {
                 self.children(rsc);
             }
             ResourceKind::Clone(_) => {
-                for at in 0..self.plan.of(rsc).len() {
-                    let idx = self.plan.of(rsc)[at];
+                for at in 0..self.plan.actions_of(rsc).len() {
+                    let idx = self.plan.actions_of(rsc)[at];
                     derived::effective_flags(self.plan, self.facts, idx, None);
                 }
                 if self.facts.rscs[rsc].flags.notify {
@@ -145,8 +145,8 @@ impl Build<'_> {
     }
 
     fn own(&mut self, rsc: RscIdx) {
-        for at in (0..self.plan.of(rsc).len()).rev() {
-            self.action(self.plan.of(rsc)[at]);
+        for at in (0..self.plan.actions_of(rsc).len()).rev() {
+            self.action(self.plan.actions_of(rsc)[at]);
         }
     }
 
@@ -183,7 +183,7 @@ impl Build<'_> {
                 | ActionFlags::SHOW_ALWAYS;
             self.plan.new_action(
                 Task::MAINTENANCE,
-                ActionKey::of(Task::MAINTENANCE),
+                ActionKey::non_recurring(Task::MAINTENANCE),
                 None,
                 None,
                 flags,

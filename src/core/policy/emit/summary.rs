@@ -77,7 +77,7 @@ impl SummaryLine {
 #[must_use]
 pub fn summary(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Vec<SummaryLine> {
     let mut lines = Vec::new();
-    for idx in plan.loose().iter().rev() {
+    for idx in plan.actions_without_resource().iter().rev() {
         lines.extend(node_line(facts, plan, *idx));
     }
     for rsc in &placement.order {
@@ -165,14 +165,18 @@ fn summarize_primitive(facts: &Facts, plan: &mut Plan, rsc: RscIdx, lines: &mut 
     if nowhere || !plan.now.rscs[rsc].managed {
         return;
     }
-    let start = plan.oldest(rsc, ActionKey::of(Task::START), next);
+    let start = plan.oldest(rsc, ActionKey::non_recurring(Task::START), next);
     let runs = start.is_some_and(|start| plan.get(start).runnable());
-    let mut stop = plan.oldest(rsc, ActionKey::of(Task::STOP), current.filter(|_| runs));
+    let mut stop = plan.oldest(
+        rsc,
+        ActionKey::non_recurring(Task::STOP),
+        current.filter(|_| runs),
+    );
     if stop.is_none() && plan.now.rscs[rsc].stop_unexpected {
-        stop = plan.oldest(rsc, ActionKey::of(Task::STOP), None);
+        stop = plan.oldest(rsc, ActionKey::non_recurring(Task::STOP), None);
     }
-    let promote = plan.oldest(rsc, ActionKey::of(Task::PROMOTE), next);
-    let demote = plan.oldest(rsc, ActionKey::of(Task::DEMOTE), next);
+    let promote = plan.oldest(rsc, ActionKey::non_recurring(Task::PROMOTE), next);
+    let demote = plan.oldest(rsc, ActionKey::non_recurring(Task::DEMOTE), next);
     let found = PrimitiveActions {
         current,
         next,
@@ -209,7 +213,11 @@ fn draft_same_role(plan: &mut Plan, rsc: RscIdx, found: &PrimitiveActions) -> Op
             source: source.or(action),
         })
     };
-    let migrate_from = plan.oldest(rsc, ActionKey::of(Task::MIGRATE_FROM), Some(next));
+    let migrate_from = plan.oldest(
+        rsc,
+        ActionKey::non_recurring(Task::MIGRATE_FROM),
+        Some(next),
+    );
     if current.is_some() && migrate_from.is_some_and(|idx| plan.get(idx).runnable()) {
         return draft("Migrate", Some(next), start, None);
     }
@@ -264,7 +272,7 @@ fn draft_role_change(
     if stop.is_some() && (now.next_role == Role::Stopped || start_blocked) {
         let mut drafts = Vec::new();
         for node in &facts.rscs[rsc].active {
-            let stop_on_node = plan.oldest(rsc, ActionKey::of(Task::STOP), Some(*node));
+            let stop_on_node = plan.oldest(rsc, ActionKey::non_recurring(Task::STOP), Some(*node));
             let source = if has_reason(plan, stop_on_node) {
                 stop_on_node
             } else {

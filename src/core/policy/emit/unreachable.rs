@@ -73,8 +73,8 @@ fn format_warning(facts: &Facts, plan: &Plan, graph: &Graph, all: usize) -> Opti
     };
     Some(format!(
         "{}{more} waits for {}, which cannot run now{hint}",
-        then.told(),
-        first.told()
+        then.describe(),
+        first.describe()
     ))
 }
 

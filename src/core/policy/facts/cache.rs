@@ -226,8 +226,9 @@ pub(super) struct CachedEntry {
 impl CachedEntry {
     fn new(facts: &Facts, recorded: Arc<ParsedEntry>) -> Self {
         let plain = facts.plain_rsc_in_history(recorded.id());
-        let idle =
-            plain.is_some_and(|rsc| recorded.probed_inactive && recorded.is_of(&facts.rscs[rsc]));
+        let idle = plain.is_some_and(|rsc| {
+            recorded.probed_inactive && recorded.has_same_agent(&facts.rscs[rsc])
+        });
         Self {
             element: recorded.element.clone(),
             recorded,

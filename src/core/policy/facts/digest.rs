@@ -253,7 +253,7 @@ impl Facts {
         let wants_secure =
             entry.is_none_or(|entry| self.sanitized && entry.has("op-secure-digest"));
         let secure = wants_secure.then(|| {
-            let old = self.hashed_as_of_old(entry);
+            let old = self.uses_legacy_digest(entry);
             let mut base = if old { (*params).clone() } else { secure_base };
             base.retain(is_digest_parameter);
             match entry {
@@ -280,7 +280,7 @@ impl Facts {
 impl Facts {
     /// Whether an entry's digests use the parameter selection from before feature set 3.16.0.
     /// // rules/input §28.2
-    pub fn hashed_as_of_old(&self, entry: Option<&Element>) -> bool {
+    pub fn uses_legacy_digest(&self, entry: Option<&Element>) -> bool {
         let feature_set = entry.and_then(|entry| entry.get("crm_feature_set"));
         let feature_set = feature_set.unwrap_or(&self.feature_set);
         text::compare_versions(feature_set, "3.16.0") == Ordering::Less

@@ -85,7 +85,7 @@ impl History {
     }
 
     /// Iterates over the entries of one node, with their indexes.
-    pub fn of(&self, node: NodeIdx) -> impl Iterator<Item = (usize, HistoryEntry<'_>)> {
+    pub fn entries_on(&self, node: NodeIdx) -> impl Iterator<Item = (usize, HistoryEntry<'_>)> {
         let own = self
             .nodes
             .iter()
@@ -196,7 +196,7 @@ impl ParsedEntry {
 
     /// Whether the recorded agent has the same class, provider and type as the resource's.
     #[must_use]
-    pub fn is_of(&self, rsc: &Rsc) -> bool {
+    pub fn has_same_agent(&self, rsc: &Rsc) -> bool {
         let cached = self.same_agent.get();
         if cached.is_some_and(|cached| Arc::ptr_eq(cached, &rsc.spec)) {
             return true;

@@ -181,7 +181,7 @@ fn find_resource(facts: &mut Facts, id: &str, node: NodeIdx) -> Option<RscIdx> {
         && resource.active.is_empty()
         && facts
             .history
-            .of(node)
+            .entries_on(node)
             .map(|(_, entry)| entry)
             .any(two_names)
     {

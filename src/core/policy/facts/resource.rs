@@ -385,7 +385,7 @@ impl super::Facts {
 
     /// Whether one resource is an ancestor of another.
     #[must_use]
-    pub fn is_above(&self, above: RscIdx, below: RscIdx) -> bool {
+    pub fn is_ancestor(&self, above: RscIdx, below: RscIdx) -> bool {
         let mut at = self.rscs[below].parent;
         while let Some(here) = at {
             if here == above {

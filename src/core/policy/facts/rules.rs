@@ -155,7 +155,7 @@ fn evaluate_attribute_expression(condition: &Element, input: &RuleInput<'_>) -> 
         Some("number") => ComparisonType::Number,
         Some("version") => ComparisonType::Version,
         Some(_) => return false,
-        None if !wanted.ranks() => ComparisonType::Text,
+        None if !wanted.is_ordering() => ComparisonType::Text,
         None if [actual, reference]
             .iter()
             .flatten()
@@ -165,7 +165,7 @@ fn evaluate_attribute_expression(condition: &Element, input: &RuleInput<'_>) -> 
         }
         None => ComparisonType::Integer,
     };
-    if wanted.ranks() && (actual.is_none() || reference.is_none()) {
+    if wanted.is_ordering() && (actual.is_none() || reference.is_none()) {
         return false;
     }
     wanted

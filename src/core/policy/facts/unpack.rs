@@ -122,7 +122,7 @@ fn apply_meta(facts: &mut Facts, at: RscIdx) {
     let get = |name: &str| rsc.meta.get(name);
     let is_true = |name: &str| text::is_true(get(name));
     let agent = &rsc.agent;
-    let standard = Standard::of(&agent.class);
+    let standard = Standard::from_class(&agent.class);
     let primitive = rsc.spec.tag == ResourceTag::Primitive;
     let same = |text: &str, keyword: &str| text.eq_ignore_ascii_case(keyword);
 
@@ -262,7 +262,7 @@ fn check_standard(facts: &mut Facts, at: RscIdx) -> Result<(), InvalidResource> 
         return Ok(());
     }
     let class = &facts.rscs[at].agent.class;
-    let standard = Standard::of(class);
+    let standard = Standard::from_class(class);
     if facts.rscs[top].flags.promotable && standard != Standard::Ocf {
         let (id, class) = (&facts.rscs[at].id, class.to_ascii_lowercase());
         return Err(format!(

@@ -67,8 +67,8 @@ impl FlagPropagator<'_> {
     }
 
     fn block(&mut self, rsc: RscIdx, task: Task, cause: RscIdx, because: &Cause) {
-        for at in (0..self.plan.of(rsc).len()).rev() {
-            let own = self.plan.of(rsc)[at];
+        for at in (0..self.plan.actions_of(rsc).len()).rev() {
+            let own = self.plan.actions_of(rsc)[at];
             if self.plan.get(own).task != task || !self.plan.get(own).runnable() {
                 continue;
             }

@@ -57,8 +57,8 @@ pub(in super::super) fn effective_flags(
 }
 
 const ALL_FLAGS: ActionFlags = ActionFlags::OPTIONAL
-    .and(ActionFlags::RUNNABLE)
-    .and(ActionFlags::PSEUDO);
+    .union(ActionFlags::RUNNABLE)
+    .union(ActionFlags::PSEUDO);
 
 fn group_flags(plan: &mut Plan, rsc: RscIdx, action: ActIdx, node: Option<NodeIdx>) -> ActionFlags {
     let mut result = ALL_FLAGS;

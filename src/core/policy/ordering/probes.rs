@@ -19,7 +19,7 @@ pub(super) fn order_probes(plan: &mut Plan, facts: &Facts, placement: &Placement
     for at in 0..placement.order.len() {
         let top = placement.order[at];
         for leaf in plan.now.leaves(top) {
-            for probe in plan.with_key(leaf, ActionKey::of(Task::MONITOR)) {
+            for probe in plan.with_key(leaf, ActionKey::non_recurring(Task::MONITOR)) {
                 order_before_starts(plan, facts, leaf, probe);
                 order_before_restarts(plan, facts, placement, leaf, probe);
             }
@@ -113,7 +113,7 @@ fn order_before_inverse(
             _ => None,
         };
         if let Some(inverse) = inverse {
-            for stop in plan.with_key(rsc, ActionKey::of(inverse)) {
+            for stop in plan.with_key(rsc, ActionKey::non_recurring(inverse)) {
                 if !plan.get(stop).pseudo() {
                     plan.relate(probe, stop, EdgeKinds::ORD);
                 }
@@ -188,7 +188,7 @@ fn order_before_stop_successors(plan: &mut Plan, facts: &Facts) {
             }
             kinds
         };
-        let probes = plan.with_key(first_rsc, ActionKey::of(Task::MONITOR));
+        let probes = plan.with_key(first_rsc, ActionKey::non_recurring(Task::MONITOR));
         if probes.is_empty() {
             continue;
         }

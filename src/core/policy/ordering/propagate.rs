@@ -218,7 +218,7 @@ impl<'a> FlagPropagator<'a> {
         let key = if has_notifications {
             ActionKey::Notify(NotifyPhase::ConfirmedPost, done)
         } else {
-            ActionKey::of(done)
+            ActionKey::non_recurring(done)
         };
         self.plan.newest_key(rsc, key).unwrap_or(first)
     }

@@ -57,7 +57,7 @@ impl FlagPropagator<'_> {
         let first_rsc = self.plan.get(first).rsc;
         let mut node = self.plan.get(then).node;
         let mut kinds = input.kinds;
-        let only_opt = first_flags.only(OPT);
+        let only_opt = first_flags.intersection(OPT);
 
         if kinds.has(EdgeKinds::FIRST_PULLS_LOCAL) {
             kinds = kinds.without(EdgeKinds::FIRST_PULLS_LOCAL) | EdgeKinds::FIRST_PULLS;
@@ -556,8 +556,8 @@ pub(super) fn is_notify(key: ActionKey) -> bool {
 impl Plan {
     /// Updates the existing actions of a resource that lost its node. rules/actions §3.6
     pub(in super::super) fn update_after_unassign(&mut self, rsc: RscIdx) {
-        for at in 0..self.of(rsc).len() {
-            let idx = self.of(rsc)[at];
+        for at in 0..self.actions_of(rsc).len() {
+            let idx = self.actions_of(rsc)[at];
             let action = self.get_mut(idx);
             if action.task == Task::STOP {
                 action.flags.clear(OPT);

@@ -154,7 +154,9 @@ fn ordering_restarts_the_dependent_and_is_recorded_as_cause() {
         ]
     );
     let through = outcome.causes.consequences.iter().find(|it| {
-        let descriptor = outcome.whom(it.action).expect("it is in the plan");
+        let descriptor = outcome
+            .describe_action(it.action)
+            .expect("it is in the plan");
         it.effect == CauseEffect::Required && descriptor.task == Verb::Start
     });
     assert_eq!(
@@ -305,7 +307,9 @@ fn every_action_has_a_cause() {
     let outcome = decide("", &both, rules, "h2", &[("db", "h2"), ("web", "h1")]);
     assert!(!outcome.causes.actions.is_empty());
     for action in &outcome.causes.actions {
-        let descriptor = outcome.whom(action.action).expect("it is in the plan");
+        let descriptor = outcome
+            .describe_action(action.action)
+            .expect("it is in the plan");
         let has_consequence = outcome.causes.consequences.iter();
         let has_consequence = has_consequence.clone().any(|it| it.action == action.action);
         assert!(
