@@ -21,6 +21,8 @@ pub mod vrrp;
 
 pub mod balance;
 
+mod released;
+
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

@@ -137,7 +137,7 @@ async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError
         .table(name)
         .map(|table| plane.unsupported(&table))
         .unwrap_or_default();
-    if config.sync.is_some() && !plane.shares() {
+    if config.sync.is_some() && !plane.supports_sync() {
         unsupported.push(SYNC_UNSUPPORTED.to_owned());
     }
     if config.strict && !unsupported.is_empty() {

@@ -56,7 +56,7 @@ impl BlockSyntaxError {
 
     /// Adds a hint.
     #[must_use]
-    pub fn cure(mut self, hint: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.cure = Some(hint.into());
         self
     }

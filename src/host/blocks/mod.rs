@@ -107,7 +107,7 @@ pub fn read_parameter(name: &str, text: &str) -> Result<Vec<Item>, BlockSyntaxEr
             *line,
             format!("host condition @{host} is not allowed in a parameter"),
         )
-        .cure("give the resource a second set of parameters, with a rule for the node")),
+        .with_hint("give the resource a second set of parameters, with a rule for the node")),
     }
 }
 
@@ -149,7 +149,7 @@ fn read_with(
             &block.at,
             format!("the block {} is never closed", block.text()),
         )
-        .cure("add the closing }")),
+        .with_hint("add the closing }")),
     }
 }
 
@@ -178,7 +178,7 @@ impl BlockParser<'_> {
                 1,
                 "includes are circular or too deeply nested",
             )
-            .cure("remove the circular include"));
+            .with_hint("remove the circular include"));
         }
         let mut lines = (1..).zip(text.lines());
         while let Some((number, first)) = lines.next() {
@@ -248,7 +248,7 @@ impl BlockParser<'_> {
             let text = format!(
                 "variables and sequences expand to more than {MAX_GENERATED_LINES} lines or are recursive"
             );
-            return Err(BlockSyntaxError::at(at, text).cure("write out the required lines"));
+            return Err(BlockSyntaxError::at(at, text).with_hint("write out the required lines"));
         }
         self.expansion_depth += 1;
         self.parse_line(at, line, depth)?;
@@ -272,7 +272,7 @@ impl BlockParser<'_> {
                     self.finish_line(at, std::mem::take(&mut words), depth)?;
                     let Some(done) = self.open.pop() else {
                         return Err(BlockSyntaxError::at(at, "unmatched }")
-                            .cure("remove it, or add the line that opens its block"));
+                            .with_hint("remove it, or add the line that opens its block"));
                     };
                     self.current_items().push(done);
                 }
@@ -323,7 +323,9 @@ impl BlockParser<'_> {
             if count > MAX_SUBSTITUTIONS || line.len() + found.value.len() > MAX_LINE_LEN {
                 let text = "the line gets too long during variable substitution, or its variables are \
                      recursive";
-                return Err(BlockSyntaxError::at(at, text).cure("write the line without variables"));
+                return Err(
+                    BlockSyntaxError::at(at, text).with_hint("write the line without variables")
+                );
             }
             let is_known = |(location, _): &(SourceLocation, String)| location.file == at.file;
             if found.is_directory && !self.tree.folders.iter().any(is_known) {
@@ -357,7 +359,7 @@ impl BlockParser<'_> {
     ) -> Result<(), BlockSyntaxError> {
         if self.open.len() >= MAX_DEPTH {
             let text = format!("blocks are nested more than {MAX_DEPTH} deep");
-            return Err(BlockSyntaxError::at(at, text).cure("close one with }"));
+            return Err(BlockSyntaxError::at(at, text).with_hint("close one with }"));
         }
         let item = if words.is_empty() {
             // The block name may be on the previous line.
@@ -366,7 +368,7 @@ impl BlockParser<'_> {
                 Some(item) => item,
                 None => {
                     return Err(BlockSyntaxError::at(at, "{ without a block name")
-                        .cure("name the block, for example vrrp_instance VI_1 {"));
+                        .with_hint("name the block, for example vrrp_instance VI_1 {"));
                 }
             }
         } else {
@@ -416,11 +418,11 @@ impl BlockParser<'_> {
     ) -> Result<(), BlockSyntaxError> {
         let Some(pattern) = words.get(1) else {
             return Err(BlockSyntaxError::at(at, "include without a file")
-                .cure("use, for example, include /etc/keepalived/*.conf"));
+                .with_hint("use, for example, include /etc/keepalived/*.conf"));
         };
         let files = (self.include)(&at.file, pattern).map_err(|reason| {
             BlockSyntaxError::at(at, format!("failed to include {pattern}: {reason}"))
-                .cure("copy the file to this host, or remove the line")
+                .with_hint("copy the file to this host, or remove the line")
         })?;
         if files.is_empty() {
             self.tree.missing.push((at.clone(), pattern.clone()));
@@ -536,7 +538,7 @@ fn tokenize(
     if let Some(mark) = quote {
         return Err(
             BlockSyntaxError::at(at, format!("the quote {mark} is never closed"))
-                .cure(format!("close it with {mark}")),
+                .with_hint(format!("close it with {mark}")),
         );
     }
     found.extend(word.map(Token::Word));

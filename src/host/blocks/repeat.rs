@@ -31,7 +31,7 @@ pub(super) fn parse_directive<'l>(
     let invalid = |reason: &str| BlockSyntaxError::at(at, format!("~{directive}(...): {reason}"));
     if directive == "FILE" {
         return Err(
-            invalid("reading values from a file is not supported").cure("write out the lines")
+            invalid("reading values from a file is not supported").with_hint("write out the lines")
         );
     }
     if !matches!(directive, "SEQ" | "SEQx" | "LST") {
@@ -39,7 +39,7 @@ pub(super) fn parse_directive<'l>(
     }
     let Some((inner, line)) = rest.split_once(')') else {
         return Err(
-            invalid("missing )").cure("add the closing parenthesis before the text to repeat")
+            invalid("missing )").with_hint("add the closing parenthesis before the text to repeat")
         );
     };
     let found = match directive {
@@ -51,7 +51,7 @@ pub(super) fn parse_directive<'l>(
             "LST" => "~LST(NAME, first, second) ...",
             _ => "~SEQ(NAME, FIRST, STEP, LAST) ...",
         };
-        invalid(&reason).cure(format!("use {example}, with at most {MAX_VALUES} values"))
+        invalid(&reason).with_hint(format!("use {example}, with at most {MAX_VALUES} values"))
     })?;
     Ok(Some(RepeatDirective {
         names,

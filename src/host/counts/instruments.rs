@@ -76,7 +76,7 @@ impl Histogram {
     }
 
     /// Records a duration.
-    pub fn took(&self, time: Duration) {
+    pub fn observe_duration(&self, time: Duration) {
         self.add(time.as_secs_f64());
     }
 
@@ -185,7 +185,7 @@ impl<const N: usize> LabeledMetric<N, HistogramData> {
     }
 
     /// Records a duration.
-    pub fn took(&self, values: [&str; N], time: Duration) {
+    pub fn observe_duration(&self, values: [&str; N], time: Duration) {
         let mut series = self.lock_series();
         let histogram = series
             .entry(values.map(str::to_owned))
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(values, [Value::Number(2.0), Value::Number(1.0)]);
         let times: LabeledMetric<1, HistogramData> =
             LabeledMetric::histograms("t", "T.", ["agent"], &[1.0]);
-        times.took(["a"], Duration::from_millis(1500));
+        times.observe_duration(["a"], Duration::from_millis(1500));
         let Value::Spread(histogram) = &times.read().samples[0].value else {
             panic!("expected a histogram");
         };

@@ -125,10 +125,10 @@ impl PacketSocket {
     /// Sends three ARP probes and returns the MAC of the first other host that answers.
     pub fn who_has(&mut self, ip: Ipv4Addr) -> Result<Option<Mac>, PacketSocketError> {
         for _ in 0..3 {
-            self.ask(ip)?;
+            self.send_probe(ip)?;
             let until = Mono::now().plus(250);
             while Mono::now() < until {
-                if let Some(mac) = self.claim(ip) {
+                if let Some(mac) = self.receive_claim(ip) {
                     return Ok(Some(mac));
                 }
             }
@@ -137,7 +137,7 @@ impl PacketSocket {
     }
 
     /// Broadcasts an ARP probe, which does not claim an address.
-    pub fn ask(&mut self, ip: Ipv4Addr) -> Result<(), PacketSocketError> {
+    pub fn send_probe(&mut self, ip: Ipv4Addr) -> Result<(), PacketSocketError> {
         self.send(&build_arp_frame(
             REQUEST,
             self.mac,
@@ -149,14 +149,14 @@ impl PacketSocket {
 
     /// Waits up to 20 ms for a frame. If the frame is another host's claim to `ip`, returns that
     /// host's MAC.
-    pub fn claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
+    pub fn receive_claim(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let (mac, claimed) = parse_arp_sender(self.rx.next().ok()?)?;
         (claimed == ip && mac != self.mac).then_some(mac)
     }
 
     /// Waits up to 20 ms for a frame. If the frame is an ARP probe for `ip`, as sent by
-    /// [`PacketSocket::ask`], returns the sender's MAC.
-    pub fn asker(&mut self, ip: Ipv4Addr) -> Option<Mac> {
+    /// [`PacketSocket::send_probe`], returns the sender's MAC.
+    pub fn receive_probe(&mut self, ip: Ipv4Addr) -> Option<Mac> {
         let frame = self.rx.next().ok()?;
         let (mac, sender) = parse_arp_sender(frame)?;
         let is_probe = frame.get(20..22)? == REQUEST.to_be_bytes() && sender.is_unspecified();
@@ -167,7 +167,7 @@ impl PacketSocket {
     ///
     /// # Errors
     /// Fails if the frame cannot be sent.
-    pub fn answer(&mut self, ip: Ipv4Addr, requester: Mac) -> Result<(), PacketSocketError> {
+    pub fn send_reply(&mut self, ip: Ipv4Addr, requester: Mac) -> Result<(), PacketSocketError> {
         let mut frame = build_arp_frame(REPLY, self.mac, ip, requester, Ipv4Addr::UNSPECIFIED);
         frame[..requester.len()].copy_from_slice(&requester);
         self.send(&frame)

@@ -17,7 +17,7 @@ impl RouteNetlink {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub async fn hold(&self, new: &NewAddress) -> Result<(), LinkError> {
+    pub async fn lease_address(&self, new: &NewAddress) -> Result<(), LinkError> {
         let new = NewAddress {
             valid_s: Some(LIFETIME_S),
             ..new.clone()

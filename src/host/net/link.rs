@@ -77,7 +77,7 @@ impl RouteNetlink {
     }
 
     /// Reads links and addresses. Routes are read only on request, since the tables can be large.
-    pub async fn seen(&self, routes_for: Option<IpAddr>) -> Result<NetworkSnapshot, LinkError> {
+    pub async fn snapshot(&self, routes_for: Option<IpAddr>) -> Result<NetworkSnapshot, LinkError> {
         let context = |context: &'static str| move |e| link_error(context.to_owned(), &e);
         let links: Vec<LinkMessage> = self
             .handle

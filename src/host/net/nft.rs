@@ -74,7 +74,7 @@ impl Nft {
     ///
     /// # Errors
     /// Returns the error from `nft` or the kernel.
-    pub async fn ask(&self, args: &[&str]) -> Result<String, NftError> {
+    pub async fn query(&self, args: &[&str]) -> Result<String, NftError> {
         self.run(args, None).await
     }
 

@@ -18,12 +18,12 @@ pub struct Usage {
 
 impl Usage {
     /// Returns the usage of this process.
-    pub fn own() -> Option<Self> {
-        Self::of("self")
+    pub fn current_process() -> Option<Self> {
+        Self::for_pid("self")
     }
 
     /// Returns the usage of a process by PID, as far as this user may see it.
-    pub fn of(pid: &str) -> Option<Self> {
+    pub fn for_pid(pid: &str) -> Option<Self> {
         let read = |what: &str| std::fs::read_to_string(format!("/proc/{pid}/{what}")).ok();
         let stat = read("stat")?;
         // Skip the command name, which is in parentheses and may contain any character.
@@ -75,9 +75,9 @@ mod tests {
 
     #[test]
     fn reports_usage_of_own_process() {
-        let own = Usage::own().expect("/proc/self is readable");
+        let own = Usage::current_process().expect("/proc/self is readable");
         assert!(own.resident_bytes > 100_000.0, "{own:?}");
         assert!(own.open_files.is_some_and(|open| open > 2), "{own:?}");
-        assert_eq!(Usage::of("0"), None);
+        assert_eq!(Usage::for_pid("0"), None);
     }
 }

@@ -123,7 +123,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     if let Err(e) = socket.announce(param.address.ip) {
         // Sending fails if the link has gone down. With `check_link_status=false`, that is not an
         // error.
-        let now = netlink.seen(None).await?;
+        let now = netlink.snapshot(None).await?;
         let is_up = now
             .find_link(&link.name)
             .is_some_and(|it| it.up && it.carrier);
@@ -228,7 +228,7 @@ fn warn(text: &str) {
 pub(super) async fn remove(netlink: &RouteNetlink, param: &VipParams) -> Result<(), OcfError> {
     let mut is_gone = false;
     for _ in 0..MAX_REMOVE_ATTEMPTS {
-        let snapshot = netlink.seen(None).await?;
+        let snapshot = netlink.snapshot(None).await?;
         let steps = plan::stop(&param.address, &snapshot, link::promotes_secondaries);
         if steps.is_empty() && is_gone {
             return Ok(());
@@ -247,7 +247,7 @@ pub(super) async fn remove(netlink: &RouteNetlink, param: &VipParams) -> Result<
 
 async fn monitor(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     let netlink = RouteNetlink::connect()?;
-    let snapshot = netlink.seen(None).await?;
+    let snapshot = netlink.snapshot(None).await?;
     match plan::check(&param.address, &snapshot) {
         Health::Running { link } => {
             let link = snapshot.link(link);
@@ -280,7 +280,7 @@ async fn read_network_state(
 ) -> Result<NetworkSnapshot, OcfError> {
     let address = &param.address;
     let needs_routes = address.nic.is_none() || address.prefix.is_none();
-    Ok(netlink.seen(needs_routes.then_some(address.ip)).await?)
+    Ok(netlink.snapshot(needs_routes.then_some(address.ip)).await?)
 }
 
 /// Fails if the link has no carrier, after waiting briefly for a link that had to be brought up.
@@ -307,7 +307,7 @@ async fn await_carrier(
     }
     let deadline = Mono::now().plus(CARRIER_WAIT_MS);
     loop {
-        let now = netlink.seen(None).await?;
+        let now = netlink.snapshot(None).await?;
         let link = now.links.iter().find(|l| l.index == placement.link);
         match link {
             Some(link) if link.up && link.carrier => return Ok(()),
@@ -357,7 +357,7 @@ async fn await_dad(
 ) -> Result<(), OcfError> {
     let deadline = Mono::now().plus(DAD_WAIT_MS);
     loop {
-        let snapshot = netlink.seen(None).await?;
+        let snapshot = netlink.snapshot(None).await?;
         let local = snapshot
             .addresses
             .iter()

@@ -95,7 +95,7 @@ async fn refresh(
     let (connection, _handle, mut changes) = rtnetlink::new_multicast_connection(&groups)?;
     tokio::spawn(connection);
     let interval = Duration::from_millis(param.announce.refresh_ms);
-    let mut last = netlink.seen(None).await.ok();
+    let mut last = netlink.snapshot(None).await.ok();
     let mut due = Instant::now() + interval;
     loop {
         if let Ok(Some(_)) = tokio::time::timeout_at(due, changes.next()).await {
@@ -103,7 +103,7 @@ async fn refresh(
             tokio::time::sleep(Duration::from_millis(50)).await;
             while let Some(Some(_)) = futures_util::FutureExt::now_or_never(changes.next()) {}
             // Ignore notifications caused by lease renewals.
-            let now = netlink.seen(None).await.ok();
+            let now = netlink.snapshot(None).await.ok();
             if now == last {
                 continue;
             }
@@ -125,7 +125,7 @@ async fn announce_once(
     if !token.is_owned() {
         return Ok(false);
     }
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     match plan::check(&param.address, &snapshot) {
         Health::Running { link } => {
             if let Ok(mut socket) = PacketSocket::open(snapshot.link(link)) {

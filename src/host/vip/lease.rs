@@ -36,7 +36,7 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
             }
             // A netlink dump may miss an entry while links change, so two dumps must confirm that
             // the address is gone.
-            let snapshot = netlink.seen(None).await.ok();
+            let snapshot = netlink.snapshot(None).await.ok();
             match snapshot.and_then(|snapshot| plan::address_to_renew(&param.address, &snapshot)) {
                 None if was_missing => return Ok(()),
                 None => was_missing = true,
@@ -44,7 +44,7 @@ pub(super) async fn run(env: &Env, param: &VipParams) -> io::Result<()> {
                     was_missing = false;
                     if !is_guard_dead(env) {
                         // Ignore a failed renewal: more attempts follow before the lease expires.
-                        drop(netlink.hold(&address).await);
+                        drop(netlink.lease_address(&address).await);
                     } else if let Some(expiry) = short_lease_expiry(env) {
                         // The kernel takes up to four seconds to expire the address, but another
                         // node takes over sooner, so remove it explicitly.

@@ -153,7 +153,7 @@ async fn start(env: &Env, params: &LinkParams<'_>, path: &Path) -> io::Result<()
     // Publish before returning, so that resources ordered after this one see the value. The
     // watcher retries after a failure.
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     publish(env, params, is_usable(&snapshot, params.interface)).await;
     announce::create_token_dir(path)?;
     let mut options = File::options();
@@ -232,7 +232,7 @@ async fn watch(env: &Env, params: &LinkParams<'_>) -> io::Result<()> {
 /// the interface counts as unusable only if two dumps agree.
 async fn read_state(netlink: &RouteNetlink, interface: &str) -> Option<bool> {
     for _ in 0..2 {
-        if is_usable(&netlink.seen(None).await.ok()?, interface) {
+        if is_usable(&netlink.snapshot(None).await.ok()?, interface) {
             return Some(true);
         }
     }

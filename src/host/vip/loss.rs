@@ -60,7 +60,7 @@ pub(super) async fn take_lost(env: &Env, netlink: &RouteNetlink, interface: &str
             break;
         }
         let _lock = is_confirmation.then(link::lock);
-        let Ok(snapshot) = netlink.seen(None).await else {
+        let Ok(snapshot) = netlink.snapshot(None).await else {
             return Vec::new();
         };
         let index = snapshot.find_link(interface).map(|link| link.index);

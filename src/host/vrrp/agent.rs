@@ -130,7 +130,7 @@ async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
     let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
     loop {
         let snapshot = netlink
-            .seen(None)
+            .snapshot(None)
             .await
             .map_err(|e| OcfError::error(e.to_string()))?;
         let local = snapshot.addresses.iter().find(|local| {
@@ -227,7 +227,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     // An address that outlasts this wait was added permanently by something else.
     let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
     while Mono::now() < deadline {
-        let snapshot = netlink.seen(None).await;
+        let snapshot = netlink.snapshot(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;
         let is_ours = |ip| ours.iter().any(|address| address.ip == ip);
         if !snapshot.addresses.iter().any(|local| is_ours(local.ip)) {
@@ -287,7 +287,7 @@ async fn validate(env: &Env) -> Result<(), OcfError> {
 
 async fn read_network() -> Result<NetworkSnapshot, OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
-    let snapshot = netlink.seen(None).await;
+    let snapshot = netlink.snapshot(None).await;
     snapshot.map_err(|e| OcfError::error(e.to_string()))
 }
 

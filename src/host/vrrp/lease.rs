@@ -42,7 +42,7 @@ impl AddressManager {
     /// # Errors
     /// Returns the kernel's error.
     pub(super) async fn snapshot(&self) -> Result<NetworkSnapshot, LinkError> {
-        self.netlink.seen(None).await
+        self.netlink.snapshot(None).await
     }
 
     /// Adds an address or renews its lease.
@@ -68,7 +68,7 @@ impl AddressManager {
             nodad: true,
             noprefixroute: false,
         };
-        let result = self.netlink.hold(&new_address).await;
+        let result = self.netlink.lease_address(&new_address).await;
         result.map_err(|e| e.to_string())
     }
 

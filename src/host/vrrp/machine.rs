@@ -133,7 +133,7 @@ pub enum State {
 
 impl State {
     /// Returns the value of the node attribute.
-    pub fn word(&self) -> &'static str {
+    pub fn as_str(&self) -> &'static str {
         match self {
             Self::Fault(_) => "fault",
             Self::Backup(_) => "backup",
@@ -214,13 +214,13 @@ impl Machine {
     }
 
     /// Returns the state of the sync group.
-    pub fn others(&self) -> SyncGroupState {
+    pub fn sync_group_state(&self) -> SyncGroupState {
         self.group_state
     }
 
     /// Returns the time until which this speaker, and thus its sync group, defers to another
     /// master.
-    pub fn obeys_until_us(&self) -> u64 {
+    pub fn defers_until_us(&self) -> u64 {
         self.defer_until_us
     }
 

@@ -40,7 +40,7 @@ pub(super) async fn remove(env: &Env) -> Result<(), NftError> {
     // Without `nft`, no rules can have been installed.
     let Ok(nft) = Nft::find() else { return Ok(()) };
     let result = nft
-        .ask(&["delete", "table", "inet", &nft_table_name(env)])
+        .query(&["delete", "table", "inet", &nft_table_name(env)])
         .await;
     match result {
         Err(error) if !error.is_absent() => Err(error),

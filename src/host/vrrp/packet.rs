@@ -256,7 +256,7 @@ impl<'a> Datagram<'a> {
 
 impl AuthHeader<'_> {
     /// Whether the signature is valid for this password.
-    pub fn is_by(&self, password: &str) -> bool {
+    pub fn verify(&self, password: &str) -> bool {
         let at = self.header_len + AH_HEADER_LEN - DIGEST_LEN;
         digest(self.packet, self.header_len, password) == self.packet[at..at + DIGEST_LEN]
     }
@@ -319,7 +319,7 @@ pub struct Ipv4HeaderFields<'a> {
 
 impl Ipv4HeaderFields<'_> {
     /// Builds the complete IPv4 packet.
-    pub fn around(&self, message: &[u8]) -> Vec<u8> {
+    pub fn encapsulate(&self, message: &[u8]) -> Vec<u8> {
         let ah_len = if self.ah_password.is_some() {
             AH_HEADER_LEN
         } else {

@@ -79,7 +79,7 @@ pub(super) async fn watch(env: &Env, param: &VrrpParams) -> io::Result<()> {
         if fs::read_to_string(&pid_file).is_ok_and(|it| !it.is_empty() && it != pid) {
             return Ok(());
         }
-        let snapshot = netlink.seen(None).await;
+        let snapshot = netlink.snapshot(None).await;
         if snapshot.is_ok_and(|snapshot| link::find_fault(param, &snapshot).is_none()) {
             break;
         }

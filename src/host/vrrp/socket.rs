@@ -122,7 +122,7 @@ impl AdvertSocket {
                     };
                     let to = SocketAddr::new((*to).into(), 0);
                     self.sender
-                        .send_to(&header.around(&message), &SockAddr::from(to))
+                        .send_to(&header.encapsulate(&message), &SockAddr::from(to))
                 }
                 (_, IpAddr::V6(to)) => {
                     let to = SocketAddrV6::new(*to, 0, 0, self.link);

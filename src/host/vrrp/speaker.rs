@@ -259,7 +259,7 @@ impl Speaker {
         let group_state = self.sync_group.group_state(boot_us());
         let is_behind =
             group_state == SyncGroupState::Lead && *self.machine.state() != State::Master;
-        if group_state != self.machine.others() || is_behind {
+        if group_state != self.machine.sync_group_state() || is_behind {
             self.step(Event::Others(group_state)).await;
         }
     }
@@ -269,7 +269,7 @@ impl Speaker {
             name: control::resource_name(&self.env).to_owned(),
             fault: self.fault.clone(),
             is_master: *self.machine.state() == State::Master,
-            defer_until_us: self.machine.obeys_until_us(),
+            defer_until_us: self.machine.defers_until_us(),
             is_moving: false,
         }
     }
@@ -386,7 +386,7 @@ impl Speaker {
             text = format!("{text}; {reason}");
         }
         SpeakerResponse {
-            state: state.word().to_owned(),
+            state: state.as_str().to_owned(),
             text,
             is_link_fault: self.is_link_fault,
             error,
@@ -428,7 +428,7 @@ impl Speaker {
         self.checksum_variant = param.checksum.unwrap_or(self.checksum_variant);
         self.param = param;
         self.sync_group.set_members(&self.param.sync_group);
-        self.validator.forget();
+        self.validator.reset();
         self.status_tracker.clear_rejection();
         // Reopen the sockets, since the peers may have changed.
         self.interface = None;
@@ -573,7 +573,7 @@ impl Speaker {
                 continue;
             }
             let sequence = datagram.seal.as_ref().map_or(0, |header| header.sequence);
-            match self.validator.hear(&datagram, &expected) {
+            match self.validator.check_advert(&datagram, &expected) {
                 Ok(None) => {}
                 Ok(Some(advert)) => {
                     interface.socket.follow_sequence(sequence);
@@ -639,11 +639,11 @@ impl Speaker {
                 }
             }
             let state = self.machine.state();
-            if before.word() != state.word() {
+            if before.as_str() != state.as_str() {
                 let text = state.text(self.param.priority);
                 self.log(&text);
                 if *state == State::Master {
-                    self.validator.forget();
+                    self.validator.reset();
                 }
                 match (&before, state) {
                     (_, State::Master) => self.notify(NotifyEvent::Master),

@@ -137,7 +137,7 @@ impl SpeakerStatusTracker {
         priority: u8,
     ) -> &Story {
         let last = &self.status;
-        let state_name = state.word();
+        let state_name = state.as_str();
         let (master, mac) = match state {
             State::Backup(other) => (other.as_ref(), None),
             State::Contested(mac) => (None, Some(mac_text(mac))),

@@ -89,7 +89,7 @@ pub struct AdvertValidator {
 impl AdvertValidator {
     /// Resets the state when the master changes, since a restarted speaker restarts its sequence
     /// numbers.
-    pub fn forget(&mut self) {
+    pub fn reset(&mut self) {
         *self = Self::default();
     }
 
@@ -97,7 +97,7 @@ impl AdvertValidator {
     ///
     /// # Errors
     /// Returns why an advert for this virtual router is rejected.
-    pub fn hear(
+    pub fn check_advert(
         &mut self,
         datagram: &Datagram<'_>,
         expected: &ExpectedAdvert,
@@ -148,7 +148,7 @@ impl AdvertValidator {
             return Err(RejectReason::Password);
         }
         if let (Some(auth_header), Some(password)) = (&datagram.seal, &expected.ah_password) {
-            if !auth_header.is_by(password) {
+            if !auth_header.verify(password) {
                 return Err(RejectReason::Password);
             }
             if let Some(last) = self.sequences.get(&from)
@@ -171,7 +171,7 @@ impl AdvertValidator {
             return Err(RejectReason::Interval(theirs / 1000, ours / 1000));
         }
         if advert.priority == 0 {
-            self.forget();
+            self.reset();
         } else {
             self.master = Some(from);
             if let Some(auth_header) = &datagram.seal {
@@ -265,8 +265,8 @@ mod tests {
             number,
             ah_password: (advert.auth == Auth::Ah).then_some("1234"),
         }
-        .around(&message);
-        match validator.hear(&Datagram::v4(&packet).unwrap(), expected) {
+        .encapsulate(&message);
+        match validator.check_advert(&Datagram::v4(&packet).unwrap(), expected) {
             Ok(Some(accepted)) => format!("accepted {}", accepted.priority),
             Ok(None) => "not for us".to_owned(),
             Err(rejected) => rejected.to_string(),

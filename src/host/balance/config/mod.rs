@@ -171,7 +171,7 @@ pub enum CheckKind {
 
 impl CheckKind {
     /// Returns the configuration keyword.
-    pub fn word(&self) -> &'static str {
+    pub fn keyword(&self) -> &'static str {
         match self {
             CheckKind::Tcp(_) => "TCP_CHECK",
             CheckKind::Http(_, http) if http.tls.is_some() => "SSL_GET",
@@ -202,12 +202,12 @@ impl fmt::Display for CheckKind {
             | CheckKind::Http(target, _)
             | CheckKind::Smtp(target, _)
             | CheckKind::Dns(target, _)
-            | CheckKind::Udp(target, _) => write!(f, "{} of {}", self.word(), target.address),
-            CheckKind::Ping(target) => write!(f, "{} of {}", self.word(), target.address.ip()),
+            | CheckKind::Udp(target, _) => write!(f, "{} of {}", self.keyword(), target.address),
+            CheckKind::Ping(target) => write!(f, "{} of {}", self.keyword(), target.address.ip()),
             CheckKind::Program(script) => {
-                write!(f, "{} {}", self.word(), script.program.words.join(" "))
+                write!(f, "{} {}", self.keyword(), script.program.words.join(" "))
             }
-            CheckKind::File(file) => write!(f, "{} {}", self.word(), file.path),
+            CheckKind::File(file) => write!(f, "{} {}", self.keyword(), file.path),
         }
     }
 }

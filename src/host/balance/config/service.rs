@@ -502,7 +502,8 @@ fn parse_granularity(item: &Item) -> ParseResult<u8> {
 /// Parses a comma-separated list of `ADDRESS PORT` or `fwmark N`.
 fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>> {
     let location = SourceLocation::new("address", 1);
-    let invalid = |message: String, hint: &str| BlockSyntaxError::at(&location, message).cure(hint);
+    let invalid =
+        |message: String, hint: &str| BlockSyntaxError::at(&location, message).with_hint(hint);
     let mut frontends = Vec::new();
     for part in text
         .split(',')
@@ -565,7 +566,7 @@ fn parse_frontends(text: &str, marks_are_v6: bool) -> ParseResult<Vec<Frontend>>
 /// Validates constraints that span several lines.
 fn validate_service(service: &VirtualServerConfig) -> ParseResult<()> {
     let invalid = |keyword: &str, message: String, hint: &str| {
-        Err(BlockSyntaxError::new("config", 1, format!("{keyword}: {message}")).cure(hint))
+        Err(BlockSyntaxError::new("config", 1, format!("{keyword}: {message}")).with_hint(hint))
     };
     let has_wildcard_port = service
         .fronts

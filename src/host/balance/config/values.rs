@@ -17,7 +17,7 @@ pub(super) fn line_error(
     hint: impl Into<String>,
 ) -> BlockSyntaxError {
     let keyword = item.words.first().map_or("{", String::as_str);
-    BlockSyntaxError::at(&item.at, format!("{keyword}: {message}")).cure(hint)
+    BlockSyntaxError::at(&item.at, format!("{keyword}: {message}")).with_hint(hint)
 }
 
 /// Builds the error for an unknown keyword.
@@ -30,7 +30,7 @@ pub(super) fn unknown_keyword(item: &Item, block: &str, keywords: &[&str]) -> Bl
             keywords.join(", ")
         ),
     };
-    BlockSyntaxError::at(&item.at, format!("{keyword}: unknown keyword in {block}")).cure(hint)
+    BlockSyntaxError::at(&item.at, format!("{keyword}: unknown keyword in {block}")).with_hint(hint)
 }
 
 /// Returns the arguments after the keyword.

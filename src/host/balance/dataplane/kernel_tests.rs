@@ -154,16 +154,16 @@ fn connections_are_balanced_by_weight() {
     in_new_namespace(|| async {
         let plane = plane().await;
         let table = table(&[3, 1]);
-        assert!(!plane.holds(&table).await.unwrap());
-        assert!(plane.put(&table).await.unwrap());
-        assert!(plane.holds(&table).await.unwrap());
-        assert!(!plane.put(&table).await.unwrap());
+        assert!(!plane.is_installed(&table).await.unwrap());
+        assert!(plane.install(&table).await.unwrap());
+        assert!(plane.is_installed(&table).await.unwrap());
+        assert!(!plane.install(&table).await.unwrap());
         let names = servers_reached("192.0.2.100:80", 8).await;
         let first = names.iter().filter(|n| *n == SERVERS[0]).count();
         assert_eq!(first, 6, "{names:?}");
         plane.remove(&table).await.unwrap();
         plane.remove(&table).await.unwrap();
-        assert!(!plane.holds(&table).await.unwrap());
+        assert!(!plane.is_installed(&table).await.unwrap());
     });
 }
 
@@ -172,7 +172,7 @@ fn without_servers_clients_are_refused() {
     in_new_namespace(|| async {
         let plane = plane().await;
         serve("192.0.2.100:80").await;
-        plane.put(&table(&[])).await.unwrap();
+        plane.install(&table(&[])).await.unwrap();
         let refused = Client::connect("192.0.2.100:80").await.err().unwrap();
         assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
     });
@@ -182,20 +182,20 @@ fn without_servers_clients_are_refused() {
 fn drained_server_keeps_connections_and_removed_server_loses_them() {
     in_new_namespace(|| async {
         let plane = plane().await;
-        plane.put(&table(&[1])).await.unwrap();
+        plane.install(&table(&[1])).await.unwrap();
         let mut old = Client::connect("192.0.2.100:80").await.unwrap();
         assert_eq!(old.server_name().await.unwrap(), SERVERS[0]);
         assert_eq!(plane.connections(&table(&[1, 1])).await.unwrap(), [1, 0]);
 
         let drained = table(&[0, 1]);
-        assert!(plane.put(&drained).await.unwrap());
+        assert!(plane.install(&drained).await.unwrap());
         assert_eq!(old.server_name().await.unwrap(), SERVERS[0]);
         assert_eq!(servers_reached("192.0.2.100:80", 3).await, [SERVERS[1]; 3]);
         assert_eq!(plane.connections(&drained).await.unwrap()[0], 1);
 
         let mut removed = drained.clone();
         removed.servers.remove(0);
-        plane.put(&removed).await.unwrap();
+        plane.install(&removed).await.unwrap();
         let error = old.server_name().await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
         assert_eq!(servers_reached("192.0.2.100:80", 1).await, [SERVERS[1]]);
@@ -212,26 +212,26 @@ fn persistence_survives_changes_until_server_is_drained() {
             prefix: 24,
             engine: None,
         });
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         let first = servers_reached("192.0.2.100:80", 1).await.remove(0);
         assert_eq!(
             servers_reached("192.0.2.100:80", 4).await,
             vec![first.clone(); 4]
         );
         table.servers.push(server(SERVERS[2], 5));
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         assert_eq!(
             servers_reached("192.0.2.100:80", 4).await,
             vec![first.clone(); 4]
         );
         let index = table.servers.iter().position(|s| s.ip.to_string() == first);
         table.servers[index.unwrap()].weight = 0;
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         let next = servers_reached("192.0.2.100:80", 1).await.remove(0);
         assert_ne!(next, first);
         // The client is now pinned to the second server, and stays there when the first returns.
         table.servers[index.unwrap()].weight = 1;
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         assert_eq!(servers_reached("192.0.2.100:80", 4).await, vec![next; 4]);
     });
 }
@@ -247,8 +247,8 @@ fn idle_timeouts_are_applied() {
                 tcp_end_s: Some(33),
                 udp_s: None,
             };
-            plane.put(&table).await.unwrap();
-            assert!(plane.holds(&table).await.unwrap());
+            plane.install(&table).await.unwrap();
+            assert!(plane.is_installed(&table).await.unwrap());
             if plane.name() == "ipvs" {
                 let listing = shell("ipvsadm -L --timeout").await;
                 assert!(listing.contains(&format!("{tcp_s} 33 ")), "{listing}");
@@ -277,7 +277,7 @@ fn full_server_gets_no_new_connections() {
         let plane = plane().await;
         let mut table = table(&[100, 1]);
         table.servers[0].upper = 2;
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         let mut clients = Vec::new();
         let mut names = Vec::new();
         for _ in 0..5 {
@@ -318,7 +318,7 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
                 .fronts
                 .push(Frontend::Address("fd00::100".parse().unwrap(), 80));
             table.servers.push(server("fd00::1", 1));
-            match plane.put(&table).await {
+            match plane.install(&table).await {
                 Ok(_) => {}
                 // Old kernels lack some schedulers.
                 Err(e)
@@ -331,7 +331,7 @@ fn every_scheduler_works_with_ipv4_and_ipv6() {
                 }
                 Err(e) => panic!("{scheduler:?}: {e}"),
             }
-            assert!(plane.holds(&table).await.unwrap(), "{scheduler:?}");
+            assert!(plane.is_installed(&table).await.unwrap(), "{scheduler:?}");
             let name = servers_reached("192.0.2.100:80", 1).await.remove(0);
             assert!(
                 SERVERS[..2].contains(&name.as_str()),
@@ -353,19 +353,19 @@ fn external_changes_are_detected_and_repaired() {
         let (web, mut mail) = (table(&[1, 1]), table(&[1]));
         mail.name = "mail \u{e9}".to_owned();
         mail.fronts = vec![Frontend::Address(VIP.parse().unwrap(), 25)];
-        plane.put(&web).await.unwrap();
-        plane.put(&mail).await.unwrap();
+        plane.install(&web).await.unwrap();
+        plane.install(&mail).await.unwrap();
         shell(match plane.name() {
             "ipvs" => "ipvsadm -d -t 192.0.2.100:80 -r 10.0.1.1:80",
             _ => "nft flush chain ip systole_lb_web spread",
         })
         .await;
-        assert!(!plane.holds(&web).await.unwrap());
-        assert!(plane.holds(&mail).await.unwrap());
-        assert!(plane.put(&web).await.unwrap());
-        assert!(plane.holds(&web).await.unwrap());
+        assert!(!plane.is_installed(&web).await.unwrap());
+        assert!(plane.is_installed(&mail).await.unwrap());
+        assert!(plane.install(&web).await.unwrap());
+        assert!(plane.is_installed(&web).await.unwrap());
         plane.remove(&web).await.unwrap();
-        assert!(plane.holds(&mail).await.unwrap());
+        assert!(plane.is_installed(&mail).await.unwrap());
     });
 }
 
@@ -392,7 +392,7 @@ fn ipvsadm_shows_configured_table() {
             prefix: 24,
             engine: None,
         });
-        plane.put(&table).await.unwrap();
+        plane.install(&table).await.unwrap();
         let listing = shell("ipvsadm -Sn").await;
         let expected = "-A -t 192.0.2.100:80 -s sh -p 120 -M 255.255.255.0 -b sh-port
 -a -t 192.0.2.100:80 -r 10.7.0.1:80 -g -w 3
@@ -418,7 +418,7 @@ fn sync_daemons_follow_configuration() {
             ttl: None,
         };
         if plane.name() != "ipvs" {
-            let result = plane.share(&sync, SyncRoles::default()).await;
+            let result = plane.configure_sync(&sync, SyncRoles::default()).await;
             let error = result.unwrap_err().to_string();
             assert!(
                 error.contains("nftables cannot synchronize connections"),
@@ -438,7 +438,7 @@ fn sync_daemons_follow_configuration() {
         };
         for (id, roles, count) in [(51, both, 2), (51, both, 2), (52, both, 2), (52, sends, 1)] {
             sync.id = id;
-            plane.share(&sync, roles).await.unwrap();
+            plane.configure_sync(&sync, roles).await.unwrap();
             let listing = shell("ipvsadm -Ln --daemon").await;
             let expected_line = format!("mcast=sync0, syncid={id}");
             assert_eq!(listing.matches(&expected_line).count(), count, "{listing}");
@@ -448,7 +448,10 @@ fn sync_daemons_follow_configuration() {
                 .await
                 .starts_with("master sync daemon")
         );
-        plane.share(&sync, SyncRoles::default()).await.unwrap();
+        plane
+            .configure_sync(&sync, SyncRoles::default())
+            .await
+            .unwrap();
         assert_eq!(shell("ipvsadm -Ln --daemon").await, "");
     });
 }
@@ -480,8 +483,8 @@ impl Host {
         let table = table.clone();
         self.run(async move {
             let plane = DataPlane::find(DataPlaneChoice::Auto).await.unwrap();
-            plane.put(&table).await.unwrap();
-            assert!(plane.holds(&table).await.unwrap());
+            plane.install(&table).await.unwrap();
+            assert!(plane.is_installed(&table).await.unwrap());
             plane.connections(&table).await.unwrap()
         })
     }
@@ -621,7 +624,7 @@ fn synchronized_connections_survive_director_failover() {
             };
             let receives = !sends;
             let shared = plane
-                .share(
+                .configure_sync(
                     &sync,
                     SyncRoles {
                         tells: sends,
@@ -629,7 +632,7 @@ fn synchronized_connections_survive_director_failover() {
                     },
                 )
                 .await;
-            plane.shares().then(|| shared.unwrap())
+            plane.supports_sync().then(|| shared.unwrap())
         });
         if shared.is_none() {
             skip("this kernel has no IPVS");

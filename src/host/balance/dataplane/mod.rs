@@ -140,7 +140,7 @@ impl DataPlane {
     ///
     /// # Errors
     /// Returns the kernel's error.
-    pub async fn put(&self, table: &Table) -> Result<bool, DataPlaneError> {
+    pub async fn install(&self, table: &Table) -> Result<bool, DataPlaneError> {
         match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.apply(table).await,
             PlaneBackend::Nftables(nft) => nft.apply(table).await,
@@ -162,7 +162,7 @@ impl DataPlane {
     ///
     /// # Errors
     /// Fails if the kernel cannot be queried.
-    pub async fn holds(&self, table: &Table) -> Result<bool, DataPlaneError> {
+    pub async fn is_installed(&self, table: &Table) -> Result<bool, DataPlaneError> {
         match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.is_applied(table).await,
             PlaneBackend::Nftables(nft) => nft.is_applied(table).await,
@@ -181,7 +181,7 @@ impl DataPlane {
     }
 
     /// Whether connection synchronization is supported.
-    pub fn shares(&self) -> bool {
+    pub fn supports_sync(&self) -> bool {
         matches!(self.backend, PlaneBackend::Ipvs(_))
     }
 
@@ -190,7 +190,11 @@ impl DataPlane {
     ///
     /// # Errors
     /// Returns the kernel's error. Always fails with nftables.
-    pub async fn share(&self, sync: &SyncDaemon, roles: SyncRoles) -> Result<(), DataPlaneError> {
+    pub async fn configure_sync(
+        &self,
+        sync: &SyncDaemon,
+        roles: SyncRoles,
+    ) -> Result<(), DataPlaneError> {
         match &self.backend {
             PlaneBackend::Ipvs(ipvs) => ipvs.configure_sync(sync, roles).await,
             PlaneBackend::Nftables(_) => Err(DataPlaneError::Missing(SYNC_UNSUPPORTED.to_owned())),

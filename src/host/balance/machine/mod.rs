@@ -60,7 +60,7 @@ pub enum Event {
     },
     /// The local addresses changed.
     Addresses(Vec<LocalAddress>),
-    /// The timer expired: the deadline returned by [`Machine::wake`] has passed.
+    /// The timer expired: the deadline returned by [`Machine::next_wake`] has passed.
     Woke,
 }
 
@@ -242,7 +242,7 @@ impl Machine {
     }
 
     /// Returns the next timer deadline.
-    pub fn wake(&self) -> Option<Mono> {
+    pub fn next_wake(&self) -> Option<Mono> {
         self.schedule.first().map(|(due, _)| *due)
     }
 

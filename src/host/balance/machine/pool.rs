@@ -374,10 +374,11 @@ impl RealServerState {
                     self.changes.insert(name, *adjustment);
                 }
                 Verdict::Unhealthy(reason) => {
-                    self.failure = Some((check_state.check.probe.word(), reason.clone()))
+                    self.failure = Some((check_state.check.probe.keyword(), reason.clone()))
                 }
                 Verdict::Unknown if check_state.check.alpha => {
-                    self.failure = Some((check_state.check.probe.word(), "not checked yet".into()));
+                    self.failure =
+                        Some((check_state.check.probe.keyword(), "not checked yet".into()));
                 }
                 Verdict::Unknown => {}
             }

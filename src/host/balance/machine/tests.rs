@@ -112,7 +112,7 @@ impl Harness {
 
     fn advance(&mut self, ms: u64) {
         let end = self.now.plus(ms);
-        while let Some(next) = self.machine.wake().filter(|next| *next <= end) {
+        while let Some(next) = self.machine.next_wake().filter(|next| *next <= end) {
             self.now = self.now.max(next);
             self.event(Event::Woke);
         }
@@ -338,7 +338,7 @@ fn identical_checks_run_once() {
     harness.event(Event::Unwanted {
         name: "other".into(),
     });
-    assert_eq!(harness.machine.wake(), None);
+    assert_eq!(harness.machine.next_wake(), None);
 }
 
 #[test]

@@ -43,6 +43,6 @@ pub(super) async fn watch(sender: mpsc::Sender<LoopEvent>) {
 
 /// Returns the current addresses, or `None` if the query fails.
 pub(super) async fn query_addresses() -> Option<Vec<LocalAddress>> {
-    let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
+    let snapshot = RouteNetlink::connect().ok()?.snapshot(None).await.ok()?;
     Some(LocalAddress::list(&snapshot))
 }

@@ -115,8 +115,8 @@ async fn run_sync_task(
     loop {
         let desired = desired_rx.borrow_and_update().clone();
         let result = match (&desired, &last) {
-            (Some((sync, roles)), _) => plane.share(sync, *roles).await,
-            (None, Some(sync)) => plane.share(sync, SyncRoles::default()).await,
+            (Some((sync, roles)), _) => plane.configure_sync(sync, *roles).await,
+            (None, Some(sync)) => plane.configure_sync(sync, SyncRoles::default()).await,
             (None, None) => Ok(()),
         };
         last = desired.map(|(sync, _)| sync).or(last);

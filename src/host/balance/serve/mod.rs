@@ -130,7 +130,7 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
         } else {
             (was_needed, idle_since) = (true, None);
         }
-        let until = server.machine.wake().unwrap_or(now.plus(IDLE_EXIT_MS));
+        let until = server.machine.next_wake().unwrap_or(now.plus(IDLE_EXIT_MS));
         let loop_event = tokio::select! {
             Some(loop_event) = inbox.recv() => loop_event,
             () = tokio::time::sleep(until.wait_from(now)) => LoopEvent::Machine(Event::Woke),
@@ -387,7 +387,7 @@ impl BalancerProcess {
             })?;
         }
         // nftables cannot synchronize connections; validation has already warned about this.
-        let sync = config.sync.clone().filter(|_| plane.shares());
+        let sync = config.sync.clone().filter(|_| plane.supports_sync());
         if (config.service.needs_addresses() || sync.is_some()) && self.address_task.is_none() {
             // Read the local addresses first, since the table may be withheld until this node has
             // the virtual address.
@@ -433,7 +433,7 @@ impl BalancerProcess {
                 has_address: self.machine.has_address(name),
             })
         });
-        let plane = self.planes.values().find(|plane| plane.shares());
+        let plane = self.planes.values().find(|plane| plane.supports_sync());
         self.connection_sync
             .apply_requests(requests, plane, &self.busy);
     }

@@ -143,7 +143,7 @@ impl StatusTracker {
 /// the real servers also hold the address, and one that answers ARP diverts clients from the
 /// director.
 async fn find_duplicate_address(table: &Table) -> Option<String> {
-    let snapshot = RouteNetlink::connect().ok()?.seen(None).await.ok()?;
+    let snapshot = RouteNetlink::connect().ok()?.snapshot(None).await.ok()?;
     for frontend in &table.fronts {
         let Frontend::Address(IpAddr::V4(ip), _) = *frontend else {
             continue;

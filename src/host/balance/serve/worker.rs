@@ -147,7 +147,7 @@ async fn run_table_task(
             };
             let result = match (cleared, is_wanted) {
                 (Err(error), _) => Err(error),
-                (Ok(()), true) => plane.put(table).await.map(drop),
+                (Ok(()), true) => plane.install(table).await.map(drop),
                 (Ok(()), false) => plane.remove(table).await,
             };
             if result.is_ok() {
@@ -184,9 +184,9 @@ async fn verify_table(plane: &DataPlane, desired: Option<&(Table, bool)>) -> Ver
         return Ok(true);
     };
     let _permit = TABLE_OPERATIONS.acquire().await;
-    let is_intact = plane.holds(table).await?;
+    let is_intact = plane.is_installed(table).await?;
     if !is_intact {
-        plane.put(table).await?;
+        plane.install(table).await?;
     }
     Ok(is_intact)
 }

@@ -72,13 +72,13 @@ impl DiscoverySocket {
                 break;
             }
             match self {
-                Self::V4(socket, ip) => socket.ask(*ip).map_err(io::Error::other)?,
+                Self::V4(socket, ip) => socket.send_probe(*ip).map_err(io::Error::other)?,
                 Self::V6(ndp) => ndp.send_query()?,
             }
             let deadline = Mono::now().plus(REPLY_WAIT_MS);
             while Mono::now() < deadline {
                 keepers.extend(match self {
-                    Self::V4(socket, ip) => socket.claim(*ip),
+                    Self::V4(socket, ip) => socket.receive_claim(*ip),
                     Self::V6(ndp) => ndp.recv_reply(),
                 });
             }
@@ -89,7 +89,9 @@ impl DiscoverySocket {
     /// Waits briefly for a query.
     pub(super) fn recv_query(&mut self) -> Option<QuerySender> {
         match self {
-            Self::V4(socket, ip) => socket.asker(*ip).map(|mac| QuerySender { mac, at: None }),
+            Self::V4(socket, ip) => socket
+                .receive_probe(*ip)
+                .map(|mac| QuerySender { mac, at: None }),
             Self::V6(ndp) => ndp.recv_query(),
         }
     }
@@ -100,7 +102,7 @@ impl DiscoverySocket {
     /// Fails if the reply cannot be sent.
     pub(super) fn send_reply(&mut self, sender: &QuerySender) -> io::Result<()> {
         match self {
-            Self::V4(socket, ip) => socket.answer(*ip, sender.mac).map_err(io::Error::other),
+            Self::V4(socket, ip) => socket.send_reply(*ip, sender.mac).map_err(io::Error::other),
             Self::V6(ndp) => ndp.send_reply(sender),
         }
     }

@@ -75,12 +75,12 @@ pub(crate) async fn watch_keepers(param: &VipParams, ip: IpAddr) -> io::Result<(
 /// Queries for keepers on the interface that the table is attached to.
 async fn any_keeper_responds(nft: &Nft, ip: IpAddr) -> io::Result<bool> {
     let listed = nft
-        .ask(&["-t", "list", "table", "netdev", &nft_table_name(ip)])
+        .query(&["-t", "list", "table", "netdev", &nft_table_name(ip)])
         .await?;
     let device = listed.split_once("device \"").map(|(_, rest)| rest);
     let nic = device.and_then(|rest| rest.split('"').next());
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     let Some(link) = nic.and_then(|nic| snapshot.find_link(nic)) else {
         return Ok(false);
     };
@@ -94,7 +94,7 @@ pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
         return Ok(());
     };
     match nft
-        .ask(&["delete", "table", "netdev", &nft_table_name(ip)])
+        .query(&["delete", "table", "netdev", &nft_table_name(ip)])
         .await
     {
         Err(e) if !e.is_absent() => Err(e.into()),

@@ -41,7 +41,7 @@ pub(crate) async fn start_keeper(
     let Some(path) = state_file_path(env, param) else {
         return Ok(false);
     };
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     let Some(lo) = snapshot.links.iter().find(|l| l.loopback) else {
         return Ok(false);
     };
@@ -149,7 +149,7 @@ pub(crate) async fn reclaim(
 }
 
 async fn remove_from_loopback(netlink: &RouteNetlink, ip: IpAddr) -> io::Result<()> {
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     let is_loopback = |link: u32| snapshot.links.iter().any(|l| l.index == link && l.loopback);
     for old in snapshot
         .addresses
@@ -176,7 +176,7 @@ pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::
     };
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
     let nic = fs::read_to_string(&path)?;
-    let snapshot = netlink.seen(None).await.map_err(io::Error::other)?;
+    let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     let missing_interface = || io::Error::other(format!("interface {nic} no longer exists"));
     let mut socket = DiscoverySocket::open(
         &snapshot,
@@ -259,7 +259,7 @@ async fn restore_arp(ip: IpAddr) -> io::Result<()> {
         IpAddr::V6(_) => &["ip6"],
     };
     for family in families {
-        match nft.ask(&["delete", "table", family, &name]).await {
+        match nft.query(&["delete", "table", family, &name]).await {
             Err(e) if !e.is_absent() => return Err(e.into()),
             _ => {}
         }

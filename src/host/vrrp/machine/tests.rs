@@ -464,7 +464,7 @@ fn sync_group_members_follow_each_other() {
     );
     let mut machine = backup(settings(100));
     step(&mut machine, S, advert_from("192.0.2.1", 101));
-    assert_eq!(machine.obeys_until_us(), 3 * S);
+    assert_eq!(machine.defers_until_us(), 3 * S);
     assert_eq!(
         step(&mut machine, 2 * S, leads.clone()),
         [],

@@ -109,7 +109,7 @@ fn assert_round_trip(name: &str, conf: &str, frame: &[u8], is_resignation: bool)
         let auth_header = datagram.seal.as_ref().expect("signed");
         assert_eq!(auth_header.sequence, number, "{name}");
         assert!(
-            auth_header.is_by(password) && !auth_header.is_by("other"),
+            auth_header.verify(password) && !auth_header.verify("other"),
             "{name}"
         );
     }
@@ -120,7 +120,7 @@ fn assert_round_trip(name: &str, conf: &str, frame: &[u8], is_resignation: bool)
         number,
         ah_password,
     };
-    assert_eq!(header.around(&message), packet, "{name}");
+    assert_eq!(header.encapsulate(&message), packet, "{name}");
 }
 
 #[test]
@@ -164,9 +164,13 @@ fn ah_digest_has_a_short_key_and_no_unicast_ttl() {
             number: 1,
             ah_password: Some("morethaneight"),
         };
-        let mut packet = header.around(&[0; 16]);
+        let mut packet = header.encapsulate(&[0; 16]);
         packet[8] -= hops;
-        Datagram::v4(&packet).unwrap().seal.unwrap().is_by(password)
+        Datagram::v4(&packet)
+            .unwrap()
+            .seal
+            .unwrap()
+            .verify(password)
     };
     assert!(is_valid(GROUP_V4, 0, "morethan"));
     assert!(!is_valid(GROUP_V4, 0, "moretha"));
@@ -194,7 +198,7 @@ fn decodes_rfc_9568_plain_checksum() {
         number: 1,
         ah_password: None,
     };
-    let packet = header.around(&message);
+    let packet = header.encapsulate(&message);
     let read = Datagram::v4(&packet).unwrap().advert().unwrap();
     assert_eq!(read, (advert, Checksum::Plain));
 }
@@ -245,7 +249,7 @@ proptest! {
         }
         if let Ok(datagram) = Datagram::v4(&bytes) {
             if let Some(auth_header) = &datagram.seal {
-                prop_assert!(!auth_header.is_by("1234"));
+                prop_assert!(!auth_header.verify("1234"));
             }
             if let Ok((advert, variant)) = datagram.advert() {
                 let message = advert.message(datagram.from, datagram.to, variant);

@@ -41,7 +41,7 @@ impl NftPlane {
         let missing = |e| DataPlaneError::Missing(format!("{e}, or load the module ip_vs"));
         let program = Program::find().map_err(missing)?;
         // Query one table, which need not exist: listing all tables makes `nft` read every rule.
-        match program.ask(&["list", "table", "ip", "systole"]).await {
+        match program.query(&["list", "table", "ip", "systole"]).await {
             Ok(_) => Ok(Self { program }),
             Err(e) if e.is_absent() => Ok(Self { program }),
             Err(NftError::Refused(cause)) => Err(DataPlaneError::Missing(format!(
@@ -167,7 +167,7 @@ impl NftPlane {
     async fn list(&self, family: Family, name: &str) -> Result<Option<String>, DataPlaneError> {
         let operation = format!("list table {} {name}", family.keyword());
         let args = ["-s", "-t", "-n", "list", "table", family.keyword(), name];
-        match self.program.ask(&args).await {
+        match self.program.query(&args).await {
             Ok(listed) => Ok(Some(listed)),
             Err(e) if e.is_absent() => Ok(None),
             Err(e) => Err(nft_error(&operation, e)),
@@ -175,7 +175,7 @@ impl NftPlane {
     }
 
     async fn run_nft(&self, operation: &str, args: &[&str]) -> Result<String, DataPlaneError> {
-        let result = self.program.ask(args).await;
+        let result = self.program.query(args).await;
         result.map_err(|e| nft_error(operation, e))
     }
 }
@@ -207,6 +207,6 @@ async fn local_addresses() -> Result<Vec<LocalAddress>, DataPlaneError> {
         cause: e.to_string(),
     };
     let netlink = RouteNetlink::connect().map_err(to_error)?;
-    let snapshot = netlink.seen(None).await.map_err(to_error)?;
+    let snapshot = netlink.snapshot(None).await.map_err(to_error)?;
     Ok(LocalAddress::list(&snapshot))
 }
