@@ -26,6 +26,8 @@ pub mod node;
 
 pub mod rpc;
 
+mod released;
+
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

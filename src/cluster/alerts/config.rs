@@ -44,7 +44,7 @@ pub struct AlertFilter {
 
 impl AlertFilter {
     /// Whether the filter matches the event.
-    pub fn wants(&self, kind: &AlertKind) -> bool {
+    pub fn matches(&self, kind: &AlertKind) -> bool {
         match kind {
             AlertKind::Node { .. } => self.nodes,
             AlertKind::Fencing { .. } => self.fencing,

@@ -65,13 +65,13 @@ impl std::fmt::Debug for AlertControl {
 
 impl Handle {
     /// Updates the alert configuration.
-    pub fn configured(&self, cib: Cib) {
+    pub fn set_config(&self, cib: Cib) {
         // A closed channel means that the daemon is shutting down.
         let _ = self.control.send(AlertControl::Configured(cib));
     }
 
     /// Queues an event for alerting.
-    pub fn happened(&self, event: AlertEvent) {
+    pub fn notify(&self, event: AlertEvent) {
         if let Err(mpsc::error::TrySendError::Full(_)) =
             self.events.try_send(Event::Happened(event))
         {
@@ -283,9 +283,9 @@ mod tests {
             register: Some(dir.path().join("run")),
             ..Config::default()
         });
-        alerts.configured(Cib::parse(&cib, &Limits::STORED).unwrap());
+        alerts.set_config(Cib::parse(&cib, &Limits::STORED).unwrap());
         for desc in ["ok", "hang", "not running"] {
-            alerts.happened(AlertEvent {
+            alerts.notify(AlertEvent {
                 at: Moment::now(),
                 node: "n1".into(),
                 what: AlertKind::Resource {

@@ -57,7 +57,7 @@ impl AlertDispatcher {
     fn on_alert_event(&mut self, event: &AlertEvent, effects: &mut Vec<Effect>) {
         let Some(cib) = &self.cib else { return };
         let receivers = receivers(cib, &event.at).into_iter();
-        for receiver in receivers.filter(|receiver| receiver.select.wants(&event.what)) {
+        for receiver in receivers.filter(|receiver| receiver.select.matches(&event.what)) {
             self.sequence += 1;
             let call = AlertCall {
                 receiver: receiver.id.clone(),

@@ -30,7 +30,7 @@ pub struct Handle {
 
 impl Handle {
     /// Returns the number of queued events.
-    pub fn waiting(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.inputs.max_capacity() - self.inputs.capacity()
     }
 
@@ -44,7 +44,7 @@ impl Handle {
     }
 
     /// Submits a client request. Returns `None` if the daemon is shutting down.
-    pub async fn ask(&self, request: Request) -> Option<AttributeResponse> {
+    pub async fn request(&self, request: Request) -> Option<AttributeResponse> {
         let (sender, receiver) = oneshot::channel();
         self.inputs
             .send(Input::Request(request, sender))
@@ -60,8 +60,8 @@ impl Handle {
 pub fn start(me: NodeId, name: NodeName) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (inputs, inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();
-    let machine =
-        AttributeManager::new(me, name, now()).announcing(attribute::FEATURE_SET, FEATURE_SET);
+    let machine = AttributeManager::new(me, name, now())
+        .with_attribute_on_join(attribute::FEATURE_SET, FEATURE_SET);
     tokio::spawn(run(machine, inbox, out));
     (Handle { inputs }, outbox)
 }

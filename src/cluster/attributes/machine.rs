@@ -138,7 +138,7 @@ impl AttributeManager {
     /// Adds an attribute to set once this node has joined. Setting it earlier would add the node to
     /// the status section prematurely.
     #[must_use]
-    pub fn announcing(mut self, name: &str, value: &str) -> Self {
+    pub fn with_attribute_on_join(mut self, name: &str, value: &str) -> Self {
         self.initial_attributes
             .push((name.to_owned(), value.to_owned()));
         self

@@ -397,7 +397,7 @@ fn node_publishes_feature_set_after_joining() {
         &mut node.machine,
         AttributeManager::new(NodeId(1), "n1".into(), at(0)),
     )
-    .announcing("#feature-set", "3.20.5");
+    .with_attribute_on_join("#feature-set", "3.20.5");
     assert_eq!(writes(&node.step(Event::Cib(cib(&[2])))), []);
     let joined = cib(&[1, 2]);
     let written = writes(&node.step(Event::Cib(joined.clone())));

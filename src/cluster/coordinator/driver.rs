@@ -41,7 +41,7 @@ const PLANNER_STACK_SIZE: usize = 16 << 20;
 impl Handle {
     /// Sends an event to the coordinator. The queue length is bounded by the coordinator's own
     /// requests and by the cluster's writes.
-    pub fn tell(&self, event: Event) {
+    pub fn send(&self, event: Event) {
         // If the coordinator has exited, the daemon is shutting down too.
         let _ = self.events.send(event);
     }
@@ -59,7 +59,7 @@ impl Handle {
     }
 
     /// Returns the coordinator's status.
-    pub fn picture(&self) -> CoordinatorStatus {
+    pub fn status(&self) -> CoordinatorStatus {
         self.status
             .lock()
             .expect("the status lock is not poisoned")
@@ -96,7 +96,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
             for effect in effects.drain(..) {
                 if let Effect::Walked { result, took_ms } = &effect {
                     counts::TRANSITIONS.add([result]);
-                    counts::TRANSITION_TIME.took(Duration::from_millis(*took_ms));
+                    counts::TRANSITION_TIME.observe_duration(Duration::from_millis(*took_ms));
                 }
                 if let Effect::Plan {
                     plan,
@@ -111,7 +111,7 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                     return;
                 }
             }
-            *status.lock().expect("the status lock is not poisoned") = machine.picture();
+            *status.lock().expect("the status lock is not poisoned") = machine.status();
             progress.steps.fetch_add(1, Ordering::Relaxed);
         }
     });

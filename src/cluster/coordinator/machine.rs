@@ -281,9 +281,9 @@ impl CoordinatorMachine {
     }
 
     /// Returns the coordinator's status.
-    pub fn picture(&self) -> CoordinatorStatus {
+    pub fn status(&self) -> CoordinatorStatus {
         let in_flight = match &self.state {
-            State::Executing(t) => t.execution.in_flight().map(Action::told).collect(),
+            State::Executing(t) => t.execution.in_flight().map(Action::describe).collect(),
             _ => Vec::new(),
         };
         CoordinatorStatus {
@@ -670,7 +670,7 @@ fn describe_graph(graph: &Graph) -> String {
         .map(|s| &s.action)
         .filter(|a| a.kind != ActionKind::Pseudo)
         .collect();
-    let mut names: Vec<String> = real.iter().take(SHOWN).map(|a| a.told()).collect();
+    let mut names: Vec<String> = real.iter().take(SHOWN).map(|a| a.describe()).collect();
     if real.len() > SHOWN {
         names.push(format!("and {} more", real.len() - SHOWN));
     }

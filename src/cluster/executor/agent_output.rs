@@ -67,12 +67,12 @@ impl RunOutput {
     }
 
     /// Returns standard output with secrets masked.
-    pub fn out(&self) -> String {
+    pub fn stdout(&self) -> String {
         mask_secrets(&self.out, &self.secrets)
     }
 
     /// Returns standard error with secrets masked.
-    pub fn errors(&self) -> String {
+    pub fn stderr(&self) -> String {
         mask_secrets(&self.errors, &self.secrets)
     }
 }
@@ -146,7 +146,7 @@ impl AgentOutputStore {
     }
 
     /// Returns the failures of these resources, oldest first.
-    pub fn of(&self, rscs: &[String]) -> Vec<FailureOutput> {
+    pub fn failures_for(&self, rscs: &[String]) -> Vec<FailureOutput> {
         let inner = self
             .0
             .lock()

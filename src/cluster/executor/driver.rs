@@ -76,7 +76,7 @@ impl std::fmt::Debug for GuardNotifier {
 
 impl Config {
     /// Returns the default agent concurrency for this machine.
-    pub fn usual_limit() -> usize {
+    pub fn default_concurrency() -> usize {
         let cpus = std::thread::available_parallelism().map_or(2, usize::from);
         (cpus * 4).max(16)
     }
@@ -130,7 +130,7 @@ impl Handle {
     }
 
     /// Returns the number of queued events.
-    pub fn waiting(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.events.max_capacity() - self.events.capacity()
     }
 
@@ -144,7 +144,7 @@ impl Handle {
     }
 
     /// Returns the current status.
-    pub fn picture(&self) -> ExecutorStatus {
+    pub fn status(&self) -> ExecutorStatus {
         self.status.borrow().clone()
     }
 
@@ -159,12 +159,12 @@ impl Handle {
     }
 
     /// Returns the output of agents that failed on this node.
-    pub fn said(&self) -> &AgentOutputStore {
+    pub fn agent_output(&self) -> &AgentOutputStore {
         &self.agent_output
     }
 
     /// Returns the paths and environment for agents.
-    pub fn place(&self) -> &AgentEnvironment {
+    pub fn agent_environment(&self) -> &AgentEnvironment {
         &self.agent_env
     }
 }
@@ -374,7 +374,7 @@ impl ExecutorDriver {
                 Effect::Run(run, call) => {
                     let guard_notice = undelivered.remove(&call.rsc);
                     let agent_env = match to_kill.contains(&call.rsc) {
-                        true => Arc::new(self.agent_env.spared()),
+                        true => Arc::new(self.agent_env.for_emergency_stop()),
                         false => Arc::clone(&self.agent_env),
                     };
                     self.start_agent(agent_env, run, call, guard_notice);
@@ -479,7 +479,7 @@ impl ExecutorDriver {
                     );
                     let (outcome, output) = run.await;
                     let took = Duration::from_millis(outcome.run_ms);
-                    counts::ACTIONS.took([&labels.0, &labels.1], took);
+                    counts::ACTIONS.observe_duration([&labels.0, &labels.1], took);
                     agent_output.record_output(rsc, output.last_lines);
                     outcome
                 }

@@ -63,7 +63,7 @@ pub struct Handle {
 
 impl Handle {
     /// Returns the number of queued events.
-    pub fn waiting(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.events.max_capacity() - self.events.capacity()
     }
 
@@ -77,7 +77,7 @@ impl Handle {
     }
 
     /// Sends a tool's request. Returns `None` if the daemon is shutting down.
-    pub async fn ask(&self, request: FencerToolRequest) -> Option<Reply> {
+    pub async fn request(&self, request: FencerToolRequest) -> Option<Reply> {
         let (sender, receiver) = oneshot::channel();
         let ticket = self.tools.register(sender);
         self.events.send(Event::Asked(ticket, request)).await.ok()?;
@@ -245,7 +245,7 @@ impl FencerDriver {
         counts::FENCING.add([target, record.state.as_str()]);
         if let Some(began) = began {
             let took = Duration::from_millis(Mono::now().since(began));
-            counts::FENCING_TIME.took([target], took);
+            counts::FENCING_TIME.observe_duration([target], took);
         }
     }
 

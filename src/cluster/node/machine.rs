@@ -136,7 +136,7 @@ impl Machine {
     }
 
     /// Whether this node uses its overlay instead of the replicated CIB.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_isolated(&self) -> bool {
         self.uses_overlay
     }
 
@@ -151,7 +151,7 @@ impl Machine {
     }
 
     /// Returns the newest term sent to the executor and fencer.
-    pub fn term_told(&self) -> Term {
+    pub fn announced_term(&self) -> Term {
         self.forwarded_term
     }
 

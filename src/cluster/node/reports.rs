@@ -51,7 +51,7 @@ impl ReportBatch {
     /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
     /// that has since been fenced or reprobed. // rules/safety S10
     pub fn command(&self, cib: &Cib, incarnation: Option<u64>) -> Option<Command> {
-        let rules = FailCountOffsets::of(cib);
+        let rules = FailCountOffsets::from_cib(cib);
         let identity = &self.identity;
         let commands = self.reports.iter().filter_map(|report| {
             Some(match report {

@@ -84,7 +84,7 @@ type RenewalCallback = Box<dyn Fn(&LeaseSnapshot) + Send + Sync>;
 
 impl Handle {
     /// Sends an event to the thread, waiting while its queue is full.
-    pub async fn tell(&self, event: Event) {
+    pub async fn send(&self, event: Event) {
         // If the thread has exited, the daemon is shutting down too.
         let _ = self.events.send(event).await;
     }
@@ -102,7 +102,7 @@ impl Handle {
     }
 
     /// Returns the latest snapshot of the lease and peer state.
-    pub fn view(&self) -> LeaseSnapshot {
+    pub fn snapshot(&self) -> LeaseSnapshot {
         self.view.borrow().clone()
     }
 }
@@ -189,7 +189,7 @@ async fn run(
     addresses: Arc<Mutex<BTreeMap<NodeId, Vec<SocketAddr>>>>,
 ) {
     let machine = Machine::new(settings.node, settings.incarnation, settings.timing);
-    let mut machine = machine.with_note(settings.notebook.read());
+    let mut machine = machine.with_voter_record(settings.notebook.read());
     let mut paths = HeartbeatPaths::new(settings.tls.clone(), settings.timing, events.clone());
     let mut effects = Vec::new();
     let mut seen_term = 0;
@@ -264,7 +264,7 @@ async fn run(
                 }
             }
         }
-        let snapshot = machine.view(now);
+        let snapshot = machine.snapshot(now);
         record_lease_metrics(&view.borrow(), &snapshot, now);
         let is_renewed = snapshot.held && snapshot.heard > view.borrow().heard;
         if let Some(call) = on_renewal.get().filter(|_| is_renewed) {

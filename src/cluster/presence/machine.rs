@@ -170,7 +170,7 @@ impl Machine {
     }
 
     /// Restores the voter record that an earlier daemon of this node left on disk.
-    pub fn with_note(mut self, found: Option<VoterRecord>) -> Self {
+    pub fn with_voter_record(mut self, found: Option<VoterRecord>) -> Self {
         self.quorum.records = VoterRecordTracker::new(found);
         self
     }
@@ -322,7 +322,7 @@ impl Machine {
     }
 
     /// Returns a snapshot of the current state.
-    pub fn view(&self, now: Mono) -> LeaseSnapshot {
+    pub fn snapshot(&self, now: Mono) -> LeaseSnapshot {
         let (peers, policies) = match self.uses_quorum_leases {
             true => self.quorum.peer_snapshot(self.me, now),
             false => self.peer_snapshot(now),

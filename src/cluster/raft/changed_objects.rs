@@ -44,7 +44,7 @@ impl std::fmt::Display for AffectedObject {
 
 impl AffectedObject {
     /// Returns the objects that a patch affects, each once, in patch order.
-    pub fn of(patch: &Patch) -> Vec<AffectedObject> {
+    pub fn from_patch(patch: &Patch) -> Vec<AffectedObject> {
         let mut found: Vec<AffectedObject> = Vec::new();
         let mut record = |id: Option<String>, how| {
             let Some(id) = id else { return };
@@ -183,7 +183,7 @@ mod tests {
             parse(&text, &Limits::CIB).expect("well-formed")
         };
         let patch = patch::diff(&read(old), &read(new));
-        let labels: Vec<String> = AffectedObject::of(&patch)
+        let labels: Vec<String> = AffectedObject::from_patch(&patch)
             .iter()
             .map(ToString::to_string)
             .collect();

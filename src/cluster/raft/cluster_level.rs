@@ -46,8 +46,8 @@ impl State {
 
     /// Returns the strictness of configuration validation. Level 1 releases reject arbitrary text
     /// where a time is expected, so validation is strict until all members are at level 2.
-    pub fn measure(&self) -> SchemaStrictness {
-        match self.level >= Level::NUMBERED {
+    pub fn schema_strictness(&self) -> SchemaStrictness {
+        match self.level >= Level::PROTOBUF {
             true => SchemaStrictness::Lenient,
             false => SchemaStrictness::Exact,
         }

@@ -37,7 +37,7 @@ pub struct UnconfirmedChange {
 impl UnconfirmedChange {
     /// Returns the confirmation timeout in seconds. Both timestamps come from the originating
     /// node's clock.
-    pub fn lasts_s(&self) -> i64 {
+    pub fn timeout_s(&self) -> i64 {
         self.until_s.saturating_sub(self.since_s)
     }
 

@@ -14,7 +14,7 @@ use crate::terms::{CrmExit, NodeId};
 
 impl State {
     /// Returns whether every member is known to trust this CA.
-    pub fn all_trust(&self, fingerprint: &str) -> bool {
+    pub fn is_trusted_by_all(&self, fingerprint: &str) -> bool {
         self.members.keys().all(|id| {
             let credential = self.credentials.get(id);
             credential.is_some_and(|it| it.trusts.contains(fingerprint))
@@ -23,9 +23,9 @@ impl State {
 
     /// Returns the CA that signs new certificates: the newest one, once every member trusts it.
     /// Returns `None` before the first rotation, when all members share the original CA.
-    pub fn signing(&self) -> Option<&AuthorityRecord> {
+    pub fn signing_ca(&self) -> Option<&AuthorityRecord> {
         let newest = self.authorities.last()?;
-        match self.all_trust(&newest.fingerprint) {
+        match self.is_trusted_by_all(&newest.fingerprint) {
             true => Some(newest),
             false => self.authorities.first(),
         }
@@ -96,7 +96,7 @@ fn add_authority(
         return Err((CrmExit::OLD, why));
     }
     let newest = state.authorities.get(1).map(|it| it.fingerprint.clone());
-    if newest.is_some_and(|newest| state.all_trust(&newest)) {
+    if newest.is_some_and(|newest| state.is_trusted_by_all(&newest)) {
         // Members may already have certificates from the new CA.
         let why = "the authority is being replaced already: `crm cluster status` shows who has no new certificate yet";
         return Err((CrmExit::EXISTS, why.into()));
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn ca_signs_once_trusted_by_all_and_is_dropped_once_unused() {
         let mut state = cluster(2);
-        assert_eq!(state.signing(), None);
+        assert_eq!(state.signing_ca(), None);
         apply(&mut state, &uses(1, 0, "a")).expect("applied");
         apply(&mut state, &uses(2, 0, "a")).expect("applied");
         apply(&mut state, &add("a", "lost")).expect("rotation started");
@@ -177,9 +177,9 @@ mod tests {
         // replaced.
         apply(&mut state, &add("a", "b")).expect("the rotation restarts");
         apply(&mut state, &trusts(1, &["a", "b"])).expect("applied");
-        assert_eq!(state.signing(), Some(&record("a")), "2 does not know b");
+        assert_eq!(state.signing_ca(), Some(&record("a")), "2 does not know b");
         apply(&mut state, &trusts(2, &["a", "b"])).expect("applied");
-        assert_eq!(state.signing(), Some(&record("b")));
+        assert_eq!(state.signing_ca(), Some(&record("b")));
         assert!(apply(&mut state, &add("a", "c")).is_err(), "one at a time");
         apply(&mut state, &uses(1, 1, "b")).expect("applied");
         let drop = KeyChange::DropAuthority {

@@ -9,7 +9,7 @@ use super::types::{ClientWrite, ClusterChange, Outcome};
 
 impl State {
     /// Returns the outcome that applying `change` to this state would have.
-    pub fn foresee(&self, change: &ClusterChange) -> Outcome {
+    pub fn dry_run(&self, change: &ClusterChange) -> Outcome {
         let mut state = self.clone();
         let write = ClientWrite::cluster(Uuid::nil(), 1, change.clone());
         let (next, term) = (self.index + 1, self.term);

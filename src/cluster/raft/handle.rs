@@ -420,12 +420,12 @@ impl Raft {
 
     /// Returns the voter sets: one, or two during a joint configuration.
     pub fn voters(&self) -> Vec<std::collections::BTreeSet<NodeId>> {
-        self.voters_and_place().0
+        self.voters_with_log_id().0
     }
 
     /// Returns the voter sets with the term and index of their log entry. Every membership change
     /// is a new entry, even if the voters stay the same.
-    pub fn voters_and_place(&self) -> (Vec<std::collections::BTreeSet<NodeId>>, (u64, u64)) {
+    pub fn voters_with_log_id(&self) -> (Vec<std::collections::BTreeSet<NodeId>>, (u64, u64)) {
         let metrics = self.inner.core().metrics().borrow().clone();
         let stored = &metrics.membership_config;
         let position = stored.log_id().as_ref();
@@ -442,7 +442,7 @@ impl Raft {
     }
 
     /// Returns when this node last heard from the leader.
-    pub fn leader_heard(&self) -> Mono {
+    pub fn last_leader_contact(&self) -> Mono {
         Mono(self.inner.leader_contact_ms.load(Ordering::Relaxed))
     }
 
@@ -674,7 +674,7 @@ impl Inner {
             };
             match written {
                 Ok(response) => {
-                    counts::COMMIT.took(began.elapsed());
+                    counts::COMMIT.observe_duration(began.elapsed());
                     for (write_response, done) in response.data.0.into_iter().zip(done) {
                         let _ = done.send(SubmitResult::Applied(write_response));
                     }
@@ -725,7 +725,7 @@ impl Inner {
             Message::Hello(hello) => self.handle_hello(from, hello),
             Message::SupportedLevel(level) => {
                 self.reported_levels.record(from, level);
-                Reply::SupportedLevel(Level::OURS)
+                Reply::SupportedLevel(Level::MAX_SUPPORTED)
             }
             Message::Append(rpc) if is_from_sender(&rpc.vote) => {
                 let ids = rpc.entries.iter().map(|entry| entry.log_id);

@@ -76,7 +76,7 @@ impl History {
     }
 
     /// Returns the latest change that added or modified this object.
-    pub fn newest_about(&self, id: &str) -> Option<&Arc<HistoryEntry>> {
+    pub fn latest_change_to(&self, id: &str) -> Option<&Arc<HistoryEntry>> {
         let affects = |entry: &&Arc<HistoryEntry>| entry.objects.iter().any(|it| it.id == id);
         self.entries.iter().rev().find(affects)
     }

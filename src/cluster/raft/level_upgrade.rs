@@ -47,7 +47,7 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
     loop {
         leadership.borrow_and_update();
         let state = inner.state.borrow().clone();
-        if state.level() >= Level::OURS {
+        if state.level() >= Level::MAX_SUPPORTED {
             return;
         }
         // If a member has just joined, its daemon will start shortly, so poll again soon.
@@ -75,7 +75,7 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
 impl Inner {
     fn level_of(&self, id: NodeId) -> Option<Level> {
         match id == self.me {
-            true => Some(Level::OURS),
+            true => Some(Level::MAX_SUPPORTED),
             false => self.reported_levels.get(id),
         }
     }
@@ -89,7 +89,7 @@ impl Inner {
             let ungated_transport = Arc::clone(&self.ungated_transport);
             polls.spawn(async move {
                 // Use JSON, which every release supports.
-                let request = Message::SupportedLevel(Level::OURS);
+                let request = Message::SupportedLevel(Level::MAX_SUPPORTED);
                 let reply = send_request(
                     ungated_transport.as_ref(),
                     RecordEncoding::Json,
@@ -147,10 +147,14 @@ impl Raft {
         let behind = state.members.keys().map(|id| (*id, inner.level_of(*id)));
         LevelUpgradeStatus {
             now,
-            ours: Level::OURS,
-            limit: state.level_limit().filter(|limit| *limit < Level::OURS),
+            ours: Level::MAX_SUPPORTED,
+            limit: state
+                .level_limit()
+                .filter(|limit| *limit < Level::MAX_SUPPORTED),
             behind: behind
-                .filter(|(_, level)| now < Level::OURS && *level < Some(Level::OURS))
+                .filter(|(_, level)| {
+                    now < Level::MAX_SUPPORTED && *level < Some(Level::MAX_SUPPORTED)
+                })
                 .collect(),
         }
     }

@@ -27,7 +27,7 @@ impl Raft {
             return true;
         }
         // Every release replies to this message in every two-node phase, if only with an error.
-        let probe = Message::SupportedLevel(Level::OURS);
+        let probe = Message::SupportedLevel(Level::MAX_SUPPORTED);
         let reply = send_request(
             self.inner.ungated_transport.as_ref(),
             RecordEncoding::Json,

@@ -194,7 +194,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                         let why = format!(
                             "the cluster is at level {level}, but this release supports only up \
                              to {}: upgrade this node",
-                            Level::OURS
+                            Level::MAX_SUPPORTED
                         );
                         return Err(storage_error(
                             ErrorSubject::StateMachine,
@@ -214,7 +214,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     });
                 }
             }
-            if shared.state.level() >= Level::NUMBERED {
+            if shared.state.level() >= Level::PROTOBUF {
                 self.store.upgrade_encoding();
             }
             self.publish(&shared.state, None);
@@ -249,7 +249,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             self.store.reject_snapshot(&why.to_string());
             storage_error(subject(), ErrorVerb::Read, &why)
         })?;
-        if new.level() >= Level::NUMBERED {
+        if new.level() >= Level::PROTOBUF {
             self.store.upgrade_encoding();
         }
         let write = Write::Snapshot(meta.clone(), Arc::new(data.clone()));

@@ -122,7 +122,7 @@ mod tests {
 
             let exit = run(&mut state, write(command.clone()).in_term(Term(1)));
             assert_eq!(exit, CrmExit::OK, "{command:?}");
-            let exit = run(&mut cluster(Level::NUMBERED), write(command));
+            let exit = run(&mut cluster(Level::PROTOBUF), write(command));
             assert_eq!(exit, CrmExit::OK, "older releases accept it");
         }
     }

@@ -61,7 +61,7 @@ pub(crate) enum SnapshotReadError {
 
 /// Serializes the whole state for a snapshot.
 pub(crate) fn save(state: &State, dedup: &Dedup) -> Vec<u8> {
-    let uses_protobuf = state.level() >= Level::NUMBERED;
+    let uses_protobuf = state.level() >= Level::PROTOBUF;
     let saved = SnapshotState {
         format: if uses_protobuf { 2 } else { 1 },
         name: state.name.clone(),
@@ -125,11 +125,11 @@ pub(crate) fn restore(bytes: &[u8]) -> Result<(State, Dedup), SnapshotReadError>
         }
         _ => codec::decode(content).map_err(SnapshotReadError::Newer)?,
     };
-    if saved.level > Level::OURS {
+    if saved.level > Level::MAX_SUPPORTED {
         let why = format!(
             "level {}, this release supports {}",
             saved.level,
-            Level::OURS
+            Level::MAX_SUPPORTED
         );
         return Err(SnapshotReadError::Newer(why));
     }

@@ -512,7 +512,7 @@ fn apply_cib(state: &mut State, command: &Command) -> (Outcome, Option<Patch>) {
 
 /// Applies a CIB command and attributes it to `origin` in the history.
 fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outcome, Option<Patch>) {
-    let applied = cib::apply_with_strictness(&state.cib, command, state.measure());
+    let applied = cib::apply_with_strictness(&state.cib, command, state.schema_strictness());
     let outcome = match applied.answer {
         Ok(output) => Outcome::Done(output),
         Err(error) => Outcome::Failed(error),
@@ -534,7 +534,7 @@ fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outco
             uid: origin.uid,
             comment: origin.comment.clone(),
             version: state.cib.version().to_string(),
-            objects: AffectedObject::of(patch),
+            objects: AffectedObject::from_patch(patch),
             patch: Some(compact(&patch.to_element()).into()),
             configuration,
         };

@@ -481,7 +481,7 @@ impl Writer {
             }
         }
         let took_us = clock::boot_us().saturating_sub(began_us);
-        counts::DISK_SYNC.took(Duration::from_micros(took_us));
+        counts::DISK_SYNC.observe_duration(Duration::from_micros(took_us));
         (self.commit_number, self.encoding) = (self.commit_number + 1, encoding);
         // Only log a failure: the tail file is not needed until the next start, and a full disk
         // must not stop a node whose log write succeeded.

@@ -202,7 +202,7 @@ impl Transport for GatedTransport {
 
 impl Raft {
     /// Returns the receiver of this module's requests to the daemon. Can be taken only once.
-    pub fn wants(&self) -> Option<mpsc::UnboundedReceiver<TwoNodeRequest>> {
+    pub fn take_two_node_requests(&self) -> Option<mpsc::UnboundedReceiver<TwoNodeRequest>> {
         let request_receiver = &self.inner.two_node.request_receiver;
         request_receiver
             .lock()
@@ -249,7 +249,7 @@ impl Raft {
     ///
     /// # Errors
     /// Why the confirmation does not apply, and what to do instead.
-    pub fn peer_is_off(&self, peer: NodeId, user: &str) -> Result<(), String> {
+    pub fn confirm_peer_down(&self, peer: NodeId, user: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
         let mut protocol = two_node.lock_state();
         if protocol.peer != Some(peer) {

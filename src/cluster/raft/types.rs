@@ -360,12 +360,12 @@ impl Level {
     /// members of such a release until its level is raised.
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
-    pub const NUMBERED: Self = Self(2);
+    pub const PROTOBUF: Self = Self(2);
     /// The status section holds the ownership record, and leases carry the node's lease-expiry
-    /// policy. The encoding on disk is that of [`Self::NUMBERED`].
+    /// policy. The encoding on disk is that of [`Self::PROTOBUF`].
     pub const OWNERSHIP: Self = Self(3);
     /// The highest level that this release supports.
-    pub const OURS: Self = Self::OWNERSHIP;
+    pub const MAX_SUPPORTED: Self = Self::OWNERSHIP;
 
     /// Returns whether serialization may omit the level; serde requires a reference.
     pub(super) fn is_first(&self) -> bool {

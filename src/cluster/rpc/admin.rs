@@ -104,7 +104,7 @@ impl AdminGrpcService {
         })?;
         let admin_group = self.admin_group.clone();
         let caller = tokio::task::spawn_blocking(move || {
-            Caller::known(peer.uid(), Some(peer.gid()), &admin_group)
+            Caller::lookup(peer.uid(), Some(peer.gid()), &admin_group)
         });
         let caller = caller.await;
         let mut caller = caller.map_err(|e| AdminRejection::Status(e.to_string()))?;
@@ -147,7 +147,7 @@ enum AdminRejection {
 impl Caller {
     /// Looks up a user's name and groups, adding the connection's GID. The UID is trusted; the rest
     /// is only as reliable as the system's user database.
-    pub fn known(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
+    pub fn lookup(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
         let user = nss::User::find(&uid.to_string());
         let mut groups = user.as_ref().map(nss::User::groups).unwrap_or_default();
         let primary_group = gid.and_then(nss::group);

@@ -51,7 +51,7 @@ impl Secret {
     }
 
     /// Derives the secret from a CA's key.
-    pub fn of_authority(authority: &ClusterCa) -> Self {
+    pub fn from_ca(authority: &ClusterCa) -> Self {
         Self::from_bytes(derive_secret(authority).as_bytes())
     }
 
@@ -60,7 +60,7 @@ impl Secret {
     ///
     /// # Errors
     /// Fails if the file is unreadable or too short.
-    pub fn of_people(path: &Path) -> Result<Option<Self>, Error> {
+    pub fn from_operator_file(path: &Path) -> Result<Option<Self>, Error> {
         match std::fs::read(path) {
             Ok(bytes) if bytes.starts_with(GENERATED_FILE_HEADER.as_bytes()) => Ok(None),
             Ok(bytes) => Ok(Some(Authkey::parse(path, bytes)?.secret)),
@@ -214,20 +214,21 @@ mod tests {
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         let read = Authkey::read(&path).expect("ours");
-        assert!(is_same_secret(
-            &read.secret,
-            &Secret::of_authority(&elsewhere)
-        ));
+        assert!(is_same_secret(&read.secret, &Secret::from_ca(&elsewhere)));
         assert_eq!(
             read.roots().expect("certificates").map(|all| all.len()),
             Some(1)
         );
-        assert!(Secret::of_people(&path).expect("readable").is_none());
+        assert!(
+            Secret::from_operator_file(&path)
+                .expect("readable")
+                .is_none()
+        );
 
         let second = ClusterCa::create(Uuid::nil()).expect("randomness");
         ensure_authkey(&path, &authkey(&second, &trusted)).expect("writable");
         let read = Authkey::read(&path).expect("ours");
-        assert!(!is_same_secret(&read.secret, &Secret::of_authority(&first)));
+        assert!(!is_same_secret(&read.secret, &Secret::from_ca(&first)));
     }
 
     #[test]
@@ -241,7 +242,7 @@ mod tests {
         )
         .expect("left alone");
         assert_eq!(std::fs::read(&path).expect("present"), [0xff; 4096]);
-        let supplied = Secret::of_people(&path)
+        let supplied = Secret::from_operator_file(&path)
             .expect("readable")
             .expect("operator-supplied");
         let read = Authkey::read(&path).expect("long enough");

@@ -46,7 +46,7 @@ impl Caller {
 
     /// Sets the user and groups in a command's origin. The user comes from the peer credentials;
     /// the tool's own claims are overwritten.
-    pub fn sign(&self, origin: &mut Origin, cib: &Cib) {
+    pub fn set_origin(&self, origin: &mut Origin, cib: &Cib) {
         // With ACLs on, the non-root user that runs the daemon acts as `hacluster`, which is
         // exempt.
         let uses_own_name = self.uid == 0 || !self.own || !is_acl_enabled(cib);
@@ -102,8 +102,8 @@ pub fn authorise(
         return Ok(AccessGrant::All);
     }
     let mut origin = Origin::default();
-    caller.sign(&mut origin, cib);
-    let acl = Acl::of(cib, &origin);
+    caller.set_origin(&mut origin, cib);
+    let acl = Acl::for_origin(cib, &origin);
     let permits = |permission: fn(&Acl, &Element) -> bool| {
         let acl = acl.as_ref();
         acl.is_some_and(|acl| permission(acl, cib.root()))

@@ -132,7 +132,7 @@ impl ClusterCa {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn keep_as_next(&self, dir: &Path) -> Result<(), Error> {
+    pub fn store_as_next(&self, dir: &Path) -> Result<(), Error> {
         node::write_private_file(&dir.join(NEXT_CA_KEY_FILE), &self.to_pem())
     }
 
@@ -149,7 +149,7 @@ impl ClusterCa {
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.
-    pub fn forget_former(dir: &Path, trusted: &str) -> Result<(), Error> {
+    pub fn retire_previous(dir: &Path, trusted: &str) -> Result<(), Error> {
         let next = dir.join(NEXT_CA_KEY_FILE);
         if !next.exists() {
             return Ok(());

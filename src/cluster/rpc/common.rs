@@ -49,12 +49,12 @@ impl CommonAdminHandler {
     /// Returns the SHA-256 of the signing CA's certificate, as embedded in tokens.
     pub fn ca_fingerprint(&self) -> String {
         let state = self.raft.local();
-        let signing = state.signing().map(|it| it.fingerprint.clone());
+        let signing = state.signing_ca().map(|it| it.fingerprint.clone());
         signing.or_else(|| self.keys.issuer()).unwrap_or_default()
     }
 
     /// Handles a request. Returns `None` for requests that the daemon must handle itself.
-    pub async fn answer(
+    pub async fn handle(
         &self,
         caller: &Caller,
         grant: AccessGrant,
@@ -148,7 +148,7 @@ impl CommonAdminHandler {
     }
 
     fn set_origin(&self, caller: &Caller, command: &mut cib::Command) {
-        caller.sign(&mut command.origin, &self.raft.local().cib);
+        caller.set_origin(&mut command.origin, &self.raft.local().cib);
         if command.origin.node.is_empty() {
             self.config
                 .name
@@ -181,7 +181,7 @@ impl CommonAdminHandler {
     ) -> Result<AdminResponse, Error> {
         let state = self.state(local).await?;
         let mut command = command.clone();
-        caller.sign(&mut command.origin, &state.cib);
+        caller.set_origin(&mut command.origin, &state.cib);
         Ok(query_response(cib::query(&state.cib, &command)))
     }
 
@@ -228,10 +228,13 @@ impl CommonAdminHandler {
             index: state.index,
             members: state.members.values().cloned().collect(),
             paths: self.peers.paths(),
-            links: self.peers.every_path(),
+            links: self.peers.path_statuses(),
             certificates: certificate_summaries(&state),
             authorities: state.authorities.len().max(1),
-            trial: state.trial.as_deref().map(UnconfirmedChangeInfo::of),
+            trial: state
+                .trial
+                .as_deref()
+                .map(UnconfirmedChangeInfo::from_change),
             more: serde_json::Value::Null,
         }
     }
@@ -300,7 +303,9 @@ impl CommonAdminHandler {
     /// Returns the latest history entry, if any, for each of these objects.
     fn last_changes(&self, ids: &[String]) -> AdminResponse {
         let state = self.raft.local();
-        let found = ids.iter().filter_map(|id| state.history.newest_about(id));
+        let found = ids
+            .iter()
+            .filter_map(|id| state.history.latest_change_to(id));
         let without_content = |entry: &Arc<HistoryEntry>| HistoryEntry {
             patch: None,
             configuration: None,

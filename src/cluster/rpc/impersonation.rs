@@ -79,7 +79,7 @@ pub(super) fn asserted_local_user(
     admin_group: &str,
 ) -> Result<Caller, String> {
     if caller.admin && caller.is_trusted() {
-        return Ok(Caller::known(uid, None, admin_group));
+        return Ok(Caller::lookup(uid, None, admin_group));
     }
     Err(format!(
         "user `{}` may not act on behalf of other users: run it as root, or as `hacluster` in the \

@@ -251,7 +251,7 @@ impl JoinHandler {
 
     /// Returns the signing CA and the PEM of all trusted CAs, the signing one first.
     pub(super) fn signing_ca(&self, state: &State) -> Result<(ClusterCa, String), Error> {
-        let signing = state.signing();
+        let signing = state.signing_ca();
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let mut all = all.filter(|it| signing.is_none_or(|w| w.fingerprint == it.fingerprint()));
         let authority = all.next().ok_or_else(|| Error::Refused {
@@ -379,9 +379,9 @@ impl JoinHandler {
 /// Proposes a change for a client that has presented only a token secret. A change that would be
 /// rejected is not proposed; otherwise anyone who can reach the port could fill the Raft log.
 pub(super) async fn propose(raft: &Raft, change: ClusterChange) -> Result<Outcome, Error> {
-    if raft.local().foresee(&change).message().is_some() {
+    if raft.local().dry_run(&change).message().is_some() {
         // The local copy may be stale.
-        let outcome = raft.barrier().await?.foresee(&change);
+        let outcome = raft.barrier().await?.dry_run(&change);
         if outcome.message().is_some() {
             return Ok(outcome);
         }
@@ -431,7 +431,7 @@ pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error
         addresses: params.addresses.clone(),
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
         remote: false,
-        speaks: Level::OURS,
+        speaks: Level::MAX_SUPPORTED,
     };
     let JoinResponse::Accepted(accepted) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));

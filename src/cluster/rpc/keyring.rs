@@ -106,7 +106,7 @@ impl Keyring {
 
     /// Returns a counter that increases each time this node switches to a new certificate. Older
     /// connections must then be re-established.
-    pub fn round(&self) -> u64 {
+    pub fn rotation_count(&self) -> u64 {
         self.current().round
     }
 
@@ -116,7 +116,7 @@ impl Keyring {
     }
 
     /// Returns the fields of this node's certificate.
-    pub fn facts(&self) -> CertificateFields {
+    pub fn certificate_fields(&self) -> CertificateFields {
         tls::parse_certificate_fields(self.current().credentials.certificate()).unwrap_or_default()
     }
 
@@ -165,7 +165,7 @@ impl Keyring {
 
     /// Sets the minimum accepted certificate generation of each node. Older certificates are
     /// rejected from now on.
-    pub fn set_floors(&self, min_generations: BTreeMap<NodeId, u64>) {
+    pub fn set_min_generations(&self, min_generations: BTreeMap<NodeId, u64>) {
         let mut nodes = self
             .inner
             .min_generations
@@ -241,7 +241,7 @@ pub fn renew_if_expired(
     until_s: Option<i64>,
 ) -> Result<(), Error> {
     let keyring = Keyring::load(paths, config.cluster, config.node)?;
-    let fields = keyring.facts();
+    let fields = keyring.certificate_fields();
     if fields.until_s > now_s {
         return Ok(());
     }

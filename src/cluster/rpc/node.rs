@@ -51,7 +51,7 @@ impl Paths {
     }
 
     /// Uses the given directory, or falls back to [`Self::from_env`].
-    pub fn of(dir: Option<&Path>) -> Self {
+    pub fn from_dir_or_env(dir: Option<&Path>) -> Self {
         dir.map_or_else(Self::from_env, |dir| Self::new(Some(dir.to_owned())))
     }
 

@@ -116,7 +116,7 @@ impl Peers {
     ///
     /// # Errors
     /// Returns a human-readable reason.
-    pub async fn ask<Q: Question<PeerRequest>>(
+    pub async fn call_named<Q: Question<PeerRequest>>(
         &self,
         to: NodeId,
         call: Q,
@@ -140,7 +140,7 @@ impl Peers {
     }
 
     /// Returns the status of all paths to all peers.
-    pub fn every_path(&self) -> Vec<PathStatus> {
+    pub fn path_statuses(&self) -> Vec<PathStatus> {
         let by_node = self.inner.by_node.lock().expect("no panic while held");
         let mut all = Vec::new();
         for peer in by_node.values() {
@@ -155,7 +155,7 @@ impl Peers {
     }
 
     /// Sets peer addresses, for example from a join response before the replicated state has them.
-    pub fn learn(&self, members: impl IntoIterator<Item = (NodeId, Vec<SocketAddr>)>) {
+    pub fn set_addresses(&self, members: impl IntoIterator<Item = (NodeId, Vec<SocketAddr>)>) {
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         for (id, addresses) in members {
             if id == self.inner.keys.identity().1 {
@@ -300,7 +300,7 @@ impl Transport for Peers {
     }
 
     fn members(&self, members: &BTreeMap<NodeId, Member>) {
-        self.learn(members.values().map(|m| (m.id, m.addresses.clone())));
+        self.set_addresses(members.values().map(|m| (m.id, m.addresses.clone())));
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         by_node.retain(|id, _| members.contains_key(id));
     }

@@ -355,7 +355,7 @@ impl RemoteKeys {
     ///
     /// # Errors
     /// Fails if the system random number generator is unavailable.
-    pub fn draw(&self) -> Result<Vec<u8>, Error> {
+    pub fn generate_key(&self) -> Result<Vec<u8>, Error> {
         let key = KeyAndCsr::create(None)?;
         let request = key.request.clone();
         *self.inner.new.lock().expect("no panic while held") = Some(key);
@@ -388,7 +388,7 @@ impl RemoteKeys {
     ///
     /// # Errors
     /// Fails if the credentials cannot be parsed.
-    pub fn shows(&self) -> Result<RemoteCertificateInfo, Error> {
+    pub fn certificate_info(&self) -> Result<RemoteCertificateInfo, Error> {
         let current = self.current();
         let credentials = self.credentials(&current.pair, &current.trusted)?;
         let fields = tls::parse_certificate_fields(credentials.certificate()).unwrap_or_default();

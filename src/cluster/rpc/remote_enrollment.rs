@@ -36,7 +36,7 @@ impl RemoteConfig {
     }
 
     /// Whether this machine is enrolled as a remote node.
-    pub fn is_there(paths: &Paths) -> bool {
+    pub fn exists(paths: &Paths) -> bool {
         Self::path(paths).exists()
     }
 
@@ -200,7 +200,7 @@ pub async fn enrol(paths: &Paths, token: &JoinToken) -> Result<RemoteConfig, Err
         addresses: Vec::new(),
         request: base64::engine::general_purpose::STANDARD.encode(&key.request),
         remote: true,
-        speaks: Level::OURS,
+        speaks: Level::MAX_SUPPORTED,
     };
     let JoinResponse::Enrolled(enrolled) = send_join_request(token, &request).await? else {
         return Err(Error::Tls("unexpected response from the cluster".into()));

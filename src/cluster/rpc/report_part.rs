@@ -49,7 +49,7 @@ pub struct ReportPartSpec {
 
 impl ReportPartSpec {
     /// Returns the `crm_report` arguments that collect this part locally.
-    pub fn words(&self) -> Vec<String> {
+    pub fn to_args(&self) -> Vec<String> {
         let mut words = vec![
             "--single-node".to_owned(),
             format!("--from=@{}", self.from_s),

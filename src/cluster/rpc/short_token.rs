@@ -230,7 +230,7 @@ impl ShortToken {
     /// # Errors
     /// Fails if the member is unreachable, the code is wrong, or the responder cannot prove that it
     /// knows the code.
-    pub async fn whole(&self) -> Result<ResolvedToken, Error> {
+    pub async fn resolve(&self) -> Result<ResolvedToken, Error> {
         let secret = self.code.derive_secret();
         let hash = JoinToken::hash(&secret);
         let nonce = Uuid::new_v4();

@@ -67,7 +67,7 @@ impl AdminService for Service {
         grant: AccessGrant,
         request: AdminRequest,
     ) -> AdminResponse {
-        let response = self.0.answer(&caller, grant, &request).await;
+        let response = self.0.handle(&caller, grant, &request).await;
         response.unwrap_or(AdminResponse::Text(caller.user))
     }
 
@@ -327,7 +327,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
     if !second.raft.leadership().borrow().mine {
         let response = third
             .common
-            .answer(&caller, AccessGrant::All, &request)
+            .handle(&caller, AccessGrant::All, &request)
             .await
             .expect("handled by the common handler");
         assert_eq!(response, AdminResponse::Done);
@@ -336,7 +336,7 @@ async fn three_nodes_join_over_tls_and_serve_tools() {
     let request = AdminRequest::Remove { node: "n3".into() };
     let response = second
         .common
-        .answer(&caller, AccessGrant::All, &request)
+        .handle(&caller, AccessGrant::All, &request)
         .await
         .expect("handled by the common handler");
     assert_eq!(response, AdminResponse::Done);
@@ -435,7 +435,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
     // A node of another cluster is rejected in both directions.
     other
         .peers
-        .learn([(NodeId(9), first.common.config.addresses.clone())]);
+        .set_addresses([(NodeId(9), first.common.config.addresses.clone())]);
     let call = PeerRequest::Call("who".into(), serde_json::Value::Null);
     let refused = other
         .peers

@@ -234,7 +234,7 @@ pub enum AdminResponse {
 
 impl PeerResponse {
     /// Encodes the response to a named call.
-    pub fn to<Q: Question<PeerRequest>>(response: &Q::Answer) -> Self {
+    pub fn encode_reply<Q: Question<PeerRequest>>(response: &Q::Answer) -> Self {
         match serde_json::to_value(response) {
             Ok(serde_json::Value::Null) => Self::Done,
             Ok(value) => Self::Json(value),
@@ -367,7 +367,7 @@ pub struct UnconfirmedChangeInfo {
 
 impl UnconfirmedChangeInfo {
     /// Summarizes an unconfirmed change for display.
-    pub fn of(trial: &UnconfirmedChange) -> Self {
+    pub fn from_change(trial: &UnconfirmedChange) -> Self {
         Self {
             number: trial.number,
             since_s: trial.since_s,

@@ -219,7 +219,7 @@ fn read_slots(params: &AgentParams) -> Result<Vec<(String, Option<Message>)>, St
     read_disks(params, |disk| {
         let mut slots = Vec::new();
         for slot in 0..disk.header.slots {
-            let (owner, mailbox) = disk.look(slot)?;
+            let (owner, mailbox) = disk.read_slot(slot)?;
             slots.extend(owner.map(|owner| (owner, mailbox.message.ok())));
         }
         Ok(slots)

@@ -134,7 +134,7 @@ impl Disk {
     /// Fails on an I/O error.
     pub fn find(&mut self, node: &str) -> Result<Option<u8>, Error> {
         for slot in 0..self.header.slots {
-            let owner = self.look(slot)?.0;
+            let owner = self.read_slot(slot)?.0;
             if owner.is_some_and(|owner| format::is_same_node(&owner, node)) {
                 return Ok(Some(slot));
             }
@@ -153,7 +153,7 @@ impl Disk {
                 return Ok(slot);
             }
             let mut slot = 0;
-            while self.look(slot)?.0.is_some() {
+            while self.read_slot(slot)?.0.is_some() {
                 let next = slot.checked_add(1).filter(|next| *next < self.header.slots);
                 slot = next.ok_or_else(|| Error::Full(self.path.clone()))?;
             }
@@ -171,7 +171,7 @@ impl Disk {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn look(&mut self, slot: u8) -> Result<(Option<String>, Mailbox), Error> {
+    pub fn read_slot(&mut self, slot: u8) -> Result<(Option<String>, Mailbox), Error> {
         let (offset, sector) = (self.header.slot_offset(slot), self.header.sector as usize);
         let both = self.read_at(offset, 2 * sector)?;
         let (slot, mailbox) = both.split_at(sector);
@@ -183,9 +183,9 @@ impl Disk {
     /// # Errors
     /// Fails on an I/O error, or if the disk was reinitialized, since the slot may then belong to
     /// another node.
-    pub fn orders(&mut self, slot: u8, node: &str) -> Result<Mailbox, Error> {
+    pub fn read_message(&mut self, slot: u8, node: &str) -> Result<Mailbox, Error> {
         let header = self.read_header()?;
-        let (owner, mailbox) = self.look(slot)?;
+        let (owner, mailbox) = self.read_slot(slot)?;
         let is_ours = owner.is_some_and(|owner| format::is_same_node(&owner, node));
         match header == self.header && is_ours {
             true => Ok(mailbox),
@@ -197,7 +197,7 @@ impl Disk {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn order(&mut self, slot: u8, message: Message, from: &str) -> Result<(), Error> {
+    pub fn write_message(&mut self, slot: u8, message: Message, from: &str) -> Result<(), Error> {
         let sector = u64::from(self.header.sector);
         let mailbox = self.header.encode_mailbox(message, from);
         self.write_at(self.header.slot_offset(slot) + sector, &mailbox)
@@ -280,14 +280,16 @@ mod tests {
         assert_eq!(disk.slot_of("H1").expect("the node has a slot"), 0);
         let mut other = Disk::open(&path, true).expect("the disk is initialized");
         let slot = other.slot_of("h2").expect("the node has a slot");
-        other.order(slot, Message::Reset, "h1").expect("writable");
-        let mailbox = disk.orders(1, "h2").expect("it is there");
+        other
+            .write_message(slot, Message::Reset, "h1")
+            .expect("writable");
+        let mailbox = disk.read_message(1, "h2").expect("it is there");
         assert_eq!(
             (mailbox.message, mailbox.from.as_str()),
             (Ok(Message::Reset), "h1")
         );
         assert_eq!(
-            disk.orders(0, "h1").expect("present").message,
+            disk.read_message(0, "h1").expect("present").message,
             Ok(Message::Clear)
         );
         disk.slot_of("h3").expect("a slot is free");
@@ -302,9 +304,15 @@ mod tests {
         let mut disk = Disk::open(&path, true).expect("the disk is initialized");
         let slot = disk.slot_of("h1").expect("a slot is free");
         create_disk(dir.path(), 2);
-        assert!(matches!(disk.orders(slot, "h1"), Err(Error::Changed(_))));
+        assert!(matches!(
+            disk.read_message(slot, "h1"),
+            Err(Error::Changed(_))
+        ));
         std::fs::write(&path, vec![0; 1 << 20]).expect("writable");
-        assert!(matches!(disk.orders(slot, "h1"), Err(Error::NoHeader(_))));
+        assert!(matches!(
+            disk.read_message(slot, "h1"),
+            Err(Error::NoHeader(_))
+        ));
         let refused = Disk::open(&path, false).expect_err("it is empty");
         assert!(refused.to_string().contains("create"), "{refused}");
         assert!(Disk::open(Path::new("/dev/null"), false).is_err());

@@ -170,7 +170,7 @@ fn run_on_disk(tool: &SbdArgs, device: &Path) -> Result<(), Error> {
         Command::List(_) => {
             let mut disk = Disk::open(device, false)?;
             for slot in 0..disk.header.slots {
-                if let (Some(owner), mailbox) = disk.look(slot)? {
+                if let (Some(owner), mailbox) = disk.read_slot(slot)? {
                     let label = mailbox.message.map_or("unknown", Message::as_str);
                     print(format!("{slot}\t{owner}\t{label}\t{}", mailbox.from));
                 }
@@ -197,7 +197,7 @@ pub(super) fn send_message(devices: &[PathBuf], node: &str, message: Message) ->
         let mut disk = Disk::open(device, true)?;
         let no_slot = || Error::NoSlot(device.into(), node.clone());
         let slot = disk.find(&node)?.ok_or_else(no_slot)?;
-        disk.order(slot, message, &from)?;
+        disk.write_message(slot, message, &from)?;
         Ok(disk.header.msgwait_s)
     });
     if !parallel::majority_succeeded(&written) {
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(sbd(&[&a, &b, &c], &["message", "h1", "reset"]), 0);
         let mut disk = Disk::open(&b, false).expect("the disk is initialized");
         assert_eq!(
-            disk.orders(0, "h1").expect("present").message,
+            disk.read_message(0, "h1").expect("present").message,
             Ok(Message::Reset)
         );
         assert_eq!(sbd(&[&a, &c], &["message", "h1", "reset"]), 1);

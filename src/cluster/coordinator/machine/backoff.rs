@@ -63,7 +63,7 @@ impl RepeatTracker {
 fn action_labels(graph: &Graph) -> Vec<String> {
     let actions = graph.synapses.iter().map(|synapse| &synapse.action);
     let real = actions.filter(|action| action.kind != ActionKind::Pseudo);
-    real.map(Action::told).collect()
+    real.map(Action::describe).collect()
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(super) fn timeout_record(
     Some(record::result(
         &history_location(action)?,
         &execution,
-        FailCountOffsets::of(cib),
+        FailCountOffsets::from_cib(cib),
     ))
 }
 

@@ -149,7 +149,7 @@ impl CoordinatorMachine {
                 };
                 effects.push(Effect::Say(format!(
                     "{} is blocked: {resource} may still be active on {node}; {remedy}",
-                    action.told()
+                    action.describe()
                 )));
             }
         }

@@ -208,7 +208,7 @@ impl World {
         self.write(&record::result(
             &identity,
             &execution,
-            FailCountOffsets::of(&self.cib),
+            FailCountOffsets::from_cib(&self.cib),
         ));
     }
 
@@ -284,7 +284,7 @@ fn executes_graph_in_order_then_replans() {
     w.result(&start, 0);
     assert_eq!(w.plan_requests.len(), plans_before + 1);
     w.plan(vec![]);
-    assert!(!w.machine.picture().busy);
+    assert!(!w.machine.status().busy);
 }
 
 #[test]
@@ -303,7 +303,7 @@ fn transition_delay_batches_changes() {
     let mut w = World::new(&[("transition-delay", "5s")]);
     w.lead();
     assert!(w.plan_requests.is_empty());
-    assert!(w.machine.picture().busy);
+    assert!(w.machine.status().busy);
     assert_eq!(w.machine.wake_at(w.now), Some(w.now.plus(5_000)));
     w.now = w.now.plus(4_000);
     w.write(&Command::create(
@@ -321,7 +321,7 @@ fn transition_delay_batches_changes() {
     w.step(Event::Tick);
     assert_eq!(w.plan_requests.len(), 1);
     w.plan(vec![]);
-    assert!(!w.machine.picture().busy);
+    assert!(!w.machine.status().busy);
 }
 
 #[test]
@@ -362,7 +362,7 @@ fn cancel_completes_despite_last_failure_entry() {
     cancel.action.attributes = vec![interval(), operation];
     w.plan(vec![cancel]);
     w.step(Event::Tick);
-    assert_eq!(w.machine.picture().in_flight, Vec::<String>::new());
+    assert_eq!(w.machine.status().in_flight, Vec::<String>::new());
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn repeated_identical_plan_backs_off() {
     assert_eq!(commands, 3);
     w.plan(vec![run(1, "start", 1, &[])]);
     assert_eq!(w.commands.len(), commands, "{:?}", w.messages);
-    let picture = w.machine.picture();
+    let picture = w.machine.status();
     assert!(!picture.busy);
     assert_eq!(picture.in_vain, ["vip_start_0 on h1"]);
     let plans_before = w.plan_requests.len();
@@ -402,7 +402,7 @@ fn repeated_identical_plan_backs_off() {
     let command = Arc::clone(w.commands.last().expect("a command was sent"));
     w.result(&command, 0);
     w.plan(vec![]);
-    assert!(w.machine.picture().in_vain.is_empty());
+    assert!(w.machine.status().in_vain.is_empty());
 }
 
 #[test]
@@ -451,7 +451,7 @@ fn delete_clears_orphan_history_without_running_agent() {
     );
     assert!(!history(&w));
     w.plan(vec![]);
-    assert!(!w.machine.picture().busy);
+    assert!(!w.machine.status().busy);
 }
 
 #[test]
@@ -476,7 +476,7 @@ fn rejected_command_triggers_replan() {
     w.plan(vec![]);
     w.step(not_done(&other));
     assert!(
-        !w.machine.picture().busy,
+        !w.machine.status().busy,
         "the command had already completed"
     );
 }
@@ -696,5 +696,5 @@ fn unsatisfiable_input_ends_transition_without_replan() {
         plans_before,
         "replanning would return the same graph"
     );
-    assert!(!w.machine.picture().busy);
+    assert!(!w.machine.status().busy);
 }

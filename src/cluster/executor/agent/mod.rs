@@ -59,7 +59,7 @@ impl AgentEnvironment {
     /// Returns a copy with a different node name, for the emergency stop of an IP address. The
     /// executor is killing all processes marked with the real node name at that moment, and the
     /// different name keeps the stop's own process alive.
-    pub fn spared(&self) -> Self {
+    pub fn for_emergency_stop(&self) -> Self {
         Self {
             node: NodeName::from(format!("{} lets go", self.node)),
             ..self.clone()

@@ -322,12 +322,12 @@ fn node_without_quorum_uses_overlay_until_it_rejoins() {
     ];
     assert_eq!(emitted, expected);
     let without_quorum = |node: &Node| node.machine.cib().root().get("have-quorum") == Some("0");
-    assert!(node.machine.is_alone() && without_quorum(&node));
+    assert!(node.machine.is_isolated() && without_quorum(&node));
     // Replicated changes are applied only after rejoining.
     node.now.index = 12;
     assert!(node.effects_of(Event::Changed(12, cib(""))).is_empty());
     let node = node.with_lease();
-    assert!(!node.machine.is_alone() && !without_quorum(&node));
+    assert!(!node.machine.is_isolated() && !without_quorum(&node));
 }
 
 #[test]

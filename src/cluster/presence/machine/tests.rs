@@ -571,7 +571,7 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
         )
     };
     assert!(w.when(1, &policy_reported(false)).is_some(), "{:?}", w.log);
-    let may_keep = |w: &World| w.nodes[2].view(w.now).may_keep;
+    let may_keep = |w: &World| w.nodes[2].snapshot(w.now).may_keep;
     assert!(may_keep(&w));
     // The node cannot know whether the leader received this promise, so it is bound by it from now
     // on.
@@ -679,11 +679,11 @@ fn granted(effects: &[Effect]) -> Option<LeaderGrant> {
 fn duplicate_request_is_answered_once() {
     let now = Mono(20_000);
     let (mut leader, _) = leader_of_two(now);
-    let before = leader.view(now.plus(2));
+    let before = leader.snapshot(now.plus(2));
     let again = deliver_renewal(&mut leader, now.plus(2), &renewal_request(7, 5_001));
     assert_eq!(granted(&again), None);
     assert_eq!(
-        leader.view(now.plus(2)),
+        leader.snapshot(now.plus(2)),
         before,
         "a duplicate changes no state"
     );
@@ -739,7 +739,7 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
         [],
         "an unknown but older incarnation is ignored"
     );
-    let view = leader.view(now.plus(8));
+    let view = leader.snapshot(now.plus(8));
     assert_eq!(view.peers[0].1, PeerState::Alive { incarnation: 8 });
     assert!(
         view.pledges
@@ -788,13 +788,13 @@ fn duplicate_grant_neither_extends_lease_nor_is_a_sign_of_life() {
             grant: grant.clone(),
         };
         follower.step(at, event, &mut Vec::new());
-        follower.view(at)
+        follower.snapshot(at)
     };
     assert_eq!(
         deliver_grant(now.plus(3), &mut follower).until,
         now.plus(500)
     );
-    let near_misses = follower.view(now).near_misses;
+    let near_misses = follower.snapshot(now).near_misses;
     for late in [4, 100, 200, 300, 400, 499] {
         let view = deliver_grant(now.plus(late), &mut follower);
         assert_eq!(

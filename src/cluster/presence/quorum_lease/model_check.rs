@@ -594,7 +594,7 @@ fn scenario_for(bug: Bug) -> Bound {
 #[test]
 #[ignore = "takes minutes: .ci/explore"]
 fn every_seeded_bug_is_found() {
-    for bug in Bug::PROMISES {
+    for bug in Bug::QUORUM_LEASE {
         seed(Some(bug));
         let found = explore(scenario_for(bug)).violation;
         seed(None);

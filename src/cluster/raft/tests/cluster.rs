@@ -269,7 +269,7 @@ fn join(hash: &str, now_s: i64, name: &str, key: &str) -> ClusterChange {
         name: name.into(),
         addresses: Vec::new(),
         key: key.into(),
-        speaks: crate::raft::Level::OURS,
+        speaks: crate::raft::Level::MAX_SUPPORTED,
     }
 }
 

@@ -40,7 +40,7 @@ async fn send(node: &Node, caller: &Caller, request: AdminRequest) -> AdminRespo
     let cib = node.raft.local().cib.clone();
     match authorise(caller, "haclient", &request, &cib) {
         Ok(grant) => {
-            let response = node.common.answer(caller, grant, &request).await;
+            let response = node.common.handle(caller, grant, &request).await;
             response.expect("handled by the common handler")
         }
         Err(denied) => AdminResponse::failed(CrmExit::INSUFFICIENT_PRIV, denied.to_string()),

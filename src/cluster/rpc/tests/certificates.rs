@@ -46,7 +46,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let (_dir, stolen) = copied(&second);
-    let fields = second.common.keys.facts();
+    let fields = second.common.keys.certificate_fields();
     assert_eq!((fields.node, fields.generation), (Some(NodeId(2)), 1));
     assert_eq!(
         fields.key, second.common.config.key,
@@ -54,10 +54,10 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     );
 
     renewed(&second, &first, 2);
-    let new = second.common.keys.facts();
+    let new = second.common.keys.certificate_fields();
     assert_eq!((new.node, new.generation), (Some(NodeId(2)), 2));
     assert_ne!(new.key, fields.key);
-    assert_eq!(second.common.keys.round(), 1);
+    assert_eq!(second.common.keys.rotation_count(), 1);
     second.peers.renew();
     for _ in 0..20 {
         second
@@ -72,7 +72,10 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     })
     .await;
     let min_generations = BTreeMap::from([(NodeId(2), 2)]);
-    first.common.keys.set_floors(min_generations.clone());
+    first
+        .common
+        .keys
+        .set_min_generations(min_generations.clone());
     for _ in 0..20 {
         second
             .peers
@@ -84,9 +87,9 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     // The old key can neither make requests as its node, ...
     let config = &second.common.config;
     let old = Keyring::load(&stolen, config.cluster, config.node).expect("valid keys");
-    assert_eq!(old.facts(), fields);
+    assert_eq!(old.certificate_fields(), fields);
     let thief = Peers::new(old.clone());
-    thief.learn([(NodeId(1), first.common.config.addresses.clone())]);
+    thief.set_addresses([(NodeId(1), first.common.config.addresses.clone())]);
     let refused = thief.call(NodeId(1), &who()).await.expect_err("old");
     assert!(
         refused
@@ -110,7 +113,7 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
     .await
     .expect("listens");
     let caller = Peers::new(first.common.keys.clone());
-    caller.learn([(NodeId(2), vec![address])]);
+    caller.set_addresses([(NodeId(2), vec![address])]);
     let refused = caller.call(NodeId(2), &who()).await.expect_err("old");
     assert!(
         refused
@@ -122,12 +125,12 @@ async fn renewal_keeps_connections_and_rejects_the_old_certificate() {
 
     // A connection that was open when the certificate was superseded is rejected too.
     let first_again = Peers::new(second.common.keys.clone());
-    first_again.learn([(NodeId(1), first.common.config.addresses.clone())]);
+    first_again.set_addresses([(NodeId(1), first.common.config.addresses.clone())]);
     first_again.call(NodeId(1), &who()).await.expect("answered");
     first
         .common
         .keys
-        .set_floors(BTreeMap::from([(NodeId(2), 3)]));
+        .set_min_generations(BTreeMap::from([(NodeId(2), 3)]));
     let refused = first_again.call(NodeId(1), &who()).await.expect_err("old");
     assert!(
         refused.to_string().contains("newer certificate"),
@@ -146,7 +149,12 @@ async fn crash_at_any_point_leaves_consistent_keys() {
     let read = |name: &str| std::fs::read(first.paths.data.join(name)).expect("present");
     let (pair, authority) = (read("node.pem"), read("ca.pem"));
     assert!(!first.paths.data.join("node.key").exists());
-    let generation = |paths: &Paths| load(paths).expect("valid keys").facts().generation;
+    let generation = |paths: &Paths| {
+        load(paths)
+            .expect("valid keys")
+            .certificate_fields()
+            .generation
+    };
 
     assert_eq!(generation(&old), 1);
     std::fs::write(old.data.join("node.new"), &pair[..pair.len() / 2]).expect("written");
@@ -187,7 +195,7 @@ async fn ca_is_rotated_while_both_are_trusted() {
         node.common.keys.trust(&both).expect("written");
     }
     // One node has a certificate from the new CA, the other not yet.
-    new.keep_as_next(&second.paths.data).expect("written");
+    new.store_as_next(&second.paths.data).expect("written");
     let key = KeyAndCsr::create(None).expect("generated");
     let spec = CertificateSpec {
         cluster: second.common.config.cluster,
@@ -204,18 +212,18 @@ async fn ca_is_rotated_while_both_are_trusted() {
     assert_eq!(second.common.keys.issuer(), Some(new.fingerprint()));
     second.peers.renew();
     let fresh = Peers::new(first.common.keys.clone());
-    fresh.learn([(NodeId(2), second.common.config.addresses.clone())]);
+    fresh.set_addresses([(NodeId(2), second.common.config.addresses.clone())]);
     fresh.call(NodeId(2), &who()).await.expect("trusted");
     second.peers.call(NodeId(1), &who()).await.expect("trusted");
 
     // Once the old CA is dropped, its certificates are rejected.
     second.common.keys.trust(&[after]).expect("written");
-    ClusterCa::forget_former(&second.paths.data, &new.fingerprint()).expect("written");
+    ClusterCa::retire_previous(&second.paths.data, &new.fingerprint()).expect("written");
     let held = ClusterCa::all(&second.paths.data).expect("readable");
     assert_eq!(held.len(), 1);
     assert_eq!(held[0].fingerprint(), new.fingerprint());
     let late = Peers::new(second.common.keys.clone());
-    late.learn([(NodeId(1), first.common.config.addresses.clone())]);
+    late.set_addresses([(NodeId(1), first.common.config.addresses.clone())]);
     let refused = late
         .call(NodeId(1), &who())
         .await
@@ -234,7 +242,7 @@ async fn expired_certificate_is_reissued_at_startup_if_possible() {
     let renew = |now_s: i64| renew_if_expired(&first.paths, config, now_s, Some(now_s + 864_000));
     let generation = || {
         let keys = Keyring::load(&first.paths, config.cluster, config.node).expect("valid keys");
-        keys.facts().generation
+        keys.certificate_fields().generation
     };
     renew(now_s).expect("nothing to do");
     assert_eq!(generation(), 1);

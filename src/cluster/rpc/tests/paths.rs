@@ -77,7 +77,7 @@ async fn call_count(from: &Node) -> u64 {
 }
 
 fn state_of(node: &Node, address: SocketAddr) -> (PathState, bool) {
-    let all = node.peers.every_path();
+    let all = node.peers.path_statuses();
     let path = all.iter().find(|path| path.remote == address);
     path.map_or((PathState::Unknown, false), |path| (path.state, path.used))
 }
@@ -90,7 +90,7 @@ async fn unresponsive_path_fails_over_quickly_and_recovers() {
     let proxy = Proxy::to(direct).await;
     first
         .peers
-        .learn([(NodeId(2), vec![proxy.address, direct])]);
+        .set_addresses([(NodeId(2), vec![proxy.address, direct])]);
     wait_until("both are up", || {
         state_of(&first, proxy.address) == (PathState::Up, true)
             && state_of(&first, direct) == (PathState::Up, false)
@@ -115,7 +115,7 @@ async fn unresponsive_path_fails_over_quickly_and_recovers() {
     })
     .await;
     assert_eq!(state_of(&first, direct), (PathState::Up, true));
-    let why = first.peers.every_path();
+    let why = first.peers.path_statuses();
     let why = why.iter().find(|path| path.remote == proxy.address);
     let why = why.and_then(|path| path.error.clone()).unwrap_or_default();
     assert!(why.contains("no answer within"), "{why}");
@@ -136,9 +136,11 @@ async fn old_address_is_used_until_the_new_one_responds() {
     wait_until("it is up", || state_of(&first, direct).0 == PathState::Up).await;
     let proxy = Proxy::to(direct).await;
     proxy.set(false, false);
-    first.peers.learn([(NodeId(2), vec![proxy.address])]);
+    first
+        .peers
+        .set_addresses([(NodeId(2), vec![proxy.address])]);
     assert_eq!(call_count(&first).await, 1, "the old address is still used");
-    let paths = first.peers.every_path();
+    let paths = first.peers.path_statuses();
     assert_eq!(
         paths.len(),
         1,
@@ -157,7 +159,9 @@ async fn large_message_arrives_over_a_slow_link() {
     let first = bootstrapped().await;
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let proxy = Proxy::to(second.common.config.addresses[0]).await;
-    first.peers.learn([(NodeId(2), vec![proxy.address])]);
+    first
+        .peers
+        .set_addresses([(NodeId(2), vec![proxy.address])]);
     wait_until("it is up", || {
         state_of(&first, proxy.address).0 == PathState::Up
     })
@@ -170,7 +174,7 @@ async fn large_message_arrives_over_a_slow_link() {
     let response = first.peers.call(NodeId(2), &call).await;
     assert_eq!(response.expect("it arrives"), PeerResponse::Json(1.into()));
     println!("2 MiB took {:?}", began.elapsed());
-    let path = first.peers.every_path();
+    let path = first.peers.path_statuses();
     assert!(
         path.iter()
             .all(|path| path.state == PathState::Up && path.for_ms > 5000),

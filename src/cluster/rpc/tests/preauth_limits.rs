@@ -100,7 +100,7 @@ async fn idle_connections_do_not_block_members() {
     let second = joined(&first, "n2", MemberRole::Learner).await;
     let who = PeerRequest::Call("who".into(), serde_json::Value::Null);
     let known = [(NodeId(1), first.common.config.addresses.clone())];
-    second.peers.learn(known);
+    second.peers.set_addresses(known);
     second.peers.call(NodeId(1), &who).await.expect("a member");
     drop(silent);
 
@@ -117,7 +117,7 @@ async fn idle_connections_do_not_block_members() {
     let waits = timeout(Duration::from_millis(500), &mut late).await;
     assert!(waits.is_err(), "all connection slots are taken: {waits:?}");
     let fresh = Peers::new(second.common.keys.clone());
-    fresh.learn([(NodeId(1), first.common.config.addresses.clone())]);
+    fresh.set_addresses([(NodeId(1), first.common.config.addresses.clone())]);
     fresh.call(NodeId(1), &who).await.expect("a member");
     idle.clear();
     late.await.expect("admitted");
@@ -159,7 +159,7 @@ async fn oversized_write_is_rejected() {
     let outcome = first
         .raft
         .local()
-        .foresee(&crate::raft::ClusterChange::TwoNode { on: true });
+        .dry_run(&crate::raft::ClusterChange::TwoNode { on: true });
     assert!(matches!(outcome, Outcome::Refused { .. }), "{outcome:?}");
     assert!(!first.raft.local().two_node, "a dry run changes nothing");
 }

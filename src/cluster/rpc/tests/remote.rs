@@ -106,7 +106,7 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
         .await
         .expect("admitted");
     let keys = RemoteKeys::load(&paths, &config).expect("readable");
-    let before = keys.shows().expect("readable");
+    let before = keys.certificate_info().expect("readable");
     assert!(before.issuer.is_some());
     let (cluster, _) = first.common.keys.identity();
     let next = ClusterCa::create(cluster).expect("generated");
@@ -115,25 +115,29 @@ async fn remote_node_certificate_is_replaced_at_runtime() {
         to_pem(&signed.expect("signed"))
     };
     keys.replace("").expect_err("no key was generated");
-    let request = keys.draw().expect("generated");
+    let request = keys.generate_key().expect("generated");
     let signed = sign(&request, "r1");
     let why = keys.replace(&signed).expect_err("unknown").to_string();
     assert!(why.contains("unknown CA"), "{why}");
-    assert_eq!(keys.shows().expect("readable"), before);
+    assert_eq!(keys.certificate_info().expect("readable"), before);
 
     let present: Vec<String> = first.common.keys.trusted().into_values().collect();
     let both = [present, vec![to_pem(next.certificate())]].concat();
     keys.trust(&both).expect("written");
     keys.replace(&signed).expect("for its key");
-    let after = keys.shows().expect("readable");
+    let after = keys.certificate_info().expect("readable");
     assert_eq!(after.issuer, Some(next.fingerprint()));
     let again = RemoteKeys::load(&paths, &config).expect("readable");
-    assert_eq!(again.shows().expect("readable"), after, "it is on disk");
+    assert_eq!(
+        again.certificate_info().expect("readable"),
+        after,
+        "it is on disk"
+    );
 
     // A certificate for an earlier key no longer matches.
-    keys.draw().expect("generated");
+    keys.generate_key().expect("generated");
     keys.replace(&signed).expect_err("of another key");
-    assert_eq!(keys.shows().expect("readable"), after);
+    assert_eq!(keys.certificate_info().expect("readable"), after);
 }
 
 /// Starts a container listener with this authkey and returns its port.
@@ -165,7 +169,7 @@ async fn enroll_container(member: &Node, name: &str, port: u16) -> Result<bool, 
     let params = EnrollmentParams {
         name: name.into(),
         cluster_name: "c".into(),
-        secrets: authority.iter().map(Secret::of_authority).collect(),
+        secrets: authority.iter().map(Secret::from_ca).collect(),
     };
     let keys = &member.common.keys;
     let (cluster, _) = keys.identity();

@@ -59,14 +59,14 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
     let secrets = node.paths.data.join("secrets");
     let now_ms = clock::wall_ms();
     let sealed = |scope| {
-        let claims = AccessTokenClaims::program(&eve(), "grafana", scope, now_ms, 60);
+        let claims = AccessTokenClaims::api_token(&eve(), "grafana", scope, now_ms, 60);
         TokenSigner::new(SHARED_SECRET)
-            .seal(&claims)
+            .sign(&claims)
             .expect("within the size limit")
     };
     let why = refusal(send(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("no key for access tokens yet"), "{why}");
-    let ca_secret = TokenRegistry::new_authority(SHARED_SECRET.into(), now_ms);
+    let ca_secret = TokenRegistry::web_ca_secret(SHARED_SECRET.into(), now_ms);
     ca_secret.write(&secrets).expect("writable");
 
     // The token's creator may read everything but passwords, and write one resource.
@@ -97,8 +97,8 @@ async fn token_has_its_creators_permissions_limited_by_scope() {
 
     // Another member revokes the token.
     let mut ledger = TokenLedger::default();
-    ledger.end("grafana".into(), now_ms, now_ms / 1000 + 60);
-    let ledger = TokenRegistry::new_register(2, &ledger);
+    ledger.revoke("grafana".into(), now_ms, now_ms / 1000 + 60);
+    let ledger = TokenRegistry::ledger_secret(2, &ledger);
     ledger.write(&secrets).expect("writable");
     let why = refusal(send(&node, &sealed(Scope::Read), query()).await);
     assert!(why.contains("`grafana` was revoked"), "{why}");

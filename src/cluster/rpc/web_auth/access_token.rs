@@ -57,7 +57,7 @@ impl AccessTokenClaims {
     }
 
     /// Creates an API token.
-    pub fn program(caller: &Caller, name: &str, scope: Scope, now_ms: i64, valid_s: i64) -> Self {
+    pub fn api_token(caller: &Caller, name: &str, scope: Scope, now_ms: i64, valid_s: i64) -> Self {
         let until_s = (now_ms / 1000).saturating_add(valid_s);
         Self {
             until_s,
@@ -102,7 +102,7 @@ impl AccessTokenClaims {
     }
 
     /// Returns the latest expiry of this token or any renewal of it.
-    pub fn latest_s(&self) -> i64 {
+    pub fn max_expiry_s(&self) -> i64 {
         self.last_s.max(self.until_s)
     }
 
@@ -133,7 +133,7 @@ impl TokenSigner {
     ///
     /// # Errors
     /// Fails if the result is too long for a browser.
-    pub fn seal(&self, claims: &AccessTokenClaims) -> Result<BearerSecret, String> {
+    pub fn sign(&self, claims: &AccessTokenClaims) -> Result<BearerSecret, String> {
         let json = serde_json::to_vec(claims).map_err(|e| e.to_string())?;
         let payload = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
         let seal = hmac::sign(&self.0, payload.as_bytes());
@@ -149,7 +149,7 @@ impl TokenSigner {
     }
 
     /// Decodes a token if its signature is valid. Does not check expiry or revocation.
-    pub fn open(&self, text: &str) -> Option<AccessTokenClaims> {
+    pub fn verify(&self, text: &str) -> Option<AccessTokenClaims> {
         if text.len() > MAX_TOKEN_LENGTH {
             return None;
         }
@@ -179,18 +179,18 @@ mod tests {
     #[test]
     fn token_verifies_only_with_the_key_and_unmodified() {
         let signer = TokenSigner::new("kept");
-        let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
-        let text = signer.seal(&claims).expect("within the size limit").0;
-        assert_eq!(signer.open(&text), Some(claims.clone()));
-        assert_eq!(TokenSigner::new("kept").open(&text), Some(claims));
-        assert_eq!(TokenSigner::new("other").open(&text), None);
+        let claims = AccessTokenClaims::api_token(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let text = signer.sign(&claims).expect("within the size limit").0;
+        assert_eq!(signer.verify(&text), Some(claims.clone()));
+        assert_eq!(TokenSigner::new("kept").verify(&text), Some(claims));
+        assert_eq!(TokenSigner::new("other").verify(&text), None);
         for at in 0..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
             let other = String::from_utf8(other).expect("letters");
-            assert_eq!(signer.open(&other), None, "letter {at}");
+            assert_eq!(signer.verify(&other), None, "letter {at}");
         }
-        assert!(signer.open("").is_none() && signer.open(TOKEN_PREFIX).is_none());
+        assert!(signer.verify("").is_none() && signer.verify(TOKEN_PREFIX).is_none());
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
             claims = next;
         }
         assert_eq!(claims.until_s, MAX_SESSION_LIFETIME_S);
-        let program = AccessTokenClaims::program(&anna(), "p", Scope::Read, 0, 60);
+        let program = AccessTokenClaims::api_token(&anna(), "p", Scope::Read, 0, 60);
         assert_eq!(program.renewed(59), None);
     }
 

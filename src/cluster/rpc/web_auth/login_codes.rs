@@ -26,7 +26,7 @@ pub struct LoginCodeStore(Mutex<Vec<LoginCodeEntry>>);
 
 impl LoginCodeStore {
     /// Issues a one-time login code for this user.
-    pub fn make(&self, user: &Caller, now: Mono) -> String {
+    pub fn issue(&self, user: &Caller, now: Mono) -> String {
         let code = ShortCode::generate();
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         entries.retain(|it| now.since(it.issued_at) < CODE_LIFETIME_MS);
@@ -48,7 +48,7 @@ impl LoginCodeStore {
     }
 
     /// Redeems a code.
-    pub fn take(&self, digest: &str, now: Mono) -> RedeemResult {
+    pub fn redeem(&self, digest: &str, now: Mono) -> RedeemResult {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         entries.retain(|it| now.since(it.issued_at) < CODE_LIFETIME_MS);
         match entries.iter_mut().find(|it| it.digest == digest) {
@@ -73,17 +73,20 @@ mod tests {
     #[test]
     fn login_code_is_single_use_and_expires_after_five_minutes() {
         let (entries, now) = (LoginCodeStore::default(), Mono::now());
-        let code = entries.make(&anna(), now);
+        let code = entries.issue(&anna(), now);
         let typed = LoginCodeStore::digest(&code.to_lowercase().replace('-', " ")).expect("a code");
-        assert_eq!(entries.take(&typed, now.plus(1)), RedeemResult::By(anna()));
-        assert_eq!(entries.take(&typed, now.plus(2)), RedeemResult::Used);
         assert_eq!(
-            entries.take(&typed, now.plus(CODE_LIFETIME_MS)),
+            entries.redeem(&typed, now.plus(1)),
+            RedeemResult::By(anna())
+        );
+        assert_eq!(entries.redeem(&typed, now.plus(2)), RedeemResult::Used);
+        assert_eq!(
+            entries.redeem(&typed, now.plus(CODE_LIFETIME_MS)),
             RedeemResult::Unknown
         );
-        let late = LoginCodeStore::digest(&entries.make(&anna(), now)).expect("a code");
+        let late = LoginCodeStore::digest(&entries.issue(&anna(), now)).expect("a code");
         assert_eq!(
-            entries.take(&late, now.plus(CODE_LIFETIME_MS)),
+            entries.redeem(&late, now.plus(CODE_LIFETIME_MS)),
             RedeemResult::Unknown
         );
         assert_eq!(LoginCodeStore::digest("K7QP"), None);
@@ -93,10 +96,10 @@ mod tests {
     fn oldest_code_is_evicted_at_the_limit() {
         let (entries, now) = (LoginCodeStore::default(), Mono::now());
         let codes: Vec<String> = (0..=MAX_LOGIN_CODES)
-            .map(|_| entries.make(&anna(), now))
+            .map(|_| entries.issue(&anna(), now))
             .collect();
         let take =
-            |code: &String| entries.take(&LoginCodeStore::digest(code).expect("a code"), now);
+            |code: &String| entries.redeem(&LoginCodeStore::digest(code).expect("a code"), now);
         assert_eq!(take(&codes[0]), RedeemResult::Unknown);
         assert_eq!(take(&codes[1]), RedeemResult::By(anna()));
     }

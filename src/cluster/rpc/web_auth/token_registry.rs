@@ -67,7 +67,7 @@ impl TokenLedger {
     }
 
     /// Revokes tokens with this label that were created up to `made_ms`.
-    pub fn end(&mut self, label: String, made_ms: i64, until_s: i64) {
+    pub fn revoke(&mut self, label: String, made_ms: i64, until_s: i64) {
         self.revocations.push(TokenRevocation {
             label,
             made_ms,
@@ -76,7 +76,7 @@ impl TokenLedger {
     }
 
     /// Removes expired tokens and revocations.
-    pub fn forget(&mut self, now_s: i64) {
+    pub fn remove_expired(&mut self, now_s: i64) {
         self.tokens.retain(|it| it.until_s > now_s);
         self.revocations.retain(|it| it.until_s > now_s);
     }
@@ -109,12 +109,12 @@ impl TokenRegistry {
 
     /// Returns the web CA's key and certificate as PEM, or `None` if this member does not have
     /// them.
-    pub fn authority(&self) -> Option<String> {
+    pub fn web_ca_pem(&self) -> Option<String> {
         Secret::read(&self.secrets, OWNER, WEB_CA_SECRET).map(|it| it.value)
     }
 
     /// Wraps a web CA as a secret to replicate to all members.
-    pub fn new_authority(pem: String, now_ms: i64) -> Secret {
+    pub fn web_ca_secret(pem: String, now_ms: i64) -> Secret {
         let tiebreaker = pem.bytes().fold(0, |hash, byte| {
             (hash * 31 + i64::from(byte)) % TIEBREAKER_RANGE
         });
@@ -127,12 +127,12 @@ impl TokenRegistry {
     }
 
     /// Returns the token ledger written by this member.
-    pub fn register(&self, member: u32) -> TokenLedger {
+    pub fn ledger(&self, member: u32) -> TokenLedger {
         self.read_ledger(&format!("{TOKEN_LEDGER_PREFIX}{member}"))
     }
 
     /// Wraps an updated token ledger as a secret to replicate to all members.
-    pub fn new_register(member: u32, ledger: &TokenLedger) -> Secret {
+    pub fn ledger_secret(member: u32, ledger: &TokenLedger) -> Secret {
         Secret {
             rsc: OWNER.to_owned(),
             param: format!("{TOKEN_LEDGER_PREFIX}{member}"),
@@ -201,8 +201,8 @@ impl TokenRegistry {
     /// # Errors
     /// Returns the reason and a remedy.
     pub fn check(&self, token: &str, now_s: i64) -> Result<AccessTokenClaims, String> {
-        let ca_pem = self.authority().ok_or(NO_SIGNING_KEY_ERROR)?;
-        let claims = TokenSigner::new(&ca_pem).open(token).ok_or(
+        let ca_pem = self.web_ca_pem().ok_or(NO_SIGNING_KEY_ERROR)?;
+        let claims = TokenSigner::new(&ca_pem).verify(token).ok_or(
             "this access token was not issued by this cluster: create one with `systole token \
              --web` on a cluster node",
         )?;
@@ -261,35 +261,35 @@ mod tests {
         let store = |secret: Secret| secret.write(dir.path()).expect("writable");
         let why = registry.check("x", 0).expect_err("nothing is here");
         assert!(why.contains("no key"), "{why}");
-        store(TokenRegistry::new_authority("kept".into(), 7));
+        store(TokenRegistry::web_ca_secret("kept".into(), 7));
         let sealed = |claims: &AccessTokenClaims| {
             TokenSigner::new("kept")
-                .seal(claims)
+                .sign(claims)
                 .expect("within the size limit")
                 .0
         };
-        let claims = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 5_000, 60);
+        let claims = AccessTokenClaims::api_token(&anna(), "grafana", Scope::Read, 5_000, 60);
         let session = AccessTokenClaims::session(&anna(), 5_000);
         let mut first = TokenLedger::default();
         first.add(entry("grafana", 5_000));
-        store(TokenRegistry::new_register(1, &first));
+        store(TokenRegistry::ledger_secret(1, &first));
         assert_eq!(registry.check(&sealed(&claims), 6), Ok(claims.clone()));
         assert_eq!(registry.tokens(6).len(), 1);
         let why = registry.check(&sealed(&claims), 65).expect_err("too late");
         assert!(why.contains("`grafana` has expired"), "{why}");
 
         let mut second = TokenLedger::default();
-        second.end("grafana".into(), 6_000, 65);
-        second.end(session.label(), 5_000, session.latest_s());
-        store(TokenRegistry::new_register(2, &second));
+        second.revoke("grafana".into(), 6_000, 65);
+        second.revoke(session.label(), 5_000, session.max_expiry_s());
+        store(TokenRegistry::ledger_secret(2, &second));
         let why = registry.check(&sealed(&claims), 6).expect_err("revoked");
         assert!(why.contains("was revoked"), "{why}");
         assert!(registry.check(&sealed(&session), 6).is_err());
         assert_eq!(registry.tokens(6), []);
         // A newer token with the same name is valid.
-        let later = AccessTokenClaims::program(&anna(), "grafana", Scope::Read, 7_000, 60);
+        let later = AccessTokenClaims::api_token(&anna(), "grafana", Scope::Read, 7_000, 60);
         assert_eq!(registry.check(&sealed(&later), 8), Ok(later));
-        second.forget(65);
+        second.remove_expired(65);
         assert_eq!(
             second.revocations.len(),
             1,
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn older_ca_takes_precedence() {
-        let since = |now_ms| TokenRegistry::new_authority(String::new(), now_ms).since_ms;
+        let since = |now_ms| TokenRegistry::web_ca_secret(String::new(), now_ms).since_ms;
         assert!(since(1_700_000_000_000) > since(1_700_000_000_001));
     }
 

@@ -81,7 +81,7 @@ impl WebSettings {
     ///
     /// # Errors
     /// Names the file and line of an invalid setting.
-    pub fn alone(paths: &Paths) -> Result<Self, Error> {
+    pub fn load_standalone(paths: &Paths) -> Result<Self, Error> {
         let file = paths.settings();
         let file = file.unwrap_or_else(|| paths.data.join("systole.toml"));
         let found: Settings = match file.exists() {
@@ -92,7 +92,7 @@ impl WebSettings {
     }
 
     /// Whether remote access is enabled.
-    pub fn is_open(&self) -> bool {
+    pub fn is_remote_access_enabled(&self) -> bool {
         self.from.is_some() || self.listen.is_some()
     }
 
@@ -163,7 +163,7 @@ impl WebCertificate {
 
     /// Whether the certificate needs no renewal: it is signed by this CA, has exactly these names,
     /// and more than a third of its validity remains.
-    pub fn is_good(&self, authority: &WebCa, names: &BTreeSet<String>, now_s: i64) -> bool {
+    pub fn is_up_to_date(&self, authority: &WebCa, names: &BTreeSet<String>, now_s: i64) -> bool {
         let Ok(certificate) = self.certificate() else {
             return false;
         };
@@ -351,13 +351,13 @@ mod tests {
         let authority = WebCa::create("shop").expect("created");
         let (own, now_s) = (names(&["host1", "192.0.2.11", "fd00::1"]), 1_800_000_000);
         let issued = authority.issue(&own, now_s).expect("signed");
-        assert!(issued.is_good(&authority, &own, now_s));
-        assert!(!issued.is_good(&authority, &own, now_s + 300 * SECONDS_PER_DAY));
-        assert!(!issued.is_good(&authority, &names(&["host1"]), now_s));
+        assert!(issued.is_up_to_date(&authority, &own, now_s));
+        assert!(!issued.is_up_to_date(&authority, &own, now_s + 300 * SECONDS_PER_DAY));
+        assert!(!issued.is_up_to_date(&authority, &names(&["host1"]), now_s));
         let read = WebCa::from_pem(&authority.to_pem()).expect("readable");
-        assert!(issued.is_good(&read, &own, now_s));
+        assert!(issued.is_up_to_date(&read, &own, now_s));
         let other = WebCa::create("shop").expect("created");
-        assert!(!issued.is_good(&other, &own, now_s));
+        assert!(!issued.is_up_to_date(&other, &own, now_s));
         assert_eq!(issued.fingerprint().expect("there is one").len(), 95);
         assert!(!format!("{issued:?}").contains("PRIVATE"));
     }
@@ -409,9 +409,9 @@ mod tests {
             ),
         ] {
             let settings = settings(text);
-            assert!(settings.is_open(), "{text}");
+            assert!(settings.is_remote_access_enabled(), "{text}");
             assert_eq!(settings.url(own).expect("an address"), url);
         }
-        assert!(!settings("names = ['ha.example.org']").is_open());
+        assert!(!settings("names = ['ha.example.org']").is_remote_access_enabled());
     }
 }

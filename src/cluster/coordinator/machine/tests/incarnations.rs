@@ -287,5 +287,5 @@ fn delete_action_runs_no_agent() {
     };
     assert_eq!(forgotten(&w.cib), Some(true));
     w.plan(vec![]);
-    assert!(!w.machine.picture().busy);
+    assert!(!w.machine.status().busy);
 }

@@ -112,7 +112,7 @@ impl Case {
         for (done, step) in (1..).zip(steps) {
             apply_step(&mut w, step);
             for _ in 0..4 {
-                if w.commands.is_empty() && w.machine.picture().busy {
+                if w.commands.is_empty() && w.machine.status().busy {
                     w.plan(vec![self.competitor()]);
                 }
             }

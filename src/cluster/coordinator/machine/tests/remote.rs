@@ -33,7 +33,7 @@ fn connection_loss_fails_commands_on_remote_node() {
     let connection = Arc::clone(&w.commands[0]);
     assert_eq!(w.commands[1].action.router, Some("h2".into()));
     w.result(&connection, 0);
-    assert_eq!(w.machine.picture().in_flight, ["vip_start_0 on r"]);
+    assert_eq!(w.machine.status().in_flight, ["vip_start_0 on r"]);
     let plans_before = w.plan_requests.len();
     // Reported again because the result changed.
     w.result(&connection, 1);

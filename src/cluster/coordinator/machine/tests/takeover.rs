@@ -31,7 +31,7 @@ fn owned(fencing: &str, commitment: ExpiryCommitment) -> World {
 
 impl World {
     fn settle(&mut self) {
-        while self.machine.picture().busy {
+        while self.machine.status().busy {
             self.plan(vec![]);
         }
     }
@@ -86,7 +86,7 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
         ));
         w.recover();
         w.lapsed(u64::MAX, Some(u64::MAX));
-        assert!(w.commands.is_empty() && !w.machine.picture().busy);
+        assert!(w.commands.is_empty() && !w.machine.status().busy);
         assert!(
             w.messages
                 .iter()
@@ -98,7 +98,7 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
         w.step(Event::FencedOutside { target, by });
         // The first plan may have been requested before the confirmation was written, in which case
         // it is discarded.
-        while w.commands.is_empty() && w.machine.picture().busy {
+        while w.commands.is_empty() && w.machine.status().busy {
             w.plan(vec![run(1, "start", 3, &[])]);
         }
         assert_eq!(w.commands.len(), 1);
@@ -114,7 +114,7 @@ fn neither_a_restart_nor_a_removal_of_the_owner_releases_anything() {
         (NodeId(3), "h3".into()),
     ]));
     w.write(&Command::delete_xpath("/cib/status/node_state[@id='2']"));
-    while w.machine.picture().busy {
+    while w.machine.status().busy {
         w.plan(vec![run(1, "start", 3, &[])]);
     }
     assert!(w.commands.is_empty() && w.is_owned());
@@ -237,10 +237,7 @@ fn a_policy_that_keeps_panicking_is_reported_and_leadership_is_handed_over() {
                 effect => handed_over |= matches!(effect, Effect::HandOver),
             }
         }
-        assert_eq!(
-            w.machine.picture().plan_failure.as_deref(),
-            Some("injected")
-        );
+        assert_eq!(w.machine.status().plan_failure.as_deref(), Some("injected"));
         w.now = w.now.plus(PLAN_RETRY_MS);
         w.step(Event::Tick);
     }

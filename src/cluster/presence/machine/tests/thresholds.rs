@@ -111,7 +111,7 @@ fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() 
     let is_lapse =
         |(_, id, effect): &&(Mono, u32, Effect)| *id == 2 && *effect == Effect::ShortLeaseLapsed;
     let (seen, ..) = w.log.iter().find(is_lapse).expect("the node noticed");
-    let proof = w.nodes[0].view(w.now).lapses[0];
+    let proof = w.nodes[0].snapshot(w.now).lapses[0];
     let proven = proof
         .unrenewed_since
         .expect("a majority refuses")
@@ -134,7 +134,7 @@ fn the_short_lease_carries_over_the_switch_to_quorum_leases() {
     }
     for _ in 0..200 {
         for node in &w.nodes {
-            let view = node.view(w.now);
+            let view = node.snapshot(w.now);
             assert!(
                 view.held && w.now.since(view.heard) < T.lease_ms,
                 "{view:?}"
@@ -156,9 +156,9 @@ fn a_short_lease_from_the_leader_is_awaited_after_the_switch() {
     }
     w.step(1, Event::ShortLeases([NodeId(2)].into()));
     w.run(1_500);
-    let proof = w.nodes[0].view(w.now).lapses[0];
+    let proof = w.nodes[0].snapshot(w.now).lapses[0];
     let unrenewed_since = proof.unrenewed_since.expect("a majority refuses");
-    assert!(w.nodes[1].view(w.now).heard <= unrenewed_since);
+    assert!(w.nodes[1].snapshot(w.now).heard <= unrenewed_since);
 }
 
 #[test]

@@ -230,7 +230,7 @@ fn leader_learns_latest_expiry_policy_from_other_voters() {
     w.step(3, Event::Pledge(policy(false)));
     w.run(300);
     assert!(
-        !w.nodes[2].view(w.now).may_keep,
+        !w.nodes[2].snapshot(w.now).may_keep,
         "the leader has not received the new policy"
     );
     w.run(SECOND);
@@ -272,7 +272,7 @@ fn restarted_voter_with_note_does_not_delay_recovery() {
         let record = w.records.get(&id).copied();
         assert_eq!(record.map(|record| record.longest_ms), Some(T.lease_ms));
         let daemon = Machine::new(NodeId(id), 200 + u64::from(id), T);
-        w.nodes[id as usize - 1] = daemon.with_note(record);
+        w.nodes[id as usize - 1] = daemon.with_voter_record(record);
         w.step(id, Event::Level(2));
     }
     w.elect(2, 1, &[1, 2]);
@@ -300,7 +300,7 @@ fn voter_makes_long_promises_once_limit_is_persisted() {
             LeaseDurations::STANDARD.longest_ms
         );
     }
-    let left = w.nodes[2].view(w.now).left_ms;
+    let left = w.nodes[2].snapshot(w.now).left_ms;
     assert!(left > 2 * T.lease_ms, "{left}");
 }
 

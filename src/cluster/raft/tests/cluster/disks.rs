@@ -84,7 +84,7 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     let cluster = Cluster::with_three_voters().await;
     let raised = |id| {
         let node = cluster.node(NodeId(id));
-        node.local().level() == Level::OURS
+        node.local().level() == Level::MAX_SUPPORTED
             && node.inner.store.encoding() == RecordEncoding::Protobuf
     };
     cluster
@@ -106,7 +106,7 @@ async fn cluster_level_rises_and_persists_when_all_members_support_it() {
     let node = cluster.any();
     node.barrier().await.expect("all are back");
     assert_eq!(value(&node, "option"), Some("119".into()));
-    assert_eq!(node.local().level(), Level::OURS);
+    assert_eq!(node.local().level(), Level::MAX_SUPPORTED);
 }
 
 /// Simulates a node that received part of the log and then missed the upgrade of the others.

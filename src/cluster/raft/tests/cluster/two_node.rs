@@ -38,7 +38,7 @@ async fn two_node_cluster() -> Cluster {
 }
 
 async fn wait_for_fencing_request(raft: &Raft) -> u64 {
-    let mut requests = raft.wants().expect("taken once");
+    let mut requests = raft.take_two_node_requests().expect("taken once");
     let request = tokio::time::timeout(Duration::from_secs(20), requests.recv()).await;
     let Ok(Some(TwoNodeRequest::Fence { number, .. })) = request else {
         panic!("expected a fencing request, got {request:?}");
@@ -166,7 +166,8 @@ impl Raft {
 }
 
 impl Cluster {
-    /// Restarts both nodes, so that their `Raft::wants` receivers can be taken again.
+    /// Restarts both nodes, so that their `Raft::take_two_node_requests` receivers can be taken
+    /// again.
     async fn restart_both(&self) {
         for id in [ONE, TWO] {
             self.kill(id).await;
@@ -200,7 +201,7 @@ async fn uncommitted_write_of_the_dead_leader_is_dropped_on_return() {
     assert_eq!(phase(&survivor), Some(Phase::Together));
     assert!(survivor.propose(set("early", "1")).await.is_err());
     survivor
-        .peer_is_off(leader, "ann")
+        .confirm_peer_down(leader, "ann")
         .expect("the confirmation is accepted");
     cluster
         .wait_until("it leads alone", || {
@@ -233,7 +234,7 @@ async fn starting_node_waits_for_its_peer_or_a_confirmation() {
     assert_eq!(phase(&first), Some(Phase::Waiting));
     assert_eq!(first.leadership().borrow().leader, None);
     first
-        .peer_is_off(TWO, "ann")
+        .confirm_peer_down(TWO, "ann")
         .expect("a waiting node accepts the confirmation");
     cluster
         .wait_until("it leads alone", || cluster.leader() == Some(ONE))
