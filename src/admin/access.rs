@@ -58,7 +58,7 @@ pub trait Access {
                 hidden.join(", ")
             ),
         )
-        .cure("run it as root, or use a role with `read xpath:/cib`"))
+        .with_hint("run it as root, or use a role with `read xpath:/cib`"))
     }
 
     /// Applies one atomic change.
@@ -76,7 +76,7 @@ pub trait Access {
             CrmExit::DISCONNECTED,
             "automatic rollback requires a running cluster",
         )
-        .cure("omit --confirm-within, or unset CIB_file"))
+        .with_hint("omit --confirm-within, or unset CIB_file"))
     }
 
     /// Returns a warning if the status derived from the CIB may be incomplete, for example because
@@ -105,7 +105,7 @@ pub trait Access {
         self.write(command).map(|_| true).map_err(|failure| {
             if failure.exit == CrmExit::ERROR {
                 return failure
-                    .cure("the configuration was modified concurrently; repeat the change");
+                    .with_hint("the configuration was modified concurrently; repeat the change");
             }
             failure
         })
@@ -237,7 +237,7 @@ impl Access for FileAccess {
             applied.cib
         } else if counts_as_update {
             let mut root = cib.into_root();
-            let mut version = cib::Version::of(&root);
+            let mut version = cib::Version::from_element(&root);
             version.num_updates = version.num_updates.saturating_add(1);
             version.write_to(&mut root);
             Cib::new(root)
@@ -254,7 +254,7 @@ impl Access for FileAccess {
             CrmExit::DISCONNECTED,
             "this operation requires a running cluster, not a CIB file",
         )
-        .cure("unset CIB_file and run the command on a cluster node"))
+        .with_hint("unset CIB_file and run the command on a cluster node"))
     }
 
     fn live(&self) -> bool {
@@ -294,7 +294,7 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
                 Failure::from(std::io::Error::from(error.kind())).exit,
                 format!("failed to write {}: {error}", path.display()),
             )
-            .cure(format!("the new content is in {}", sibling.display())));
+            .with_hint(format!("the new content is in {}", sibling.display())));
         }
     }
     Ok(())
@@ -413,7 +413,7 @@ impl DaemonAccess {
             let waited = Duration::from_millis(clock::Mono::now().since(started_at));
             if self.timeout.is_some() && waited >= limit {
                 return Failure::new(CrmExit::TIMEOUT, error.to_string())
-                    .cure("a requested change may still take effect");
+                    .with_hint("a requested change may still take effect");
             }
             Failure::new(error.exit(), error.to_string())
         };
@@ -575,7 +575,7 @@ pub fn send_request<Q: Question<AdminRequest>>(
 pub fn unexpected_response(response: &AdminResponse) -> Failure {
     match response {
         AdminResponse::Failed { exit, message } => Failure::new(*exit, message.clone()),
-        _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").cure(
+        _ => Failure::new(CrmExit::PROTOCOL, "unexpected response from the daemon").with_hint(
             "the daemon and the tool have different versions; install the same version for both",
         ),
     }

@@ -15,7 +15,7 @@ pub fn decode_file<'a>(name: &str, bytes: &'a [u8]) -> Result<DecodedFile<'a>, F
             DecodeError::Binary(line) => format!("{name}:{line}: the file contains binary data"),
             why => format!("{name}: {why}"),
         };
-        Failure::new(CrmExit::DATA, message).cure("nothing was changed; save it as UTF-8")
+        Failure::new(CrmExit::DATA, message).with_hint("nothing was changed; save it as UTF-8")
     })
 }
 

@@ -44,7 +44,7 @@ impl Failure {
 
     /// Adds a hint.
     #[must_use]
-    pub fn cure(mut self, help: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
@@ -60,7 +60,7 @@ impl Failure {
     }
 
     /// Prints the error. Failures to write to standard error are ignored.
-    pub fn tell(&self, errors: &mut OutputWriter, colour: bool) {
+    pub fn print(&self, errors: &mut OutputWriter, colour: bool) {
         if self.message.is_empty() {
             return;
         }

@@ -31,6 +31,8 @@ pub mod show;
 pub mod terminal;
 pub mod waiting;
 
+mod released;
+
 #[cfg(test)]
 #[path = "../../tests/support/fixtures.rs"]
 mod fixtures;

@@ -21,7 +21,7 @@ pub struct OutputWriter {
 
 impl OutputWriter {
     /// Wraps a standard stream.
-    pub fn on(stream: impl Write + IsTerminal + 'static) -> Self {
+    pub fn from_stream(stream: impl Write + IsTerminal + 'static) -> Self {
         Self {
             terminal: stream.is_terminal(),
             writer: Box::new(stream),
@@ -29,7 +29,7 @@ impl OutputWriter {
     }
 
     /// Wraps a file or an in-memory buffer.
-    pub fn to(writer: impl Write + 'static) -> Self {
+    pub fn from_writer(writer: impl Write + 'static) -> Self {
         Self {
             writer: Box::new(writer),
             terminal: false,
@@ -138,12 +138,12 @@ pub fn run_and_report(
         Ok(text) if text.is_empty() => (CrmExit::OK, Ok(())),
         Ok(text) => (
             CrmExit::OK,
-            writeln!(OutputWriter::on(std::io::stdout()), "{text}"),
+            writeln!(OutputWriter::from_stream(std::io::stdout()), "{text}"),
         ),
         Err((exit, message)) => (
             exit,
             writeln!(
-                OutputWriter::on(std::io::stderr()),
+                OutputWriter::from_stream(std::io::stderr()),
                 "systole {command}: {message}"
             ),
         ),

@@ -68,8 +68,11 @@ impl InterruptibleWait {
             std::thread::sleep(now);
             left -= now;
             if ctrl_c::was_pressed() {
-                return Err(Failure::new(INTERRUPTED_EXIT_CODE, "wait interrupted")
-                    .cure("actions that the cluster has started will continue: see crm status"));
+                return Err(
+                    Failure::new(INTERRUPTED_EXIT_CODE, "wait interrupted").with_hint(
+                        "actions that the cluster has started will continue: see crm status",
+                    ),
+                );
             }
             if left.is_zero() {
                 return Ok(());

@@ -361,7 +361,7 @@ fn build_node_row(facts: &Facts, node: NodeIdx, protections: &[Protection]) -> N
     let attributes = it.attributes.iter();
     let attributes = attributes.filter(|(name, _)| !name.starts_with('#'));
     let attribute = |(name, value): (&str, &str)| {
-        let value = if secrets.are(name) { MASK } else { value };
+        let value = if secrets.is_secret(name) { MASK } else { value };
         (name.to_owned(), value.to_owned())
     };
     let name = it.name.to_string();

@@ -85,7 +85,7 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
         },
     )?;
     let status = cluster_status(access)?;
-    let fencing = FencingHistoryView::of(Some(&status));
+    let fencing = FencingHistoryView::fetch(Some(&status));
     let fenced = fencing.records().iter().filter_map(fencing_event);
     Ok(changes
         .iter()

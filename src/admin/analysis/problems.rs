@@ -50,7 +50,7 @@ pub fn find_problems(
         });
     }
     let protections = show::protections(cib, facts);
-    let fencing = show::FencingHistoryView::of(cluster);
+    let fencing = show::FencingHistoryView::fetch(cluster);
     for node in facts.node_order.iter().copied() {
         let attempts = FencingAttempts::for_node(facts, node, &fencing);
         found.extend(node_problem(facts, node, &protections, attempts.as_ref()));

@@ -228,7 +228,7 @@ fn check_options(
                 format!("expected {}", option.kind.describe()),
             )),
             Some(option) => {
-                if let Some(note) = option.instead() {
+                if let Some(note) = option.no_effect_reason() {
                     found.push(ValidationFinding::warning(format!(
                         "the cluster option {name} has no effect here: {note}"
                     )));

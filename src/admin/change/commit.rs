@@ -118,7 +118,7 @@ fn perform_action(
             change.command_line()
         );
         return Err(Failure::usage(text)
-            .cure("omit the confirmation timeout")
+            .with_hint("omit the confirmation timeout")
             .into());
     }
     if let Some(preview) = &options.shown {
@@ -216,7 +216,7 @@ fn write(
 /// Returns the error for a commit that was rejected as outdated.
 pub fn outdated_error(why: &str) -> Failure {
     Failure::new(CrmExit::OLD, format!("nothing was changed: {why}"))
-        .cure("review the change and commit it again")
+        .with_hint("review the change and commit it again")
 }
 
 /// Checks that the preview was made for the current configuration.

@@ -190,7 +190,7 @@ fn agents(prefix: &str) -> Vec<Candidate> {
 
 /// Returns the parameters of an agent.
 fn params(agent: &str) -> Vec<Candidate> {
-    let standard = Standard::of(agent.split(':').next().unwrap_or_default());
+    let standard = Standard::from_class(agent.split(':').next().unwrap_or_default());
     // Init scripts and units take no parameters, and init scripts may do anything when asked for
     // metadata.
     if !matches!(standard, Standard::Ocf | Standard::Stonith) {

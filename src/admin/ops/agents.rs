@@ -77,7 +77,7 @@ pub fn list_agents(standard: &str, provider: Option<&str>) -> Result<BTreeSet<St
             .unwrap_or_default();
         let message = format!("No agents found for standard '{standard}'{of}");
         return Err(Failure::new(CrmExit::ERROR, message)
-            .cure(format!("the standards are {}", STANDARDS.join(", "))));
+            .with_hint(format!("the standards are {}", STANDARDS.join(", "))));
     }
     Ok(names)
 }
@@ -89,13 +89,13 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
             CrmExit::NO_SUCH,
             format!("'{agent}' is not a valid agent name"),
         )
-        .cure("use the format CLASS[:PROVIDER]:TYPE")
+        .with_hint("use the format CLASS[:PROVIDER]:TYPE")
     })?;
     // Fence agents share a directory with other system binaries, which would run normally instead
     // of printing metadata.
     if name.is_fencing() && !name.kind.starts_with("fence_") {
         let why = format!("{agent} is not a fence agent: fence agent names begin with fence_");
-        return Err(Failure::new(CrmExit::NO_SUCH, why).cure("crm ra list stonith"));
+        return Err(Failure::new(CrmExit::NO_SUCH, why).with_hint("crm ra list stonith"));
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -64,7 +64,7 @@ impl AttributeLocation {
                 Failure::usage(format!(
                     "{section:?} is not a section that holds attributes"
                 ))
-                .cure(format!("use one of {}", SECTIONS.join(", ")))
+                .with_hint(format!("use one of {}", SECTIONS.join(", ")))
             })?;
         Ok(AttributeLocation {
             section,
@@ -151,7 +151,7 @@ impl AttributeLocation {
             ("rsc_defaults", _) => "rsc-options".to_owned(),
             ("op_defaults", _) => "op-options".to_owned(),
             ("tickets", _) => "status-tickets".to_owned(),
-            _ => return Err(Failure::usage("no node specified").cure("specify -N NODE")),
+            _ => return Err(Failure::usage("no node specified").with_hint("specify -N NODE")),
         };
         let own = match self.set {
             AttributeSetKind::Utilization => format!("{own}-utilization"),
@@ -252,7 +252,7 @@ pub fn single_match<'a>(
     }
     Err(
         Failure::new(CrmExit::MULTIPLE, format!("{name} is set more than once"))
-            .cure("select one with --set-name=SET or --id=ID"),
+            .with_hint("select one with --set-name=SET or --id=ID"),
     )
 }
 
@@ -282,7 +282,7 @@ pub fn resolve_node(root: &Element, name: &str) -> Result<(String, String), Fail
             CrmExit::NO_SUCH,
             format!("Could not map name={name} to a UUID: No such device or address"),
         )
-        .cure(unknown_node_error(root, name).help.unwrap_or_default())
+        .with_hint(unknown_node_error(root, name).help.unwrap_or_default())
     })?;
     Ok((
         entry.get("uname").unwrap_or(name).to_owned(),

@@ -63,7 +63,7 @@ pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
             CrmExit::NO_SUCH,
             format!("the configuration after change {number} is no longer stored"),
         )
-        .cure(
+        .with_hint(
             "only the latest 50 configurations are stored (at most 4 MiB in total); crm cib show \
              describes a change",
         ));

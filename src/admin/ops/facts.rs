@@ -59,7 +59,7 @@ pub fn require_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx,
         .find(|node| facts.nodes[*node].name.as_str().eq_ignore_ascii_case(name))
         .ok_or_else(|| {
             Failure::new(CrmExit::NO_SUCH, format!("Node '{name}' not found"))
-                .cure("run `crm_node --list` to see all nodes")
+                .with_hint("run `crm_node --list` to see all nodes")
         })
 }
 
@@ -72,7 +72,7 @@ pub fn reject_instance_id(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Fa
             CrmExit(OcfExit::INVALID_PARAM.0),
             format!("Cannot operate on clone resource instance '{id}'"),
         )
-        .cure(format!("specify the clone, or {}", it.xml_id)));
+        .with_hint(format!("specify the clone, or {}", it.xml_id)));
     }
     Ok(())
 }

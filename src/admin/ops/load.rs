@@ -78,7 +78,7 @@ pub fn load(
             }
             changed.put_all(objects, Mode::Update).map_err(|error| {
                 Failure::new(CrmExit::CONFIG, format!("{name}: {error}"))
-                    .cure(error.help.unwrap_or_default())
+                    .with_hint(error.help.unwrap_or_default())
             })?;
             session.document = changed;
         }
@@ -147,12 +147,12 @@ fn replace_by_xml(
     };
     let mut configuration = configuration.cloned().ok_or_else(|| {
         Failure::new(CrmExit::DATA, format!("{name} has no <configuration>"))
-            .cure("load a <cib> or a <configuration>")
+            .with_hint("load a <cib> or a <configuration>")
     })?;
     let old = session.document.configuration();
     secret::unmask(&mut configuration, Some(old)).map_err(|unknown| {
         let why = format!("{name}: {}", secret::unknown(&unknown));
-        Failure::new(CrmExit::CONFIG, why).cure(secret::UNKNOWN_VALUE_HINT)
+        Failure::new(CrmExit::CONFIG, why).with_hint(secret::UNKNOWN_VALUE_HINT)
     })?;
     let mut changed = Document::new(configuration);
     let mut non_members = Vec::new();
@@ -228,7 +228,7 @@ fn names_of(objects: impl Iterator<Item = Object>) -> Vec<String> {
 fn parse_document(source: &str, file: &str) -> Result<Element, Failure> {
     let root = parse(source, &Limits::CIB).map_err(|error| {
         Failure::new(CrmExit::DATA, format!("{file}: {error}"))
-            .cure("nothing was changed; correct the file and load it again")
+            .with_hint("nothing was changed; correct the file and load it again")
     })?;
     Ok(match root.is("cib") {
         true => upgrade::to_current_syntax(&root),
@@ -249,7 +249,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
         | "op_defaults" | "acls" | "alerts" | "fencing-topology" => {
             Element::new("configuration").with_child(root)
         }
-        tag => match ObjectSection::of_tag(tag) {
+        tag => match ObjectSection::from_tag(tag) {
             Some(object_section) => Element::new("configuration")
                 .with_child(Element::new(object_section.section()).with_child(root)),
             None => {
@@ -257,7 +257,7 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
                     CrmExit::DATA,
                     format!("{file}: <{tag}> is not a configuration object"),
                 )
-                .cure("load a <cib>, a <configuration>, one of its sections, or an object"));
+                .with_hint("load a <cib>, a <configuration>, one of its sections, or an object"));
             }
         },
     };
@@ -275,14 +275,17 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
             ));
         }
         if section.is("fencing-topology") {
-            found.push(Object::of(ObjectSection::Topology, section.clone()));
+            found.push(Object::from_element(
+                ObjectSection::Topology,
+                section.clone(),
+            ));
             continue;
         }
         for element in section.children() {
             let object_section = match section.tag() {
                 "rsc_defaults" => Some(ObjectSection::RscDefaults),
                 "op_defaults" => Some(ObjectSection::OpDefaults),
-                _ => ObjectSection::of_tag(element.tag())
+                _ => ObjectSection::from_tag(element.tag())
                     .filter(|object_section| section.is(object_section.section())),
             };
             let Some(object_section) = object_section else {
@@ -295,14 +298,14 @@ fn xml_objects(source: &str, file: &str) -> Result<Vec<Object>, Failure> {
                         section.tag()
                     ),
                 )
-                .cure("remove it, or move it to the correct section"));
+                .with_hint("remove it, or move it to the correct section"));
             };
             let mut element = element.clone();
             // Schemas before 2.0 used this type for members.
             if object_section == ObjectSection::Node && element.get("type") == Some("normal") {
                 element.unset("type");
             }
-            found.push(Object::of(object_section, element));
+            found.push(Object::from_element(object_section, element));
         }
     }
     Ok(found)

@@ -60,7 +60,7 @@ pub fn relocate(
         (None, Some(node)) if !cloned => (false, node.clone()),
         (None, Some(_)) => {
             return Err(
-                Failure::usage(format!("{id:?} runs on several nodes")).cure("name the node")
+                Failure::usage(format!("{id:?} runs on several nodes")).with_hint("name the node")
             );
         }
         (None, None) => {
@@ -68,7 +68,7 @@ pub fn relocate(
                 CrmExit::NO_SUCH,
                 format!("cannot move {id:?} away: it is not running"),
             )
-            .cure(format!("name the node: crm resource move {id} NODE")));
+            .with_hint(format!("name the node: crm resource move {id} NODE")));
         }
     };
     if prefer && !cloned && current.as_deref() == Some(node.as_str()) && !force {
@@ -76,7 +76,7 @@ pub fn relocate(
             CrmExit::ERROR,
             format!("{id:?} is already running on {node}"),
         )
-        .cure("name another node, or use --force to keep it there"));
+        .with_hint("name another node, or use --force to keep it there"));
     }
     let changed = add_move_constraint(access, id, &node, prefer, request.until.as_deref())?;
     let pending_note = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {
@@ -137,7 +137,8 @@ pub(crate) fn add_move_constraint(
         // them.
         let now_s = clock::wall_s();
         constraints.retain_children(|child| {
-            !Move::of(child, now_s).is_some_and(|other| other.rsc == id && other.is_over(now_s))
+            !Move::from_constraint(child, now_s)
+                .is_some_and(|other| other.rsc == id && other.is_expired(now_s))
         });
         constraints
             .retain_children(|child| !is_move_constraint(child, id, (!prefer).then_some(node)));

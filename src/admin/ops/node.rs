@@ -22,8 +22,8 @@ pub fn unknown_node_error(root: &Element, name: &str) -> Failure {
         .collect();
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no node {name:?}"));
     match closest_match(name, names.iter().copied()) {
-        Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
-        None => failure.cure(format!("the nodes are: {}", names.join(", "))),
+        Some(meant) => failure.with_hint(format!("did you mean {meant:?}?")),
+        None => failure.with_hint(format!("the nodes are: {}", names.join(", "))),
     }
 }
 
@@ -198,7 +198,8 @@ pub fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
 pub fn local_name(access: &mut dyn Access) -> Result<String, Failure> {
     if !access.live() {
         return Err(
-            Failure::usage("cannot determine the local node from a CIB file").cure("name the node"),
+            Failure::usage("cannot determine the local node from a CIB file")
+                .with_hint("name the node"),
         );
     }
     own_name(&cluster_status(access)?).ok_or_else(|| {

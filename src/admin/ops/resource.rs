@@ -38,8 +38,8 @@ pub fn unknown_resource_error(root: &Element, id: &str) -> Failure {
         .collect();
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no resource {id:?}"));
     match closest_match(id, names.iter().copied()) {
-        Some(meant) => failure.cure(format!("did you mean {meant:?}?")),
-        None => failure.cure("crm resource status lists all resources"),
+        Some(meant) => failure.with_hint(format!("did you mean {meant:?}?")),
+        None => failure.with_hint("crm resource status lists all resources"),
     }
 }
 
@@ -176,9 +176,8 @@ pub fn inject_failure(access: &mut dyn Access, id: &str, node: &str) -> Result<(
     let node = &facts.nodes[require_node(&facts, node)?];
     let leaves = facts.leaves(require_resource(&facts, &cib, id)?);
     let [leaf] = leaves.as_slice() else {
-        return Err(
-            Failure::usage(format!("{id} has no agent of its own")).cure("name one of its members")
-        );
+        return Err(Failure::usage(format!("{id} has no agent of its own"))
+            .with_hint("name one of its members"));
     };
     let it = &facts.rscs[*leaf];
     let provider = it.agent.provider.as_deref();
@@ -208,7 +207,7 @@ pub fn inject_failure(access: &mut dyn Access, id: &str, node: &str) -> Result<(
         ignore_failure: false,
     };
     let identity = NodeIdentity::new(&node.id, node.name.clone());
-    let command = record::result(&identity, &execution, FailCountOffsets::of(&cib));
+    let command = record::result(&identity, &execution, FailCountOffsets::from_cib(&cib));
     access.write(command).map(drop)
 }
 
@@ -388,7 +387,7 @@ pub fn set_role(access: &mut dyn Access, id: &str, role: &str) -> Result<bool, F
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     if !facts.rscs[facts.top_of(rsc)].flags.promotable {
         let text = format!("{id} is not promotable");
-        return Err(Failure::new(CrmExit::CONFIG, text).cure(format!(
+        return Err(Failure::new(CrmExit::CONFIG, text).with_hint(format!(
             "if its agent supports promotion, run: crm configure clone NAME {id} meta \
              promotable=true"
         )));

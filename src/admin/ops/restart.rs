@@ -222,7 +222,7 @@ fn wait_until(
         } else {
             CrmExit::TIMEOUT
         };
-        return Err(Failure::new(exit, text).cure(format!("crm explain {busy}")));
+        return Err(Failure::new(exit, text).with_hint(format!("crm explain {busy}")));
     }
 }
 

@@ -163,7 +163,7 @@ impl AgentTarget {
         };
         if !it.is_primitive() && it.clone_facts().is_none() {
             return Err(Failure::usage(format!("{id} has no agent of its own"))
-                .cure("name one of its members"));
+                .with_hint("name one of its members"));
         }
         if matches!(
             task,
@@ -213,7 +213,7 @@ impl AgentTarget {
             "stonith" => executor::agent::find::find_fence(&search_paths, kind),
             _ => executor::agent::find::find(&search_paths, &agent),
         };
-        known.map_err(|error| unknown().cure(error.to_string()))?;
+        known.map_err(|error| unknown().with_hint(error.to_string()))?;
         Ok(AgentTarget {
             agent,
             rsc: None,
@@ -247,7 +247,7 @@ fn reject_running_clone(access: &mut dyn Access, facts: &Facts, id: &str) -> Res
             CrmExit::UNSAFE,
             format!("the cluster reports that an instance of {id} is already running on {local}"),
         )
-        .cure("use --force to override"));
+        .with_hint("use --force to override"));
     }
     Ok(())
 }

@@ -28,8 +28,8 @@ pub fn removed_safeguards(old: &Element, new: &Element, now_s: i64) -> Vec<Strin
 
     let constraints = old.child("constraints").into_iter();
     let moves = constraints.flat_map(Element::children);
-    let moves = moves.filter_map(|constraint| Move::of(constraint, now_s));
-    for ban in moves.filter(|it| it.ban && !it.is_over(now_s)) {
+    let moves = moves.filter_map(|constraint| Move::from_constraint(constraint, now_s));
+    for ban in moves.filter(|it| it.ban && !it.is_expired(now_s)) {
         if new.find_id(&ban.id).is_none() && nodes_and_resources(new).any(|it| name(it) == ban.rsc)
         {
             removed.push(format!("removes the ban {}", ban.id));

@@ -34,7 +34,7 @@ pub fn read(name: &OsStr) -> Result<Cib, Failure> {
             exit,
             format!("Could not access shadow instance '{shown}': {text}"),
         )
-        .cure(format!("expected it in the file {}", file.display()))
+        .with_hint(format!("expected it in the file {}", file.display()))
     })?;
     Cib::parse(&bytes, &Limits::CIB)
         .map_err(|error| Failure::new(CrmExit::DATA, format!("{}: {error}", file.display())))

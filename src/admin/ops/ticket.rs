@@ -15,7 +15,7 @@ pub type TicketAttributeChange = (String, Option<String>);
 /// Returns the error for an unknown ticket.
 pub fn unknown_ticket_error(id: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("No such ticket '{id}'"))
-        .cure("`crm_ticket --raw` lists the known tickets")
+        .with_hint("`crm_ticket --raw` lists the known tickets")
 }
 
 /// Returns a ticket's state element.
@@ -46,7 +46,7 @@ fn grant_needs_force(id: &str) -> Failure {
         CrmExit::INSUFFICIENT_PRIV,
         format!("cannot verify whether ticket {id} is already granted to another site"),
     )
-    .cure("use --force if it is not granted anywhere else")
+    .with_hint("use --force if it is not granted anywhere else")
 }
 
 /// Returns the error for a revocation without `--force`, which is required because it can cause
@@ -56,7 +56,7 @@ pub fn revoke_needs_force(id: &str) -> Failure {
         CrmExit::INSUFFICIENT_PRIV,
         format!("revoking ticket {id} triggers the loss-policy of the resources that depend on it"),
     )
-    .cure(format!(
+    .with_hint(format!(
         "see `crm_ticket -t {id} --constraints`; use --standby to stop the resources gracefully \
          first, or --force to revoke anyway"
     ))
@@ -81,7 +81,7 @@ pub fn update_attributes(
     }
     if let Some((name, _)) = changes.iter().find(|(name, _)| !is_id(name)) {
         return Err(
-            Failure::usage(format!("invalid ticket attribute name {name:?}")).cure(
+            Failure::usage(format!("invalid ticket attribute name {name:?}")).with_hint(
                 "a name must begin with a letter or _ and contain only letters, digits and . \
                      _ -",
             ),

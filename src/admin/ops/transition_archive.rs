@@ -133,7 +133,7 @@ fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
     let names = scheduler_inputs::list_with_times(data).map_err(|error| {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", dir.display());
-        Failure::new(failure.exit, text).cure(
+        Failure::new(failure.exit, text).with_hint(
             "while the daemon is stopped, only root can list transitions; while it runs, read \
                  access to the configuration is enough",
         )
@@ -201,13 +201,12 @@ pub fn fetch(access: &mut dyn Access, node: &str, name: InputName) -> Result<Sav
             _ => "unexpected response".to_owned(),
         };
         let text = format!("failed to fetch scheduler input {name} from {node}: {why}");
-        return Err(
-            Failure::new(CrmExit::NO_SUCH, text).cure("crm history lists the archived transitions")
-        );
+        return Err(Failure::new(CrmExit::NO_SUCH, text)
+            .with_hint("crm history lists the archived transitions"));
     }
 }
 
 fn unreadable_input_error(name: InputName, error: &scheduler_inputs::Error) -> Failure {
     Failure::new(CrmExit::NO_INPUT, format!("{name}: {error}"))
-        .cure("crm history lists the archived transitions")
+        .with_hint("crm history lists the archived transitions")
 }

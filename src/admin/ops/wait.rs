@@ -68,7 +68,7 @@ pub fn until_idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> 
                 CrmExit::TIMEOUT,
                 format!("the cluster is still busy after {seconds} s"),
             )
-            .cure("see crm status and crm explain RESOURCE"));
+            .with_hint("see crm status and crm explain RESOURCE"));
         }
         waiting.pause(POLL_INTERVAL)?;
     }
@@ -89,7 +89,7 @@ fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
         "actions are repeating without effect: {}",
         actions.join(", ")
     );
-    Err(Failure::new(CrmExit::ERROR, text).cure(
+    Err(Failure::new(CrmExit::ERROR, text).with_hint(
         "run crm explain RESOURCE to see why they are scheduled, or crm resource refresh RESOURCE \
          to probe again",
     ))

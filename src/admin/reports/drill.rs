@@ -186,7 +186,7 @@ fn failures(
             let known: Vec<&str> = facts.nodes.iter().map(|node| node.name.as_str()).collect();
             let text = format!("there is no node {name:?}");
             return Err(Failure::new(CrmExit::NO_HOST, text)
-                .cure(format!("the nodes are: {}", known.join(", "))));
+                .with_hint(format!("the nodes are: {}", known.join(", "))));
         };
         let name = facts.nodes[node].name.to_string();
         return Ok(vec![failure(name.clone(), vec![name])]);
@@ -210,7 +210,7 @@ fn failures(
             known.dedup();
             let text = format!("no node has the attribute {by}={site}");
             return Err(
-                Failure::new(CrmExit::NO_SUCH, text).cure(if known.is_empty() {
+                Failure::new(CrmExit::NO_SUCH, text).with_hint(if known.is_empty() {
                     format!("set it with: crm node attribute NODE set {by} {site}")
                 } else {
                     format!("known values: {}", known.join(", "))

@@ -96,7 +96,7 @@ pub fn resolve_filter(cib: &Cib, args: &[String]) -> Result<(Vec<String>, Option
             from_s = Some(transition.input.now_s);
         } else {
             let text = format!("there is no node, resource or transition {word:?}");
-            return Err(Failure::new(CrmExit::NO_SUCH, text).cure(
+            return Err(Failure::new(CrmExit::NO_SUCH, text).with_hint(
                 "for valid names, run `crm node show`, `crm resource status` or `crm history`",
             ));
         }

@@ -68,7 +68,7 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
     }
     let Some(name) = scheduler_inputs::resolve_name(data, which) else {
         return Err(Failure::usage(format!("{which:?} is not a transition"))
-            .cure("specify a number from crm history, -1 for the second newest, NODE:NUMBER for a transition on another node, or a file"));
+            .with_hint("specify a number from crm history, -1 for the second newest, NODE:NUMBER for a transition on another node, or a file"));
     };
     let saved =
         scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
@@ -100,14 +100,14 @@ fn unreadable(
     if !absent {
         let file = scheduler_inputs::file(data, name);
         return Failure::new(CrmExit::NO_INPUT, format!("{}: {error}", file.display()))
-            .cure("only root can read saved transitions; crm history lists them");
+            .with_hint("only root can read saved transitions; crm history lists them");
     }
     let message = format!("there is no {name} in {}", dir.display());
     let hint = match scheduler_inputs::list(data).unwrap_or_default().last() {
         Some(last) => format!("the newest is {last}; crm history lists all transitions, with those of other nodes as NODE:NUMBER"),
         None => "a transition is saved on the node that was the coordinator at the time; run crm history to list all transitions, or specify a file".to_owned(),
     };
-    Failure::new(CrmExit::NO_SUCH, message).cure(hint)
+    Failure::new(CrmExit::NO_SUCH, message).with_hint(hint)
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ impl TransitionReport {
             transition: saved.transition,
             time_s,
             time: TimeFields::new(time_s, TimeFormat::Cli),
-            version: Version::of(cib).to_string(),
+            version: Version::from_element(cib).to_string(),
             actions: outcome.graph.synapses.len(),
             summary: summary(&outcome),
             coordinator: entry.node.clone().or_else(|| coordinator(cib)),

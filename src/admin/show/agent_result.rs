@@ -24,7 +24,7 @@ pub fn format_agent_result(run: &AgentRunResult) -> String {
     } else {
         format!("Operation {command} {subject} could not be executed ({status}{reason_suffix})")
     };
-    for text in [run.heard.out(), run.heard.errors()] {
+    for text in [run.heard.stdout(), run.heard.stderr()] {
         if !text.trim().is_empty() {
             page.push('\n');
             page.push_str(text.trim_end());

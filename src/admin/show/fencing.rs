@@ -31,7 +31,7 @@ impl FencingHistoryView {
     }
 
     /// Returns the history known to the local daemon; empty for a CIB file.
-    pub fn of(cluster: Option<&ClusterStatus>) -> Self {
+    pub fn fetch(cluster: Option<&ClusterStatus>) -> Self {
         let history = cluster.and_then(|cluster| cluster.more.pointer("/fencing/history"));
         // Ignore a history that cannot be parsed: a daemon of another version may use a different
         // format.
@@ -72,7 +72,7 @@ impl FencingHistoryView {
 
     /// Drops failures after which the node was fenced successfully, since they need no attention.
     #[must_use]
-    pub fn unmended(&self) -> Self {
+    pub fn without_resolved_failures(&self) -> Self {
         let is_superseded = |failed: &Record| {
             self.records.iter().any(|other| {
                 other.state == State::Done
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn successful_fencing_hides_earlier_failures() {
         let options = DisplayOptions::default();
-        let unresolved = history().unmended();
+        let unresolved = history().without_resolved_failures();
         let failed = lines(unresolved.failed(&options));
         assert_eq!(failed.len(), 2, "{failed:?}");
         assert!(failed[1].starts_with("reboot of b"), "{failed:?}");

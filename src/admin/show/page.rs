@@ -43,7 +43,7 @@ impl TextPage {
     }
 
     /// Ensures one blank line before the following text.
-    pub fn space(&mut self) {
+    pub fn ensure_blank_line(&mut self) {
         if !self.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');
         }

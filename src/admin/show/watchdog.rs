@@ -27,7 +27,7 @@ struct SharedDisk {
 
 impl LocalWatchdog {
     /// Reads the watchdog's state from the daemon's status; `None` if no watchdog is configured.
-    pub fn of(status: &ClusterStatus) -> Option<Self> {
+    pub fn from_status(status: &ClusterStatus) -> Option<Self> {
         let report = Self::deserialize(status.more.get("watchdog")?).ok()?;
         let member = status.members.iter().find(|it| it.id == status.me)?;
         Some(Self {

@@ -263,7 +263,7 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         lines.extend(lost.map(|text| format!("  * PATH DOWN to {text}")));
         lines.extend(hung_disk_warning(cluster).map(|text| format!("  * {text}")));
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
-        let watchdog = show::LocalWatchdog::of(cluster).and_then(|it| it.problem());
+        let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());
         lines.extend(watchdog.map(|text| format!("  * {text}")));
         lines.extend(repeating_actions_warning(cluster).map(|text| format!("  * {text}")));
         let failure = cluster.more["coordinator"]["plan_failure"].as_str();

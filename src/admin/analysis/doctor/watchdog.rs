@@ -6,7 +6,7 @@ use crate::show::{self, LocalWatchdog};
 use crate::terms::span;
 
 pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
-    let Some(watchdog) = input.cluster.and_then(LocalWatchdog::of) else {
+    let Some(watchdog) = input.cluster.and_then(LocalWatchdog::from_status) else {
         return Vec::new();
     };
     let unprotected = watchdog.problem().map(|what| Finding {

@@ -505,7 +505,7 @@ pub(super) fn largest_contribution(
     rsc: RscIdx,
     node: NodeIdx,
 ) -> Option<(Score, String)> {
-    let found = outcome.causes.of_score(rsc, node);
+    let found = outcome.causes.score_contributions(rsc, node);
     let best = found
         .filter(|found| found.score > Score::ZERO)
         .filter(|found| !affects_only_promotion(&found.cause))
@@ -515,7 +515,7 @@ pub(super) fn largest_contribution(
 
 /// Describes a planned action, for example `start of db on h2`.
 pub(super) fn describe_action(outcome: &Outcome, number: ActionId) -> String {
-    let Some(target) = outcome.whom(number) else {
+    let Some(target) = outcome.describe_action(number) else {
         return format!("action {number}");
     };
     let on = target

@@ -20,7 +20,7 @@ use crate::{
 pub(super) fn planned_fencing(outcome: &Outcome, node: NodeIdx) -> Option<&ActionCause> {
     let mut required = outcome.causes.actions.iter().filter(|it| it.required);
     required.find(|it| {
-        let target = outcome.whom(it.action);
+        let target = outcome.describe_action(it.action);
         let op = outcome
             .graph
             .action(it.action)

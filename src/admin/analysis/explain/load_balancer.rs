@@ -161,7 +161,7 @@ fn why_not_preempted(
 fn describe_placement_rules(outcome: &Outcome, top: RscIdx, only: Option<NodeIdx>) -> Vec<String> {
     let facts = &outcome.facts;
     let is_relevant = |it: &&Contribution| {
-        it.rsc == top || facts.is_above(top, it.rsc) || facts.is_above(it.rsc, top)
+        it.rsc == top || facts.is_ancestor(top, it.rsc) || facts.is_ancestor(it.rsc, top)
     };
     let mut sentences: Vec<String> = Vec::new();
     for found in outcome.causes.scores.iter().filter(is_relevant) {

@@ -94,7 +94,7 @@ impl ExplainContext {
         let mut context = Self::from_cib(cib, Some(status.quorate), false);
         context.fencing_attempts = FencingAttempts::for_lost_nodes(
             &context.outcome.facts,
-            &FencingHistoryView::of(Some(&status)),
+            &FencingHistoryView::fetch(Some(&status)),
         );
         Ok(context)
     }

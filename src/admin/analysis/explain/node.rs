@@ -280,11 +280,13 @@ fn describe_offline_evidence(context: &ExplainContext, node: NodeIdx) -> String 
 /// Returns the node's planned fencing, unfencing and shutdown actions.
 fn node_actions(outcome: &Outcome, node: NodeIdx) -> Vec<&ActionCause> {
     let of_node = |action: &&ActionCause| {
-        outcome.whom(action.action).is_some_and(|target| {
-            target.node == Some(node)
-                && target.rsc.is_none()
-                && matches!(target.task, Task::Fence | Task::Shutdown)
-        })
+        outcome
+            .describe_action(action.action)
+            .is_some_and(|target| {
+                target.node == Some(node)
+                    && target.rsc.is_none()
+                    && matches!(target.task, Task::Fence | Task::Shutdown)
+            })
     };
     let required = outcome.causes.actions.iter().filter(|it| it.required);
     required.filter(of_node).collect()
@@ -315,7 +317,7 @@ fn explain_primitive(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> ResourceL
     let planned = cause_text::assigned_node(outcome, rsc) == Some(node);
     let bans = outcome
         .causes
-        .of_score(rsc, node)
+        .score_contributions(rsc, node)
         .filter(|found| !affects_only_promotion(&found.cause))
         .find(|found| found.score.is_minus_infinite() && !is_target_role(&found.cause));
     let available = outcome.facts.nodes[node].available();

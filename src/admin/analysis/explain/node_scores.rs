@@ -88,7 +88,7 @@ pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {
     }
     let mut all = outcome.causes.actions.iter().filter(|it| it.required);
     let fencing = all.find(|action| {
-        let target = outcome.whom(action.action);
+        let target = outcome.describe_action(action.action);
         target.is_some_and(|target| target.node == Some(node) && target.task == Task::Fence)
     })?;
     let mut causes = fencing.causes.iter();

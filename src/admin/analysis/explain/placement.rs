@@ -127,7 +127,7 @@ impl RootCauseSearch<'_> {
         nodes.iter_mut().for_each(NodeEvaluation::ensure_obstacle);
         let obstacles = node_scores::format_obstacles(&nodes);
         Some(
-            if rsc == self.queried || outcome.facts.is_above(self.queried, rsc) {
+            if rsc == self.queried || outcome.facts.is_ancestor(self.queried, rsc) {
                 format!("no node may run it{obstacles}")
             } else {
                 format!(
@@ -461,7 +461,7 @@ impl RootCauseSearch<'_> {
                 else {
                     continue;
                 };
-                let has_here = |rsc| rsc == current || outcome.facts.is_above(rsc, current);
+                let has_here = |rsc| rsc == current || outcome.facts.is_ancestor(rsc, current);
                 let other = if has_here(it.rsc) {
                     *with
                 } else if has_here(*with) {

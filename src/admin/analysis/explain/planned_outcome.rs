@@ -158,7 +158,7 @@ impl PlannedOutcome {
 pub(super) fn required_actions(outcome: &Outcome, rsc: RscIdx) -> Vec<&ActionCause> {
     let all = outcome.causes.actions.iter();
     all.filter(|action| {
-        let target = outcome.whom(action.action);
+        let target = outcome.describe_action(action.action);
         action.required && target.is_some_and(|target| target.rsc == Some(rsc))
     })
     .collect()

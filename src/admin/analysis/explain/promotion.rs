@@ -160,7 +160,7 @@ impl RootCauseSearch<'_> {
         if let Some((.., failure)) = handled.find(|(owner, ..)| *owner == rsc) {
             return Some(cause_text::describe_cause(outcome, failure));
         }
-        let mut bans = outcome.causes.of_score(top, node);
+        let mut bans = outcome.causes.score_contributions(top, node);
         let ban = bans.find(|it| it.score.is_minus_infinite())?;
         Some(cause_text::describe_cause(outcome, &ban.cause))
     }
@@ -182,7 +182,7 @@ fn describe_contribution(outcome: &Outcome, found: &Contribution) -> String {
 pub(super) fn promotion_score(outcome: &Outcome, rsc: RscIdx) -> Option<Score> {
     outcome.scores.iter().find_map(|line| match line {
         ScoreLine::Promotion { rsc: of, score, .. }
-            if *of == rsc || outcome.facts.is_above(*of, rsc) =>
+            if *of == rsc || outcome.facts.is_ancestor(*of, rsc) =>
         {
             Some(*score)
         }

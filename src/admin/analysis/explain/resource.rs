@@ -247,7 +247,7 @@ pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
 
 /// Returns an action and its causes.
 pub(super) fn explain_action(outcome: &Outcome, action: &ActionCause) -> ActionExplanation {
-    let target = outcome.whom(action.action);
+    let target = outcome.describe_action(action.action);
     let because = |effect: CauseEffect| -> Vec<ActionReason> {
         let own = action.causes.iter().filter(|it| it.0 == effect);
         let own = own.map(|(_, cause)| ActionReason::Cause(cause_text::describe(outcome, cause)));

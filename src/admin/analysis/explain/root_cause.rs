@@ -201,7 +201,7 @@ impl<'a> RootCauseSearch<'a> {
     fn unrunnable_actions(&self, rsc: RscIdx) -> Vec<ActionId> {
         let all = self.outcome.causes.actions.iter();
         let own = all.filter(|action| {
-            let target = self.outcome.whom(action.action);
+            let target = self.outcome.describe_action(action.action);
             !action.runnable
                 && target.is_some_and(|target| target.rsc == Some(rsc) && target.interval_ms == 0)
         });
@@ -287,7 +287,9 @@ impl<'a> RootCauseSearch<'a> {
             return None;
         }
         let outcome = self.outcome;
-        let owner = outcome.whom(action).and_then(|target| target.rsc);
+        let owner = outcome
+            .describe_action(action)
+            .and_then(|target| target.rsc);
         let action_cause = outcome.causes.actions.iter().find(|it| it.action == action);
         let own = action_cause.into_iter().flat_map(|it| &it.causes);
         let mut own = own.filter(|(effect, _)| *effect == CauseEffect::Blocked);
@@ -304,7 +306,9 @@ impl<'a> RootCauseSearch<'a> {
                     None => None,
                 },
                 Cause::NodeState(state) => {
-                    let node = outcome.whom(action).and_then(|target| target.node);
+                    let node = outcome
+                        .describe_action(action)
+                        .and_then(|target| target.node);
                     let state = state.strip_prefix("it ");
                     node.zip(state).map(|(node, state)| {
                         let name = cause_text::name(outcome, node);
@@ -328,7 +332,7 @@ impl<'a> RootCauseSearch<'a> {
         let consequences = outcome.causes.consequences.iter();
         for it in consequences.filter(|it| it.action == action && it.effect == CauseEffect::Blocked)
         {
-            let other = outcome.whom(it.by).and_then(|target| target.rsc);
+            let other = outcome.describe_action(it.by).and_then(|target| target.rsc);
             let found = match other {
                 Some(other) if Some(other) != owner => {
                     let by = it.by;
@@ -455,7 +459,7 @@ impl<'a> RootCauseSearch<'a> {
         }
         // Ignore monitors: they never cause a restart.
         let probe = |action: &&ActionCause| {
-            let target = outcome.whom(action.action);
+            let target = outcome.describe_action(action.action);
             target.is_some_and(|target| target.task == Task::Resource(Verb::Monitor))
         };
         let mut actions = required_actions(outcome, rsc);
@@ -491,7 +495,8 @@ impl<'a> RootCauseSearch<'a> {
         for action in &actions {
             let consequences = outcome.causes.consequences.iter();
             for it in consequences.filter(|it| it.action == action.action) {
-                let Some(other) = outcome.whom(it.by).and_then(|target| target.rsc) else {
+                let Some(other) = outcome.describe_action(it.by).and_then(|target| target.rsc)
+                else {
                     continue;
                 };
                 if other == rsc || it.effect != CauseEffect::Required {
@@ -526,7 +531,7 @@ impl<'a> RootCauseSearch<'a> {
         let numbers: Vec<ActionId> = actions.iter().map(|action| action.action).collect();
         let mut consequences = outcome.causes.consequences.iter();
         let of_node = consequences.find(|it| {
-            let by = outcome.whom(it.by);
+            let by = outcome.describe_action(it.by);
             numbers.contains(&it.action) && by.is_some_and(|by| by.rsc.is_none())
         });
         match of_node {

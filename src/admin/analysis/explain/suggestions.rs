@@ -111,7 +111,7 @@ impl Access for DryRunCib {
             CrmExit::DISCONNECTED,
             "this is not supported on a copy of the CIB",
         );
-        Err(failure.cure("use the running cluster"))
+        Err(failure.with_hint("use the running cluster"))
     }
 
     fn live(&self) -> bool {

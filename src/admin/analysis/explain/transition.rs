@@ -85,12 +85,14 @@ pub fn explain(
 
 /// Whether the action belongs to an unplaced resource. Such actions are not reported as blocked.
 fn is_unplaced(outcome: &Outcome, action: &ActionCause) -> bool {
-    outcome.whom(action.action).is_some_and(|target| {
-        target.node.is_none()
-            && target
-                .rsc
-                .is_some_and(|rsc| cause_text::assigned_node(outcome, rsc).is_none())
-    })
+    outcome
+        .describe_action(action.action)
+        .is_some_and(|target| {
+            target.node.is_none()
+                && target
+                    .rsc
+                    .is_some_and(|rsc| cause_text::assigned_node(outcome, rsc).is_none())
+        })
 }
 
 fn format_short(context: &ExplainContext, name: Option<&str>) -> String {

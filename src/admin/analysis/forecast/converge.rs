@@ -130,7 +130,7 @@ pub fn simulate_until_stable(
         simulate::execute(
             &outcome.graph,
             &mut working_cib,
-            &KnownResources::of(&outcome.facts),
+            &KnownResources::from_facts(&outcome.facts),
             &[],
         )?;
         cib = working_cib.cib().clone();

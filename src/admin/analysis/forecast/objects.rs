@@ -45,7 +45,7 @@ pub(super) fn changed_objects(patch: &Patch, old: &Element, new: &Element) -> Ve
             found.push(object);
         }
     };
-    for affected in AffectedObject::of(patch) {
+    for affected in AffectedObject::from_patch(patch) {
         let members = match affected.how {
             ObjectChangeKind::Added => find_resource_element(new, &affected.id).map(|(it, _)| it),
             ObjectChangeKind::Changed | ObjectChangeKind::Removed => None,

@@ -116,7 +116,7 @@ impl MonitorOptions {
     }
 
     fn fencing(&self, cluster: Option<&ClusterStatus>) -> FencingHistoryView {
-        let all = FencingHistoryView::of(cluster);
+        let all = FencingHistoryView::fetch(cluster);
         if self.all_fencing || matches!(self.form, MonitorFormat::Xml | MonitorFormat::OldXml) {
             all
         } else {
@@ -199,7 +199,7 @@ pub fn xml(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> String 
             sections: Sections::ALL,
             ban_prefix: String::new(),
         },
-        fencing: FencingHistoryView::of(cluster),
+        fencing: FencingHistoryView::fetch(cluster),
     };
     document(view.elements())
 }

@@ -171,7 +171,7 @@ fn parse_section(option: &str, word: &str) -> Result<Sections, Failure> {
         } else {
             format!("{option}: unknown section `{word}`")
         };
-        Failure::usage(text).cure(format!("all, none, default, {}", names.join(", ")))
+        Failure::usage(text).with_hint(format!("all, none, default, {}", names.join(", ")))
     })
 }
 

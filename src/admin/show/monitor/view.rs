@@ -273,7 +273,7 @@ impl StatusView<'_> {
     pub(crate) fn text(&self) -> String {
         let mut page = TextPage::new();
         for block in self.blocks() {
-            page.space();
+            page.ensure_blank_line();
             match block {
                 TextBlock::List(entry) => page.entry(0, &entry),
                 TextBlock::Notice(lines) => lines.iter().for_each(|line| page.line(line)),
