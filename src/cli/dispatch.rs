@@ -99,7 +99,7 @@ fn dispatch_level(shell: &mut Shell, level: ShellLevel) -> Result<(), Failure> {
         | ShellLevel::Maintenance { command: None }
         | ShellLevel::Site { command: None }
         | ShellLevel::Cluster { command: None } => Err(Failure::usage("a subcommand is missing")
-            .cure("see --help, or run crm without a command for an interactive shell")),
+            .with_hint("see --help, or run crm without a command for an interactive shell")),
     }
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn help_text(name: &str) -> String {
     let buffer = OutputBuffer::default();
     let mut tool = Tool {
         access: open_cluster(None),
-        out: OutputWriter::to(buffer.clone()),
+        out: OutputWriter::from_writer(buffer.clone()),
         output: ToolOutput::new(name, &args),
     };
     let result = run(&mut tool, &args);
@@ -183,7 +183,7 @@ pub fn called_as(program: &str, args: &[String]) -> Option<CrmExit> {
     let args: &[String] = &args;
     let mut tool = Tool {
         access: open_cluster(None),
-        out: OutputWriter::on(std::io::stdout()),
+        out: OutputWriter::from_stream(std::io::stdout()),
         output: ToolOutput::new(program, args),
     };
     let result = check_arguments(args).and_then(|()| run(&mut tool, args));
@@ -195,7 +195,7 @@ fn report(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let placeholder: Box<dyn Access> = Box::new(FileAccess::new(""));
     let mut tool = Tool {
         access: std::mem::replace(&mut shell.access, placeholder),
-        out: std::mem::replace(&mut shell.out, OutputWriter::to(std::io::sink())),
+        out: std::mem::replace(&mut shell.out, OutputWriter::from_writer(std::io::sink())),
         output: ToolOutput::new("crm_report", words),
     };
     let result = tools::report::run(&mut tool, words);
@@ -212,7 +212,7 @@ pub(crate) fn check_arguments(words: &[String]) -> Result<(), Failure> {
             "the argument {word:?} contains the character U+{:04X}, which a CIB can't hold",
             u32::from(c)
         ))
-        .cure(
+        .with_hint(
             "remove it; most programs that colour their output have an option such as --no-color",
         )),
         None => Ok(()),

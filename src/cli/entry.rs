@@ -61,7 +61,7 @@ fn complete(words: &[String]) -> CrmExit {
         .flat_map(|word| word.split_whitespace())
         .collect();
     let found = complete::candidates(&mut shell, &before);
-    let printed = shell.say(&found.join("\n"));
+    let printed = shell.print_line(&found.join("\n"));
     match printed.and_then(|()| shell.out.flush().map_err(Failure::from)) {
         Ok(()) => CrmExit::OK,
         Err(failure) => failure.exit,
@@ -109,7 +109,7 @@ fn run_crm(words: &[String]) -> CrmExit {
     let result = match (crm.file, crm.level) {
         (Some(_), Some(_)) => Err(
             Failure::usage("both a command file and a command were given")
-                .cure("specify only one of them"),
+                .with_hint("specify only one of them"),
         ),
         (Some(file), None) => prompt::batch(&mut shell, &file),
         (None, Some(level)) if prompt::is_bare(&level) => {

@@ -27,5 +27,7 @@ pub mod shell;
 pub mod tools;
 pub mod watch;
 
+mod released;
+
 #[cfg(test)]
 mod tests;

@@ -314,7 +314,7 @@ fn run_command(
     match parse_line(&words) {
         Ok(line) => dispatch::run(shell, line),
         Err(error) if matches!(error.kind(), clap::error::ErrorKind::DisplayHelp) => {
-            shell.say(&error.to_string())
+            shell.print_line(&error.to_string())
         }
         Err(error) => Err(usage_failure(&error, line, source)),
     }
@@ -331,7 +331,7 @@ fn usage_failure(error: &clap::Error, line: &Statement, source: &str) -> Failure
         .map(|line| line.trim().trim_start_matches("tip: "))
         .filter(|line| !line.is_empty() && !line.starts_with("For more information"))
         .collect();
-    let mut failure = Failure::usage(message.trim()).cure(help.join("; "));
+    let mut failure = Failure::usage(message.trim()).with_hint(help.join("; "));
     let invalid = [
         ContextKind::InvalidSubcommand,
         ContextKind::InvalidValue,
@@ -423,12 +423,12 @@ pub(crate) fn help(
     for word in path {
         let Some(found) = command.find_subcommand(word) else {
             return Err(Failure::usage(format!("there is no command {word:?} here"))
-                .cure("run help to list the commands"));
+                .with_hint("run help to list the commands"));
         };
         command = found.clone();
     }
     let text = command.render_long_help().to_string();
-    shell.say(&text)
+    shell.print_line(&text)
 }
 
 /// Runs the interactive shell until end of input.

@@ -54,11 +54,11 @@ pub struct Shell {
 impl Shell {
     /// Creates a shell on the standard streams.
     pub fn new(access: Box<dyn Access>) -> Self {
-        let errors = OutputWriter::on(std::io::stderr());
+        let errors = OutputWriter::from_stream(std::io::stderr());
         let colour = errors.is_terminal() && std::env::var_os("NO_COLOR").is_none();
         Shell {
             access,
-            out: OutputWriter::on(std::io::stdout()),
+            out: OutputWriter::from_stream(std::io::stdout()),
             errors,
             colour,
             force: false,
@@ -87,20 +87,20 @@ impl Shell {
     }
 
     /// Prints a line.
-    pub fn say(&mut self, text: &str) -> Result<(), Failure> {
+    pub fn print_line(&mut self, text: &str) -> Result<(), Failure> {
         writeln!(self.out, "{}", text.trim_end_matches('\n')).map_err(Failure::from)
     }
 
     /// Prints a report as indented JSON with sorted keys.
     pub(crate) fn print_json(&mut self, report: &impl serde::Serialize) -> Result<(), Failure> {
-        self.say(&format!("{:#}", crate::show::json_fields::to_json(report)))
+        self.print_line(&format!("{:#}", crate::show::json_fields::to_json(report)))
     }
 
     /// Prints text, wrapped to the width of the terminal if there is one.
     pub fn show(&mut self, text: &str) -> Result<(), Failure> {
         match terminal::columns() {
-            Some(columns) => self.say(&terminal::wrap_text(&escape_controls(text), columns)),
-            None => self.say(text),
+            Some(columns) => self.print_line(&terminal::wrap_text(&escape_controls(text), columns)),
+            None => self.print_line(text),
         }
     }
 
@@ -111,7 +111,7 @@ impl Shell {
     }
 
     /// Asks a yes/no question. The default is no, also on Ctrl-C and end of input.
-    pub fn ask(&mut self, question: &str) -> Result<bool, Failure> {
+    pub fn confirm(&mut self, question: &str) -> Result<bool, Failure> {
         if self.declines {
             return Ok(false);
         }
@@ -142,11 +142,11 @@ impl Shell {
     }
 
     /// Sends a request to the daemon and prints the response.
-    pub fn pass(&mut self, request: AdminRequest) -> Result<(), Failure> {
+    pub fn request_and_print(&mut self, request: AdminRequest) -> Result<(), Failure> {
         match self.access.ask(request)? {
             AdminResponse::Done | AdminResponse::Written(_) => Ok(()),
-            AdminResponse::Text(text) | AdminResponse::Xml(text) => self.say(&text),
-            AdminResponse::Json(value) => self.say(&format!("{value:#}")),
+            AdminResponse::Text(text) | AdminResponse::Xml(text) => self.print_line(&text),
+            AdminResponse::Json(value) => self.print_line(&format!("{value:#}")),
             AdminResponse::Failed { exit, message } => Err(Failure::new(exit, message)),
             other => Err(unexpected_response(&other)),
         }
@@ -154,7 +154,7 @@ impl Shell {
 
     /// Prints an error and returns its exit code.
     pub fn fail(&mut self, failure: &Failure) -> CrmExit {
-        failure.tell(&mut self.errors, self.colour);
+        failure.print(&mut self.errors, self.colour);
         failure.exit
     }
 }

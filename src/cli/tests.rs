@@ -24,8 +24,8 @@ fn session_on(cib: &str, lines: &[&str]) -> String {
     for line in lines {
         let buffer = OutputBuffer::default();
         let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
-        shell.out = OutputWriter::to(buffer.clone());
-        shell.errors = OutputWriter::to(buffer.clone());
+        shell.out = OutputWriter::from_writer(buffer.clone());
+        shell.errors = OutputWriter::from_writer(buffer.clone());
         shell.colour = false;
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let exit = match parse_line(&words) {
@@ -101,8 +101,8 @@ fn configure_diff_masks_passwords() {
     std::fs::write(&commands, text).expect("a file is written");
     let buffer = OutputBuffer::default();
     let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
-    shell.out = OutputWriter::to(buffer.clone());
-    shell.errors = OutputWriter::to(OutputBuffer::default());
+    shell.out = OutputWriter::from_writer(buffer.clone());
+    shell.errors = OutputWriter::from_writer(OutputBuffer::default());
     super::prompt::batch(&mut shell, &commands.display().to_string()).expect("the batch succeeds");
     let output = buffer.take();
     assert!(

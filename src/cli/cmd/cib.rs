@@ -75,7 +75,7 @@ pub(super) fn revert_to(
     if session.is_changed() {
         return Err(
             Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
-                .cure("run crm configure commit, or crm configure refresh to discard them"),
+                .with_hint("run crm configure commit, or crm configure refresh to discard them"),
         );
     }
     restore_configuration(session, previous, reverted);
@@ -90,10 +90,10 @@ fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
         return shell.print_json(&reports);
     }
     if entries.is_empty() {
-        return shell.say("no changes are recorded");
+        return shell.print_line("no changes are recorded");
     }
     for entry in &entries {
-        shell.say(&line(entry))?;
+        shell.print_line(&line(entry))?;
     }
     Ok(())
 }
@@ -101,13 +101,13 @@ fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
 fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Result<(), Failure> {
     if full {
         let configuration = configuration_after(entry)?;
-        return shell.say(&if xml {
+        return shell.print_line(&if xml {
             write::pretty(&SecretMasker::default().masked(&configuration))
         } else {
             text_of(&configuration)
         });
     }
-    shell.say(&line(entry))?;
+    shell.print_line(&line(entry))?;
     let before = match entry.number {
         0 | 1 => None,
         // The previous entry may have been pruned.
@@ -120,11 +120,10 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
         ))
     });
     match (configurations, &entry.patch) {
-        (Some((old, new)), _) if !xml => shell.say(&unified_diff(&old, &new)),
-        (_, Some(patch)) => shell.say(&pretty_xml(patch)),
-        (_, None) => {
-            shell.say("the diff of this change is not stored: it was too large or is too old")
-        }
+        (Some((old, new)), _) if !xml => shell.print_line(&unified_diff(&old, &new)),
+        (_, Some(patch)) => shell.print_line(&pretty_xml(patch)),
+        (_, None) => shell
+            .print_line("the diff of this change is not stored: it was too large or is too old"),
     }
 }
 
@@ -150,10 +149,10 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
         }
     };
     if old == new {
-        return shell.say(NO_DIFFERENCE);
+        return shell.print_line(NO_DIFFERENCE);
     }
     if !xml {
-        return shell.say(&unified_diff(&old, &new));
+        return shell.print_line(&unified_diff(&old, &new));
     }
     print_patch(shell, old, new)
 }
@@ -162,7 +161,7 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
 pub(super) fn print_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
     let wrap_in_cib = |configuration: Element| Element::new("cib").with_child(configuration);
     let patch = cib::patch::diff(&wrap_in_cib(old), &wrap_in_cib(new)).without_versions();
-    shell.say(&write::pretty(
+    shell.print_line(&write::pretty(
         &SecretMasker::default().masked(&patch.to_element()),
     ))
 }

@@ -30,13 +30,13 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
                 "witness" => MemberRole::Witness,
                 _ => MemberRole::Voter,
             };
-            shell.pass(AdminRequest::SetRole { node, role })
+            shell.request_and_print(AdminRequest::SetRole { node, role })
         }
         ClusterCommand::SetAddress {
             node,
             addresses,
             force,
-        } => shell.pass(AdminRequest::SetAddresses {
+        } => shell.request_and_print(AdminRequest::SetAddresses {
             node,
             addresses,
             force,
@@ -51,15 +51,19 @@ pub fn run(shell: &mut Shell, command: ClusterCommand) -> Result<(), Failure> {
                 all,
                 authority,
             };
-            shell.pass(request)
+            shell.request_and_print(request)
         }
-        ClusterCommand::TwoNode { mode } => shell.pass(AdminRequest::TwoNode { on: mode == "on" }),
+        ClusterCommand::TwoNode { mode } => {
+            shell.request_and_print(AdminRequest::TwoNode { on: mode == "on" })
+        }
         ClusterCommand::ConfirmOff { node, how } => {
             super::confirm_fencing::confirm(shell, node, &how)
         }
-        ClusterCommand::StepDown { node } => shell.pass(AdminRequest::StepDown { node }),
+        ClusterCommand::StepDown { node } => {
+            shell.request_and_print(AdminRequest::StepDown { node })
+        }
         ClusterCommand::Stop | ClusterCommand::StopNodes { all: false } => {
-            shell.pass(AdminRequest::Shutdown)
+            shell.request_and_print(AdminRequest::Shutdown)
         }
         ClusterCommand::StopNodes { all: true } => cluster_stop::stop_all(shell),
         ClusterCommand::Start(words) if words.words == ["--all"] => cluster_stop::start_all(shell),
@@ -111,7 +115,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
     if json {
         let mut value = serde_json::to_value(&status).unwrap_or_default();
         show::json_fields::add_normalized_fields(&mut value);
-        return shell.say(&format!("{value:#}"));
+        return shell.print_line(&format!("{value:#}"));
     }
     let leader = status
         .members
@@ -188,7 +192,7 @@ fn status(shell: &mut Shell, json: bool) -> Result<(), Failure> {
             protection.node, protection.text
         ));
     }
-    shell.say(&out)
+    shell.print_line(&out)
 }
 
 /// Removes a node from the cluster and from the CIB.
@@ -201,7 +205,7 @@ pub(crate) fn remove(
         if !super::confirm_fencing::may_remove(shell, node, options)? {
             return Ok(());
         }
-        return shell.pass(AdminRequest::Remove {
+        return shell.request_and_print(AdminRequest::Remove {
             node: node.to_owned(),
         });
     }
@@ -246,7 +250,7 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
         } else {
             format!(": {}", entry.comment)
         };
-        shell.say(&format!(
+        shell.print_line(&format!(
             "{:>5}  {}  {}  {} by {} on {}{comment}",
             entry.number,
             DateTime::from_epoch(entry.time_s),
@@ -273,7 +277,7 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
                 Ok(element) => crate::xml::write::pretty(&SecretMasker::default().masked(&element)),
                 Err(why) => format!("the diff of this change can't be read ({why})"),
             };
-            shell.say(&text)?;
+            shell.print_line(&text)?;
         }
     }
     Ok(())

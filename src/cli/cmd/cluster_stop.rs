@@ -33,7 +33,7 @@ pub(super) fn stop_all(shell: &mut Shell) -> Result<(), Failure> {
     let cluster = cluster_status(&mut *shell.access)?;
     set_stop_all(shell, "true", "crm cluster stop --all")?;
     let cib = await_stopped_resources(shell).map_err(|failure| {
-        failure.cure(
+        failure.with_hint(
             "no daemon was stopped; see crm status and repeat the command, or start the resources \
              again with crm cluster start --all",
         )
@@ -59,7 +59,7 @@ pub(super) fn stop_all(shell: &mut Shell) -> Result<(), Failure> {
     if online.iter().any(|member| member.id == cluster.me) {
         await_local_exit(shell)?;
     }
-    shell.say(&format!(
+    shell.print_line(&format!(
         "All managed resources are stopped, and the daemons were told to exit on: {}\nTo resume, \
          start the daemon on every node, then run: crm cluster start --all",
         names(&online)
@@ -97,7 +97,9 @@ fn await_local_exit(shell: &mut Shell) -> Result<(), Failure> {
     while !cluster_status(&mut *shell.access).is_err_and(|e| e.exit == CrmExit::DISCONNECTED) {
         if Mono::now() >= deadline {
             let text = format!("the local daemon is still running after {DAEMON_TIMEOUT_S} s");
-            return Err(Failure::new(CrmExit::TIMEOUT, text).cure("run systole stop on each node"));
+            return Err(
+                Failure::new(CrmExit::TIMEOUT, text).with_hint("run systole stop on each node")
+            );
         }
         waiting.show_progress("the local daemon is shutting down");
         waiting.pause(POLL_INTERVAL)?;
@@ -108,7 +110,7 @@ fn await_local_exit(shell: &mut Shell) -> Result<(), Failure> {
 /// Lets resources start again, once all members are online.
 pub(super) fn start_all(shell: &mut Shell) -> Result<(), Failure> {
     let start_daemons = "run systemctl start systole on every node first";
-    cluster_status(&mut *shell.access).map_err(|failure| failure.cure(start_daemons))?;
+    cluster_status(&mut *shell.access).map_err(|failure| failure.with_hint(start_daemons))?;
     let deadline = Mono::now().plus(DAEMON_TIMEOUT_S * 1000);
     let mut waiting = InterruptibleWait::begin();
     while !shell.force
@@ -117,14 +119,14 @@ pub(super) fn start_all(shell: &mut Shell) -> Result<(), Failure> {
         if Mono::now() >= deadline {
             let text = format!("resources were not started: {obstacle}");
             let hint = format!("{start_daemons}, or use crm -F cluster start --all");
-            return Err(Failure::new(CrmExit::TIMEOUT, text).cure(hint));
+            return Err(Failure::new(CrmExit::TIMEOUT, text).with_hint(hint));
         }
         waiting.show_progress(&obstacle);
         waiting.pause(POLL_INTERVAL)?;
     }
     drop(waiting);
     if !options::boolean(&shell.cib()?, STOP_ALL) {
-        return shell.say("unchanged: the cluster is not stopped");
+        return shell.print_line("unchanged: the cluster is not stopped");
     }
     set_stop_all(shell, "false", "crm cluster start --all")?;
     shell.settle(true)

@@ -73,7 +73,7 @@ pub(super) fn report_findings(
                 };
                 match &first {
                     None => first = Some(failure),
-                    Some(_) => failure.tell(&mut shell.errors, shell.colour),
+                    Some(_) => failure.print(&mut shell.errors, shell.colour),
                 }
             }
             _ => shell.warn(&finding.text),
@@ -94,9 +94,9 @@ fn preview_and_write(
     let needs_preview = should_prompt || options.dry_run || options.safe || options.json;
     if patch::diff(old, new).without_versions().changes.is_empty() {
         if needs_preview && !options.json {
-            shell.say("no changes to commit")?;
+            shell.print_line("no changes to commit")?;
         } else if options.json {
-            shell.say("{}")?;
+            shell.print_line("{}")?;
         }
         return Ok(false);
     }
@@ -131,7 +131,7 @@ fn preview_and_write(
         // effect is unchanged.
         report["version"] = config_version(&Cib::new(old.clone())).into();
         report["digest"] = preview.digest().into();
-        shell.say(&format!("{report:#}"))?;
+        shell.print_line(&format!("{report:#}"))?;
     } else {
         shell.show(&forecast::as_text(&preview))?;
     }
@@ -145,7 +145,7 @@ fn preview_and_write(
                 risks.join("; ")
             ),
         )
-        .cure("revise the change, or omit --safe if this is intended"));
+        .with_hint("revise the change, or omit --safe if this is intended"));
     }
     if options.dry_run {
         return Ok(false);
@@ -160,7 +160,7 @@ fn preview_and_write(
         match write_if_preview_matches(access, old, new, quorum, &digest, within_s)? {
             WriteAttempt::Written => break,
             WriteAttempt::Otherwise(new_preview) if should_prompt => {
-                shell.say("The cluster state has changed; the new plan is:")?;
+                shell.print_line("The cluster state has changed; the new plan is:")?;
                 shell.show(&forecast::as_text(&new_preview))?;
                 require_confirmation(shell)?;
                 preview = *new_preview;
@@ -195,7 +195,7 @@ fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Resul
     };
     let end = i64::try_from(within_s).unwrap_or(i64::MAX);
     let end = DateTime::from_epoch(clock::wall_s().saturating_add(end));
-    shell.say(&format!(
+    shell.print_line(&format!(
         "Confirmation is required within {}: run `crm configure confirm`, or the change is rolled \
          back at {end}.",
         span::readable(within_s * 1000)
@@ -203,7 +203,7 @@ fn print_confirmation_deadline(shell: &mut Shell, options: &CommitArgs) -> Resul
 }
 
 fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
-    if shell.ask("Apply this change?")? {
+    if shell.confirm("Apply this change?")? {
         Ok(())
     } else {
         Err(Failure::new(CrmExit::ERROR, "nothing was changed"))
@@ -214,7 +214,7 @@ fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
 pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
     change::resolve_unconfirmed_change(&mut *shell.access, keep, "")?;
     shell.session = None;
-    shell.say(if keep {
+    shell.print_line(if keep {
         "change confirmed"
     } else {
         "change rolled back"
@@ -229,7 +229,7 @@ pub(crate) fn apply_change(
     let session = shell.session()?;
     edit(session)?;
     let mut notes = Vec::new();
-    for redirect in session.document.followed() {
+    for redirect in session.document.take_redirected_constraints() {
         let exists = |id: &str| session.document.find(id).is_some();
         let effect = match redirect.to {
             Some(_) if !exists(&redirect.from) && !exists(&redirect.constraint) => continue,

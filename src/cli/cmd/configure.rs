@@ -86,9 +86,9 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
                 cib::patch::diff(session.base.root(), &session.changed()).without_versions();
             let text = write::pretty(&SecretMasker::default().masked(&patch.to_element()));
             if patch.changes.is_empty() {
-                shell.say("no changes")
+                shell.print_line("no changes")
             } else {
-                shell.say(&text)
+                shell.print_line(&text)
             }
         }
         ConfigureCommand::Commit { forced, how } => {
@@ -267,7 +267,7 @@ fn select_for_editing(session: &ConfigSession, words: &[String]) -> Result<Vec<S
     if words.first().is_some_and(|word| word == "xml") && session.document.find("xml").is_none() {
         let text = "editing as XML is not supported: objects are edited as statements";
         return Err(Failure::new(CrmExit::UNIMPLEMENTED, text)
-            .cure("use crm configure save xml FILE and crm configure load xml update FILE"));
+            .with_hint("use crm configure save xml FILE and crm configure load xml update FILE"));
     }
     let mut ids = select_objects(&session.document, Some(&session.base), words)?;
     let mut seen = BTreeSet::new();
@@ -370,8 +370,8 @@ fn match_selector(
     let failure = Failure::new(CrmExit::NO_SUCH, format!("there is no object {word:?}"));
     Err(
         match crate::language::closest_match(word, names.iter().map(String::as_str)) {
-            Some(suggestion) => failure.cure(format!("did you mean {suggestion:?}?")),
-            None => failure.cure("crm configure show lists all objects"),
+            Some(suggestion) => failure.with_hint(format!("did you mean {suggestion:?}?")),
+            None => failure.with_hint("crm configure show lists all objects"),
         },
     )
 }
@@ -447,10 +447,12 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         .partition(|word| word.starts_with("obscure:"));
     let mut secrets = SecretMasker::default();
     for word in &obscure {
-        secrets.and(&word["obscure:".len()..]).map_err(|why| {
-            Failure::usage(format!("{word}: {why}"))
-                .cure("use a shell pattern that matches names, for example obscure:ip*")
-        })?;
+        secrets
+            .add_pattern(&word["obscure:".len()..])
+            .map_err(|why| {
+                Failure::usage(format!("{word}: {why}"))
+                    .with_hint("use a shell pattern that matches names, for example obscure:ip*")
+            })?;
     }
     let text = format_objects(shell.session()?, &words, Some(&secrets))?;
     if !shell.deferred {
@@ -459,7 +461,7 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     if text.is_empty() {
         return Ok(());
     }
-    shell.say(&text)
+    shell.print_line(&text)
 }
 
 fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
@@ -474,7 +476,7 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
                     CrmExit::UNSAFE,
                     format!("cannot delete {id:?}: it runs on {node}"),
                 )
-                .cure(format!(
+                .with_hint(format!(
                     "stop it first: crm -w resource stop {id} (or delete it with --force)"
                 )));
             }
@@ -498,15 +500,18 @@ fn delete(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         Ok(())
     })?;
     for id in also_deleted.iter().filter(|id| !ids.contains(id)) {
-        shell.say(&format!("also deleted: {id}"))?;
+        shell.print_line(&format!("also deleted: {id}"))?;
     }
     Ok(())
 }
 
 fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
     if !crate::language::is_id(new) {
-        return Err(Failure::usage(format!("{new:?} is not a valid id"))
-            .cure("an id begins with a letter or _ and has letters, digits, '-', '_' and '.'"));
+        return Err(
+            Failure::usage(format!("{new:?} is not a valid id")).with_hint(
+                "an id begins with a letter or _ and has letters, digits, '-', '_' and '.'",
+            ),
+        );
     }
     let facts = facts_of(&shell.cib()?);
     if let Some(node) = running_on(&facts, old)
@@ -517,19 +522,19 @@ fn rename(shell: &mut Shell, old: &str, new: &str) -> Result<(), Failure> {
             CrmExit::UNSAFE,
             format!("cannot rename {old:?}: it runs on {node}"),
         )
-        .cure(format!("stop it first: crm -w resource stop {old}")));
+        .with_hint(format!("stop it first: crm -w resource stop {old}")));
     }
     apply_change(shell, |session| {
         if session.document.find(old).is_none() {
             return Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {old:?}"))
-                    .cure("crm configure show lists all objects"),
+                    .with_hint("crm configure show lists all objects"),
             );
         }
         if session.document.configuration().find_id(new).is_some() {
             return Err(
                 Failure::new(CrmExit::EXISTS, format!("the id {new:?} is taken"))
-                    .cure("choose another id"),
+                    .with_hint("choose another id"),
             );
         }
         session.document = session.document.rename(old, new);
@@ -596,7 +601,7 @@ fn modgroup(
                 CrmExit::CONFIG,
                 format!("{member:?} is the last member of {group:?}"),
             )
-            .cure(format!("delete the group: crm configure delete {group}")));
+            .with_hint(format!("delete the group: crm configure delete {group}")));
         }
         let text = session.document.text(group).unwrap_or_default();
         let rest = text
@@ -618,9 +623,8 @@ fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let first = words.split_first();
     let last = words.split_last().filter(|(_, ids)| selects(ids));
     let Some((file, ids)) = first.filter(|(_, ids)| selects(ids)).or(last).or(first) else {
-        return Err(
-            Failure::usage("no output file specified").cure("crm configure save [xml] FILE [IDS]")
-        );
+        return Err(Failure::usage("no output file specified")
+            .with_hint("crm configure save [xml] FILE [IDS]"));
     };
     let mut selectors: Vec<String> = if as_xml {
         vec!["xml".to_owned()]
@@ -630,7 +634,7 @@ fn save(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     selectors.extend(ids.iter().cloned());
     let text = format_objects(session, &selectors, None)?;
     if file == "-" {
-        shell.say(&text)
+        shell.print_line(&text)
     } else {
         store_atomically(Path::new(file), &text)
     }

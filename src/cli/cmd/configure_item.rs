@@ -28,9 +28,9 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
                 false => format!("there is no cluster option {name:?}, built-in or configured"),
             };
             Failure::new(CrmExit::NO_SUCH, text)
-                .cure("crm_attribute --list-options=cluster --all lists them")
+                .with_hint("crm_attribute --list-options=cluster --all lists them")
         })?;
-        shell.say(value)?;
+        shell.print_line(value)?;
     }
     Ok(())
 }
@@ -38,7 +38,7 @@ pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), 
 /// Implements `get_property --true`: prints any spelling of a boolean as `true` or `false`.
 pub(super) fn test_property(shell: &mut Shell, name: &str) -> Result<(), Failure> {
     let cib = Cib::new(shell.session()?.changed());
-    shell.say(&crate::terms::text::is_true(options::value(&cib, name)).to_string())
+    shell.print_line(&crate::terms::text::is_true(options::value(&cib, name)).to_string())
 }
 
 /// Edits the pending configuration as an XML tree.
@@ -88,7 +88,7 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
     if name.is_empty() {
         return Err(
             Failure::usage(format!("{path:?} does not name an attribute"))
-                .cure("ID.NAME, or RESOURCE.OPERATION.NAME"),
+                .with_hint("ID.NAME, or RESOURCE.OPERATION.NAME"),
         );
     }
     edit(shell, |root| {
@@ -109,17 +109,17 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
         });
         match done {
             Some(true) => Ok(()),
-            Some(false) => {
-                Err(
-                    Failure::new(CrmExit::NO_SUCH, format!("{id} has no attribute {name:?}")).cure(
-                        "crm configure set changes only existing values; add new ones with crm \
+            Some(false) => Err(Failure::new(
+                CrmExit::NO_SUCH,
+                format!("{id} has no attribute {name:?}"),
+            )
+            .with_hint(
+                "crm configure set changes only existing values; add new ones with crm \
                          resource param or meta",
-                    ),
-                )
-            }
+            )),
             None => Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {id:?}"))
-                    .cure("crm configure show lists all objects"),
+                    .with_hint("crm configure show lists all objects"),
             ),
         }
     })
@@ -158,7 +158,7 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
     for time in std::iter::once(interval).chain(timeout) {
         span::parse_ms(time).map_err(|_| {
             Failure::usage(format!("{time:?} is not a valid duration"))
-                .cure("use INTERVAL[:TIMEOUT], for example 10s:20s")
+                .with_hint("use INTERVAL[:TIMEOUT], for example 10s:20s")
         })?;
     }
     edit(shell, |root| {
@@ -169,7 +169,7 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
                 "cannot add a monitor: {id} is a {}",
                 element.tag()
             ))
-            .cure("only primitives are monitored"));
+            .with_hint("only primitives are monitored"));
         }
         let mut op_id = format!("{id}-monitor-{interval}");
         op_id.extend(role.map(|role| format!("-{role}")));
@@ -198,7 +198,7 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
                 CrmExit::EXISTS,
                 format!("{id} already has a monitor with interval {interval}"),
             )
-            .cure(format!("to change it, run crm configure edit {id}"))),
+            .with_hint(format!("to change it, run crm configure edit {id}"))),
         }
     })
 }
@@ -259,7 +259,7 @@ pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Fail
     let root = shell.cib()?.into_root();
     let current = root.get("validate-with").unwrap_or("none").to_owned();
     let Some(name) = name else {
-        return shell.say(&current);
+        return shell.print_line(&current);
     };
     let input = Element::new("cib").with("validate-with", &name);
     let command = Command::new(Op::Modify, Target::Whole, Some(input));
@@ -274,7 +274,7 @@ pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result
     if let Some(missing) = ids.iter().find(|id| session.document.find(id).is_none()) {
         return Err(
             Failure::new(CrmExit::NO_SUCH, format!("there is no object {missing:?}"))
-                .cure("crm configure show lists all objects"),
+                .with_hint("crm configure show lists all objects"),
         );
     }
     let text = match ids {
@@ -293,7 +293,7 @@ pub(super) fn filter(shell: &mut Shell, program: &str, ids: &[String]) -> Result
 fn pipe_through(program: &str, text: String) -> Result<String, Failure> {
     let failed = |why: String| {
         Failure::new(CrmExit::ERROR, format!("filter {program:?} failed: {why}"))
-            .cure("nothing was changed")
+            .with_hint("nothing was changed")
     };
     let mut spec = ProcessSpec::new("/bin/sh")
         .arg("-c")

@@ -48,7 +48,7 @@ pub(crate) fn confirm(
     {
         return Ok(());
     }
-    shell.pass(AdminRequest::Confirm { node })
+    shell.request_and_print(AdminRequest::Confirm { node })
 }
 
 /// Whether a member may be removed now. Removing a lost member allows its resources to be recovered
@@ -62,7 +62,7 @@ pub(crate) fn may_remove(
     if decision == Decision::Confirmed {
         // The cluster removes a lost node only after its fencing has been confirmed.
         let node = node.to_owned();
-        shell.pass(AdminRequest::Confirm { node })?;
+        shell.request_and_print(AdminRequest::Confirm { node })?;
     }
     Ok(decision != Decision::Stop)
 }
@@ -95,7 +95,7 @@ fn decide(
         Err(reason) => {
             // Removing a node that is not lost needs no message.
             if options.dry_run || purpose == ConfirmationPurpose::Recovery {
-                shell.say(&reason)?;
+                shell.print_line(&reason)?;
             }
             return Ok(default_decision);
         }
@@ -104,7 +104,7 @@ fn decide(
     if options.dry_run {
         return Ok(Decision::Stop);
     }
-    if confirms || shell.ask(&format!("Is {node} definitely off?"))? {
+    if confirms || shell.confirm(&format!("Is {node} definitely off?"))? {
         return Ok(Decision::Confirmed);
     }
     Err(Failure::new(CrmExit::ERROR, "nothing was done"))
@@ -136,7 +136,7 @@ fn describe_confirmation(
              was not fenced.\n"
         ));
     }
-    let attempts = FencingAttempts::for_node(facts, at, &FencingHistoryView::of(status));
+    let attempts = FencingAttempts::for_node(facts, at, &FencingHistoryView::fetch(status));
     if let Some(failures) = attempts
         .as_ref()
         .and_then(FencingAttempts::describe_failures)

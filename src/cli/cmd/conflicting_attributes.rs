@@ -48,6 +48,6 @@ pub(super) fn conflicts_to_remove(
         return Ok(found);
     }
     let confirmed =
-        shell.person && shell.ask(&format!("Conflicting attributes: {names}. Remove them?"))?;
+        shell.person && shell.confirm(&format!("Conflicting attributes: {names}. Remove them?"))?;
     Ok(if confirmed { found } else { Vec::new() })
 }

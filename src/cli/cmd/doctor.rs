@@ -15,7 +15,7 @@ pub fn run(shell: &mut Shell, doctor: &DoctorArgs) -> Result<(), Failure> {
     if doctor.json {
         shell.print_json(&findings)?;
     } else if findings.is_empty() {
-        shell.say("no problems found")?;
+        shell.print_line("no problems found")?;
     } else {
         let texts: Vec<String> = findings.iter().map(as_text).collect();
         shell.show(&texts.join("\n"))?;

@@ -28,7 +28,7 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
         (None, None) if drill.all_single_failures => Scenario::EachNode,
         (None, None) => {
             return Err(Failure::usage("no failure scenario specified")
-                .cure("crm drill --node NODE, --site SITE, or --all-single-failures"));
+                .with_hint("crm drill --node NODE, --site SITE, or --all-single-failures"));
         }
     };
     let cib = shell.access.deciding()?;
@@ -44,7 +44,7 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
     } else {
         let texts: Vec<String> = results.iter().map(as_text).collect();
         if !unavailable.is_empty() {
-            shell.say(&format!(
+            shell.print_line(&format!(
                 "Already unavailable: {}\n",
                 unavailable.join(", ")
             ))?;
@@ -66,7 +66,7 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
             fatal.join(", ")
         ),
     )
-    .cure("crm explain RESOURCE --node NODE shows why it cannot run on another node"))
+    .with_hint("crm explain RESOURCE --node NODE shows why it cannot run on another node"))
 }
 
 /// Returns the nodes that cannot take over resources: offline, in standby or in maintenance.

@@ -14,7 +14,7 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     if let Some(missing) = ids.iter().find(|id| session.document.find(id).is_none()) {
         return Err(
             Failure::new(CrmExit::NO_SUCH, format!("there is no object {missing:?}"))
-                .cure("crm configure show lists all objects"),
+                .with_hint("crm configure show lists all objects"),
         );
     }
     let text = match ids {
@@ -42,7 +42,7 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
             Some(help) => format!("{help}; {saved_note}"),
             None => saved_note,
         };
-        failure.cure(help)
+        failure.with_hint(help)
     })
 }
 
@@ -57,12 +57,12 @@ fn edit_until_valid(
         run_editor(file)?;
         let new = std::fs::read_to_string(file)?;
         if new == text {
-            return shell.say("nothing changed");
+            return shell.print_line("nothing changed");
         }
         match apply_edited_text(shell, ids, &new) {
             Err(failure) if shell.person && failure.source.is_some() => {
                 shell.fail(&failure);
-                if !shell.ask("Edit it again?")? {
+                if !shell.confirm("Edit it again?")? {
                     return Err(Failure::new(failure.exit, "nothing was changed"));
                 }
             }
@@ -83,7 +83,7 @@ pub(super) fn apply_edited_text(
         Ok(())
     })?;
     let mut also_deleted = also_deleted.iter().filter(|id| !ids.contains(id));
-    also_deleted.try_for_each(|id| shell.say(&format!("also deleted: {id}")))
+    also_deleted.try_for_each(|id| shell.print_line(&format!("also deleted: {id}")))
 }
 
 /// Runs the editor on the file.
@@ -106,7 +106,7 @@ fn run_editor(file: &Path) -> Result<(), Failure> {
                 CrmExit::OS_FILE,
                 format!("failed to run the editor {editor:?}: {error}"),
             )
-            .cure("set EDITOR")
+            .with_hint("set EDITOR")
         })?;
     if !status.success() {
         return Err(Failure::new(

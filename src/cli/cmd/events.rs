@@ -52,7 +52,7 @@ fn matching_events(
 pub(super) fn print_tags(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
     let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
     let events = matching_events(shell, query, &words, from_s)?;
-    shell.say(&tags_of(&events).join(" "))
+    shell.print_line(&tags_of(&events).join(" "))
 }
 
 fn tags_of(events: &[ClusterEventRecord]) -> Vec<&str> {
@@ -92,7 +92,7 @@ pub(super) fn run(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> 
         };
         let text = format!("no events are recorded{about}");
         return Err(Failure::new(CrmExit::NO_SUCH, text)
-            .cure(journalctl_command(from_s, query.to_s.or(shell.past.to_s))));
+            .with_hint(journalctl_command(from_s, query.to_s.or(shell.past.to_s))));
     }
     if !older.is_empty() {
         let text = format!(
@@ -105,7 +105,7 @@ pub(super) fn run(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> 
     let from_s = from_s.or(shown.first().map(|event| event.time_s));
     let command = journalctl_command(from_s, query.to_s.or(shell.past.to_s));
     shell.show(&lines.join("\n"))?;
-    shell.say(&format!("Daemon and agent logs: {command}"))
+    shell.print_line(&format!("Daemon and agent logs: {command}"))
 }
 
 fn as_text(event: &ClusterEventRecord) -> String {

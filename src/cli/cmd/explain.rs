@@ -20,7 +20,7 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
         (Some(_), [_, ..]) => Err(Failure::usage(
             "--transition cannot be combined with a resource or node",
         )
-        .cure("specify either --transition [NUMBER] or a resource")),
+        .with_hint("specify either --transition [NUMBER] or a resource")),
         (Some(name_or_path), []) if name_or_path.is_empty() => {
             let context = ExplainContext::load_current(&mut *shell.access)?;
             print_explanation(
@@ -70,9 +70,9 @@ pub fn run(shell: &mut Shell, explain: &ExplainArgs) -> Result<(), Failure> {
             shell.show(&(text + &agent_output::as_text(&words)))
         }
         (None, []) => Err(Failure::usage("no resource, node or transition specified")
-            .cure("crm explain RESOURCE, crm explain node NODE, or crm explain --transition")),
+            .with_hint("crm explain RESOURCE, crm explain node NODE, or crm explain --transition")),
         (None, [.., word]) => Err(Failure::usage(format!("unexpected argument {word:?}"))
-            .cure("crm explain RESOURCE, or crm explain node NODE")),
+            .with_hint("crm explain RESOURCE, or crm explain node NODE")),
     }
 }
 

@@ -38,7 +38,7 @@ fn saved_input_names_in(data: &Path) -> Result<Vec<scheduler_inputs::InputName>,
             "failed to list the transitions in {}: {failure}",
             dir.display()
         );
-        Failure::new(failure.exit, text).cure(
+        Failure::new(failure.exit, text).with_hint(
             "transitions are saved on the DC (see crm status) and are readable only by \
              root",
         )
@@ -56,7 +56,8 @@ pub(super) fn no_inputs_error() -> Failure {
 fn no_inputs_error_in(data: &Path) -> Failure {
     let dir = scheduler_inputs::folder(data);
     let text = format!("no transition is saved in {}", dir.display());
-    Failure::new(CrmExit::NO_SUCH, text).cure("transitions are saved on the DC; see crm status")
+    Failure::new(CrmExit::NO_SUCH, text)
+        .with_hint("transitions are saved on the DC; see crm status")
 }
 
 /// Prints the latest transitions that match the session's filters.
@@ -70,7 +71,7 @@ pub(super) fn list(shell: &mut Shell, last: usize, json: bool) -> Result<(), Fai
         .iter()
         .map(|line| as_text(line, max_actions))
         .collect();
-    shell.say(&texts.join("\n"))
+    shell.print_line(&texts.join("\n"))
 }
 
 /// Prints the actions that involve these resources or nodes.
@@ -86,9 +87,9 @@ pub(super) fn print_matching_actions(shell: &mut Shell, words: &[String]) -> Res
     if found.is_empty() {
         let text = format!("no actions are recorded for {}", words.join(", "));
         return Err(Failure::new(CrmExit::NO_SUCH, text)
-            .cure("crm history transitions lists all saved transitions"));
+            .with_hint("crm history transitions lists all saved transitions"));
     }
-    shell.say(&found.join("\n"))
+    shell.print_line(&found.join("\n"))
 }
 
 fn load_summaries(shell: &mut Shell, last: usize) -> Result<Vec<TransitionReport>, Failure> {

@@ -49,22 +49,22 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
                 };
                 let mut page = show::TextPage::new();
                 for entry in show::status(&facts, &display) {
-                    page.space();
+                    page.ensure_blank_line();
                     page.entry(0, &entry);
                 }
-                return shell.say(page.text());
+                return shell.print_line(page.text());
             }
             let configuration = cib.configuration().cloned();
             let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
             let masked = SecretMasker::default().masked(&configuration);
-            shell.say(&Document::new(masked).show(|_, _| true))
+            shell.print_line(&Document::new(masked).show(|_, _| true))
         }
         HistoryCommand::Diff { from, to } => {
             let (from, to) = (cib_of(shell, &from)?, cib_of(shell, &to)?);
             let empty = Element::new("configuration");
             let old = from.configuration().unwrap_or(&empty);
             let new = to.configuration().unwrap_or(&empty);
-            shell.say(&unified_diff(old, new))
+            shell.print_line(&unified_diff(old, new))
         }
         HistoryCommand::Peinputs { inputs } => files(shell, &inputs),
         HistoryCommand::Resource { ids } => history::print_matching_actions(shell, &ids),
@@ -135,7 +135,7 @@ fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
             },
         ),
         (_, [.., more]) => Err(Failure::usage(format!("unexpected argument {more:?}"))
-            .cure("crm history transition [log|tags|showdot|save] [NUMBER [NAME]]")),
+            .with_hint("crm history transition [log|tags|showdot|save] [NUMBER [NAME]]")),
         (_, []) => Ok(()),
     }
 }
@@ -203,7 +203,7 @@ impl GraphFormat {
             None | Some("svg") => Ok((GraphFormat::Svg, file)),
             Some("dot" | "gv") => Ok((GraphFormat::Dot, file)),
             Some(other) => Err(
-                Failure::usage(format!("unsupported graph format {other:?}")).cure(format!(
+                Failure::usage(format!("unsupported graph format {other:?}")).with_hint(format!(
                     "use svg or dot; Graphviz converts dot to other formats: dot -T{other}"
                 )),
             ),
@@ -222,11 +222,11 @@ pub(super) fn output_graph(
     let graph = transitions::compute_graph(root, now_s);
     let text = match format {
         GraphFormat::Svg => graph::svg(&graph),
-        GraphFormat::Dot => graph::DotGraph::of(&graph).to_string(),
+        GraphFormat::Dot => graph::DotGraph::from_graph(&graph).to_string(),
     };
     match file {
         Some(file) => access::store_atomically(file.as_ref(), &text),
-        None => shell.say(&text),
+        None => shell.print_line(&text),
     }
 }
 
@@ -240,7 +240,7 @@ fn info(shell: &mut Shell) -> Result<(), Failure> {
     };
     let unknown = || "an unknown time".to_owned();
     let (first, last) = (time(names.first()), time(names.last()));
-    shell.say(&format!(
+    shell.print_line(&format!(
         "Transitions: {} from {} to {}\nSaved in: {}",
         names.len(),
         first.unwrap_or_else(unknown),
@@ -262,7 +262,7 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
                     CrmExit::NO_SUCH,
                     format!("there is no saved transition {input:?}"),
                 )
-                .cure("crm history transitions lists them")
+                .with_hint("crm history transitions lists them")
             })
         })
         .collect::<Result<_, _>>()?;
@@ -271,7 +271,7 @@ fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
         .iter()
         .map(|name| scheduler_inputs::file(data, *name).display().to_string())
         .collect();
-    shell.say(&lines.join("\n"))
+    shell.print_line(&lines.join("\n"))
 }
 
 /// Rejects session settings outside an interactive or batch session, where they would have no
@@ -282,7 +282,7 @@ fn require_session(shell: &Shell) -> Result<(), Failure> {
     }
     Err(
         Failure::usage("this setting only lasts for an interactive session")
-            .cure("run crm without arguments, enter history, then repeat the command"),
+            .with_hint("run crm without arguments, enter history, then repeat the command"),
     )
 }
 
@@ -291,7 +291,7 @@ fn parse_time_s(text: &str) -> Result<i64, Failure> {
     let date = DateTime::parse(text, now);
     date.map(DateTime::epoch_s).map_err(|_| {
         Failure::usage(format!("{text:?} is not a valid date and time"))
-            .cure("use a format like \"2026-11-27 10:00:00Z\"")
+            .with_hint("use a format like \"2026-11-27 10:00:00Z\"")
     })
 }
 
@@ -304,8 +304,8 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
             .map(ToString::to_string)
             .collect();
         return match lines.as_slice() {
-            [] => shell.say("nothing is excluded"),
-            lines => shell.say(&lines.join("\n")),
+            [] => shell.print_line("nothing is excluded"),
+            lines => shell.print_line(&lines.join("\n")),
         };
     };
     require_session(shell)?;

@@ -31,7 +31,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     if !applies && (options.yes || options.ask || options.safe || options.confirm_within.is_some())
     {
         return Err(Failure::usage("nothing is committed without --apply")
-            .cure("add --apply, or omit --yes, --ask, --safe and --confirm-within"));
+            .with_hint("add --apply, or omit --yes, --ask, --safe and --confirm-within"));
     }
     let mut sources = Vec::new();
     for word in &import.files {
@@ -62,7 +62,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
             "cannot import keepalived files below cluster level {AGENTS_LEVEL}: nodes of an \
              earlier release cannot run the generated checks and link monitors"
         );
-        return Err(Failure::new(CrmExit::UNSAFE, message).cure(
+        return Err(Failure::new(CrmExit::UNSAFE, message).with_hint(
             "upgrade all nodes first (see crm cluster status); if only the level-limit option \
              keeps the level low, use crm --force import",
         ));
@@ -72,11 +72,11 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
     let text = imported.text().map_err(import_failure)?;
     if options.json {
-        shell.say(&format!("{:#}", as_json(&imported, &text)))
+        shell.print_line(&format!("{:#}", as_json(&imported, &text)))
     } else if import.quiet {
-        shell.say(&text)
+        shell.print_line(&text)
     } else {
-        shell.say(&format!("{}\n{text}", as_comments(&imported)))
+        shell.print_line(&format!("{}\n{text}", as_comments(&imported)))
     }
 }
 
@@ -115,7 +115,7 @@ fn apply(
         ));
     }
     if !import_args.how.json && !import_args.quiet {
-        shell.say(&as_comments(&imported))?;
+        shell.print_line(&as_comments(&imported))?;
     }
     let session = shell.session()?;
     let superseded = imported
@@ -143,7 +143,7 @@ fn apply(
 fn import_failure(error: BlockSyntaxError) -> Failure {
     let failure = Failure::new(CrmExit::DATA, error.to_string());
     match error.cure {
-        Some(hint) => failure.cure(hint),
+        Some(hint) => failure.with_hint(hint),
         None => failure,
     }
 }
@@ -161,7 +161,7 @@ fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source,
         return Err(Failure::usage(format!(
             "{word}: the node name before = is missing or invalid"
         ))
-        .cure("write NODE=FILE, for example lb1=keepalived.conf"));
+        .with_hint("write NODE=FILE, for example lb1=keepalived.conf"));
     }
     let (name, bytes) = if file == "-" {
         let mut bytes = Vec::new();

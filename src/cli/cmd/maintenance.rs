@@ -37,7 +37,7 @@ fn set_cluster_maintenance(shell: &mut Shell, value: &str) -> Result<(), Failure
     let mut found = location.find(shell.cib()?.root());
     found.retain(|pair| pair.name == name);
     for line in attribute::ambiguous_match_lines(name, &found) {
-        shell.say(&line)?;
+        shell.print_line(&line)?;
     }
     attribute::set(&mut *shell.access, &location, &found, name, None, value)
 }
@@ -54,7 +54,7 @@ fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Fa
             CrmExit::UNSAFE,
             format!("{id} is managed by the cluster, which would undo this action"),
         )
-        .cure(format!("run crm maintenance on {id} first, or use crm -F")));
+        .with_hint(format!("run crm maintenance on {id} first, or use crm -F")));
     }
     let task = match action {
         "monitor" => AgentTask::Check,
@@ -71,6 +71,6 @@ fn run_manual_action(shell: &mut Shell, id: &str, action: &str) -> Result<(), Fa
 pub(crate) fn run_agent(shell: &mut Shell, id: &str, task: AgentTask) -> Result<(), Failure> {
     let target = AgentTarget::from_resource(&mut *shell.access, id, task, false)?;
     let result = run_agent::run(target, task, None)?;
-    shell.say(&show::format_agent_result(&result))?;
+    shell.print_line(&show::format_agent_result(&result))?;
     result.result()
 }

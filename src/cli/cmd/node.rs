@@ -26,11 +26,11 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
                 .cloned()
                 .unwrap_or_else(|| Element::new("nodes"));
             match node {
-                None => shell.say(&write::pretty(&nodes)),
+                None => shell.print_line(&write::pretty(&nodes)),
                 Some(name) => {
                     let entry = object::find_node_element(&root, &name)
                         .ok_or_else(|| unknown_node_error(&root, &name))?;
-                    shell.say(&write::pretty(entry))
+                    shell.print_line(&write::pretty(entry))
                 }
             }
         }
@@ -147,7 +147,7 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
             ));
         }
     }
-    shell.say(&out)
+    shell.print_line(&out)
 }
 
 fn maintenance(shell: &mut Shell, node: Option<String>, on: bool) -> Result<(), Failure> {
@@ -188,12 +188,12 @@ fn print_host_names(shell: &mut Shell, names: &[String]) -> Result<(), Failure> 
         .iter()
         .filter(|name| names.is_empty() || names.contains(*name));
     let lines: Vec<&str> = shown.map(String::as_str).collect();
-    shell.say(&lines.join("\n"))
+    shell.print_line(&lines.join("\n"))
 }
 
 fn fence(shell: &mut Shell, node: &str) -> Result<(), Failure> {
     ensure_node_exists(&mut *shell.access, node)?;
-    shell.pass(node::fence_request(node))
+    shell.request_and_print(node::fence_request(node))
 }
 
 enum NodeAttributeKind {
@@ -232,7 +232,7 @@ fn run_attribute_command(
             ),
         };
         return match value {
-            Some(value) => shell.say(&format!("scope={scope}  name={name} value={value}")),
+            Some(value) => shell.print_line(&format!("scope={scope}  name={name} value={value}")),
             None => Err(Failure::new(
                 CrmExit::NO_SUCH,
                 format!("{node}: the attribute {name:?} is not set"),

@@ -20,8 +20,8 @@ pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure>
             let providers: Vec<String> = agents::ocf_providers().into_iter().collect();
             for class in agents::STANDARDS {
                 match class {
-                    "ocf" => shell.say(&format!("ocf / {}", providers.join(" ")))?,
-                    class => shell.say(class)?,
+                    "ocf" => shell.print_line(&format!("ocf / {}", providers.join(" ")))?,
+                    class => shell.print_line(class)?,
                 }
             }
             Ok(())
@@ -35,27 +35,27 @@ pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure>
                 None => (spec.as_str(), None),
             };
             let names = agents::list_agents(class, provider)?;
-            names.iter().try_for_each(|name| shell.say(name))
+            names.iter().try_for_each(|name| shell.print_line(name))
         }
         RaCommand::Providers { agent, class } if class == "ocf" => {
             let names = agents::alternatives(agent)?;
-            names.iter().try_for_each(|name| shell.say(name))
+            names.iter().try_for_each(|name| shell.print_line(name))
         }
         RaCommand::Providers { class, .. } => Err(Failure::usage(format!(
             "agents of class {class} have no provider"
         ))
-        .cure("only ocf agents have a provider")),
+        .with_hint("only ocf agents have a provider")),
         RaCommand::Info { agent } => {
             // Cluster options of Pacemaker's daemons are described like an agent's parameters.
             if let Some((what, options)) = show::daemon::options(agent) {
                 let root = show::daemon::metadata(agent, what, options);
-                return shell.say(&format_metadata(agent, &root));
+                return shell.print_line(&format_metadata(agent, &root));
             }
             let name = full_name(agent)?;
             let (_, text) = agents::metadata(&name)?;
             let root = xml::parse(text.as_bytes(), &Limits::METADATA)
                 .map_err(|error| Failure::new(CrmExit::DATA, format!("{name}: {error}")))?;
-            shell.say(&format_metadata(&name, &root))
+            shell.print_line(&format_metadata(&name, &root))
         }
         RaCommand::Validate { agent, params } => {
             let name = full_name(agent)?;
@@ -72,7 +72,7 @@ pub(crate) fn run(shell: &mut Shell, command: &RaCommand) -> Result<(), Failure>
                 target.set_parameter(name, value);
             }
             let result = run_agent::run(target, AgentTask::Validate, None)?;
-            shell.say(&show::format_agent_result(&result))?;
+            shell.print_line(&show::format_agent_result(&result))?;
             result.result()
         }
     }
@@ -92,7 +92,7 @@ fn full_name(agent: &str) -> Result<String, Failure> {
     match provider {
         Some(provider) => Ok(format!("ocf:{provider}:{agent}")),
         None => Err(
-            Failure::new(CrmExit::NO_SUCH, format!("there is no OCF agent {agent:?}")).cure(
+            Failure::new(CrmExit::NO_SUCH, format!("there is no OCF agent {agent:?}")).with_hint(
                 "crm ra list CLASS lists agents; specify agents of other classes as CLASS:TYPE",
             ),
         ),

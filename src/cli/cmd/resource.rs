@@ -100,7 +100,7 @@ fn clean_up(
 ) -> Result<(), Failure> {
     let cleanup = resource::clean_up(&mut *shell.access, id, node, refresh)?;
     if let Some(text) = cleanup.text {
-        shell.say(&text)?;
+        shell.print_line(&text)?;
     }
     shell.settle(cleanup.changed)
 }
@@ -115,7 +115,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         };
         let mut page = crate::show::TextPage::new();
         page.entry(0, &crate::show::resource_list(&facts, &display));
-        return shell.say(page.text());
+        return shell.print_line(page.text());
     }
     for id in ids {
         let Some(rsc) = facts.rsc_named(id) else {
@@ -144,7 +144,7 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
         if lines.is_empty() {
             lines.push(format!("resource {id} is NOT running"));
         }
-        shell.say(&lines.join("\n"))?;
+        shell.print_line(&lines.join("\n"))?;
     }
     Ok(())
 }
@@ -170,7 +170,7 @@ fn parse_move_request(
             forever = true;
         } else if word == "for" {
             let time = rest.next().ok_or_else(|| {
-                Failure::usage("the time after `for` is missing").cure("for example: for 30m")
+                Failure::usage("the time after `for` is missing").with_hint("for example: for 30m")
             })?;
             request.until = Some(expiry_after(
                 crate::duration::parse_seconds(time).map_err(Failure::usage)?,
@@ -235,7 +235,9 @@ fn operations(shell: &mut Shell, id: Option<&str>, node: Option<&str>) -> Result
         require_node(&facts, node)?;
     }
     let recorded = show::recorded_operations(&cib, &facts, id, node, true);
-    recorded.iter().try_for_each(|(line, _)| shell.say(line))
+    recorded
+        .iter()
+        .try_for_each(|(line, _)| shell.print_line(line))
 }
 
 fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
@@ -251,7 +253,7 @@ fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
         element.tag().starts_with("rsc_")
             && constraint::referenced_resources(element).any(|named| named == id)
     });
-    shell.say(&text)
+    shell.print_line(&text)
 }
 
 fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
@@ -287,7 +289,7 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     match operation {
         "show" => {
             let total = failures.format_total(&mut *shell.access, false)?;
-            shell.say(&total)
+            shell.print_line(&total)
         }
         "delete" if shell.access.live() => failures.clear(&mut *shell.access),
         "delete" => clean_up(shell, Some(id), Some(node), false),
@@ -316,7 +318,7 @@ fn run_attribute_command(
             let (element, _) = object::find_resource_element(&root, id)
                 .ok_or_else(|| unknown_resource_error(&root, id))?;
             match object::get_nvpair(element, set, name) {
-                Some(value) => shell.say(value),
+                Some(value) => shell.print_line(value),
                 None => Err(Failure::new(
                     CrmExit::NO_SUCH,
                     format!("{id}: {name:?} is not set"),

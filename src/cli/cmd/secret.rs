@@ -53,9 +53,9 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
             Ok(())
         }
         ("set", None) => Err(Failure::usage("no value specified for the secret")
-            .cure("crm resource secret RESOURCE set PARAMETER VALUE")),
+            .with_hint("crm resource secret RESOURCE set PARAMETER VALUE")),
         (_, Some(word)) => Err(Failure::usage(format!("unexpected argument {word:?}"))
-            .cure("only the `set` subcommand takes a value")),
+            .with_hint("only the `set` subcommand takes a value")),
         ("stash", None) => {
             let value = current.ok_or_else(|| not_set_error(id, param))?;
             if value == REFERENCE {
@@ -63,7 +63,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
                     CrmExit::EXISTS,
                     format!("{param} of {id} is already a secret"),
                 )
-                .cure("crm resource secret RESOURCE check PARAMETER"));
+                .with_hint("crm resource secret RESOURCE check PARAMETER"));
             }
             distribute_secret(shell, &file, &value)?;
             set_secret_reference(shell, id, param)
@@ -79,7 +79,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
         }
         ("show", None) => {
             let value = file.read()?;
-            shell.say(&value)
+            shell.print_line(&value)
         }
         _ => {
             file.read()?;
@@ -92,7 +92,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
                          value instead"
                     ),
                 )
-                .cure(
+                .with_hint(
                     "crm resource secret RESOURCE stash PARAMETER stores that value as the secret",
                 )),
                 None => Err(not_set_error(id, param)),
@@ -103,7 +103,7 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
 
 fn not_set_error(id: &str, param: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("{id} has no parameter {param:?}"))
-        .cure("crm resource secret RESOURCE set PARAMETER VALUE")
+        .with_hint("crm resource secret RESOURCE set PARAMETER VALUE")
 }
 
 fn set_secret_reference(shell: &mut Shell, id: &str, param: &str) -> Result<(), Failure> {
@@ -141,7 +141,7 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
             refused.join("; ")
         );
         if !shell.force {
-            return Err(Failure::new(CrmExit::ERROR, text).cure(format!(
+            return Err(Failure::new(CrmExit::ERROR, text).with_hint(format!(
                 "the configuration was not changed; fix the problem and retry, or copy {0} and \
                  {0}.sign to those nodes and use --force",
                 file.path().display()
@@ -248,7 +248,7 @@ impl SecretFile {
         if sign.split_whitespace().next() != Some(digest::bytes(&value).as_str()) {
             let text = format!("{} does not match its signature", path.display());
             return Err(Failure::new(CrmExit::DIGEST, text)
-                .cure("set it again: crm resource secret RESOURCE set PARAMETER VALUE"));
+                .with_hint("set it again: crm resource secret RESOURCE set PARAMETER VALUE"));
         }
         Ok(String::from_utf8_lossy(&value)
             .trim_end_matches('\n')

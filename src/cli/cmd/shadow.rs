@@ -35,7 +35,7 @@ pub(crate) fn create_shadow(
             "force" | "withstatus" => {}
             other => {
                 return Err(Failure::usage(format!("unexpected argument {other:?}"))
-                    .cure("crm cib new NAME [empty] [force]"));
+                    .with_hint("crm cib new NAME [empty] [force]"));
             }
         }
     }
@@ -47,7 +47,7 @@ pub(crate) fn create_shadow(
         shadow::create(&mut *open_without_shadow(), name, force)?;
     }
     activate_shadow(shell, name)?;
-    shell.say(&format!("{name}: shadow CIB created"))
+    shell.print_line(&format!("{name}: shadow CIB created"))
 }
 
 /// Switches to a shadow CIB or back to the live CIB.
@@ -58,7 +58,7 @@ pub(crate) fn switch_cib(shell: &mut Shell, name: Option<&str>) -> Result<(), Fa
     }
     if !shell.deferred {
         return Err(
-            Failure::usage("this setting only lasts for an interactive session").cure(format!(
+            Failure::usage("this setting only lasts for an interactive session").with_hint(format!(
                 "run crm, then cib use {name}; or, for a single command: CIB_shadow={name} crm ..."
             )),
         );
@@ -91,7 +91,7 @@ fn reject_uncommitted_changes(shell: &mut Shell) -> Result<(), Failure> {
     {
         return Err(
             Failure::new(CrmExit::EXISTS, "there are uncommitted changes")
-                .cure("run configure commit, or configure refresh to discard them"),
+                .with_hint("run configure commit, or configure refresh to discard them"),
         );
     }
     shell.session = None;
@@ -100,7 +100,7 @@ fn reject_uncommitted_changes(shell: &mut Shell) -> Result<(), Failure> {
 
 fn unknown_shadow_error(name: &str) -> Failure {
     Failure::new(CrmExit::NO_SUCH, format!("there is no shadow CIB {name:?}"))
-        .cure("crm cib list lists them; crm cib new NAME creates one")
+        .with_hint("crm cib list lists them; crm cib new NAME creates one")
 }
 
 /// Returns the named shadow CIB, or else the active one.
@@ -109,7 +109,9 @@ fn named_or_active_shadow(shell: &Shell, name: Option<&str>) -> Result<String, F
     name.map(str::to_owned)
         .or_else(|| shell.copy.clone())
         .or_else(active)
-        .ok_or_else(|| Failure::usage("no shadow CIB specified").cure("crm cib list lists them"))
+        .ok_or_else(|| {
+            Failure::usage("no shadow CIB specified").with_hint("crm cib list lists them")
+        })
 }
 
 /// Replaces the cluster's configuration with that of a shadow CIB.
@@ -120,7 +122,7 @@ pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failur
     }
     validate_name(&name)?;
     shadow::commit(&mut *open_without_shadow(), &name, false)?;
-    shell.say(&format!("{name}: committed to the cluster"))
+    shell.print_line(&format!("{name}: committed to the cluster"))
 }
 
 /// Resets a shadow CIB to the live CIB.
@@ -128,7 +130,7 @@ pub(crate) fn reset(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure
     let name = named_or_active_shadow(shell, name)?;
     validate_name(&name)?;
     shadow::reset_to_active(&mut *open_without_shadow(), &name)?;
-    shell.say(&format!("{name}: reset to the live CIB"))
+    shell.print_line(&format!("{name}: reset to the live CIB"))
 }
 
 /// Deletes shadow CIBs.
@@ -139,7 +141,7 @@ pub(crate) fn delete(shell: &mut Shell, names: &[String]) -> Result<(), Failure>
                 CrmExit::UNSAFE,
                 format!("cannot delete shadow CIB {name}: it is in use"),
             )
-            .cure("switch to the live CIB first: cib use live"));
+            .with_hint("switch to the live CIB first: cib use live"));
         }
         let file = access::shadow_file(OsStr::new(name));
         if !file.exists() {
@@ -182,7 +184,7 @@ pub(crate) fn list(shell: &mut Shell) -> Result<(), Failure> {
     let lines: Vec<String> = names.iter().map(line).collect();
     match lines.is_empty() {
         true => Ok(()),
-        false => shell.say(&lines.join("\n")),
+        false => shell.print_line(&lines.join("\n")),
     }
 }
 
@@ -200,7 +202,7 @@ pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     if xml && old != new {
         return super::cib::print_patch(shell, old.clone(), new.clone());
     }
-    shell.say(&unified_diff(old, new))
+    shell.print_line(&unified_diff(old, new))
 }
 
 fn read(file: &Path) -> Result<Cib, Failure> {
@@ -255,7 +257,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
             CrmExit::EXISTS,
             format!("shadow CIB {name:?} already exists"),
         )
-        .cure("use crm -F to replace it, or choose another name: crm cib import INPUT NAME"));
+        .with_hint("use crm -F to replace it, or choose another name: crm cib import INPUT NAME"));
     }
     let mut root = cib.into_root();
     // Drop the saved evaluation time, so that the copy behaves like any other configuration.
@@ -265,7 +267,7 @@ pub(crate) fn import(shell: &mut Shell, input: &str, name: Option<&str>) -> Resu
     }
     access::store_atomically(&copy, &write::pretty(&root))?;
     activate_shadow(shell, name)?;
-    shell.say(&format!(
+    shell.print_line(&format!(
         "{name}: shadow CIB created from {}",
         file.display()
     ))

@@ -22,6 +22,6 @@ pub(crate) fn run(shell: &mut Shell, command: &SiteCommand) -> Result<(), Failur
 fn print_ticket_attribute(shell: &mut Shell, id: &str, name: &str) -> Result<(), Failure> {
     let value = ticket::get(&mut *shell.access, id, name)?;
     let value = value.ok_or_else(|| ticket::missing_attribute_error(id, name))?;
-    shell.say(&value)?;
+    shell.print_line(&value)?;
     shell.settle(true)
 }

@@ -53,7 +53,7 @@ pub fn run(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     }
     let text = status_text(shell, status)?;
     if status.json || status.xml {
-        return shell.say(&text);
+        return shell.print_line(&text);
     }
     shell.show(&text)
 }
@@ -162,31 +162,31 @@ pub(crate) fn format_status(
         page.line(&line);
     }
     for section in show::status(facts, &display) {
-        page.space();
+        page.ensure_blank_line();
         page.entry(0, &section);
     }
     if full {
-        page.space();
+        page.ensure_blank_line();
         page.entry(0, &protection_section(cib, facts));
         if let Some(cluster) = cluster.filter(|cluster| !cluster.links.is_empty()) {
-            page.space();
+            page.ensure_blank_line();
             page.entry(0, &paths_section(cluster));
         }
     }
     let found_problems = problems::find_problems(cib, facts, cluster);
     if let Some(list) = problems::problems_section(&found_problems) {
-        page.space();
+        page.ensure_blank_line();
         page.entry(0, &list);
     }
-    let fencing = FencingHistoryView::of(cluster).reduced();
-    let mut lists = vec![fencing.unmended().failed(&display)];
+    let fencing = FencingHistoryView::fetch(cluster).reduced();
+    let mut lists = vec![fencing.without_resolved_failures().failed(&display)];
     lists.push(if full {
         fencing.history(&display)
     } else {
         fencing.pending(&display)
     });
     for list in lists.into_iter().flatten() {
-        page.space();
+        page.ensure_blank_line();
         page.entry(0, &list);
     }
     page.into_text()

@@ -37,7 +37,7 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
         if !element.is("primitive") {
             return Err(
                 Failure::usage(format!("cannot trace {id}: it is a {}", element.tag()))
-                    .cure("specify a primitive: only primitives have agents"),
+                    .with_hint("specify a primitive: only primitives have agents"),
             );
         }
         let inherited = inherited_operations(root, element);
@@ -50,13 +50,13 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
         let what = trace.op.as_deref().unwrap_or("operation");
         return Err(
             Failure::new(CrmExit::NO_SUCH, format!("{id}: no {what} is traced"))
-                .cure("crm configure show marks traced operations: op ... trace_ra=1"),
+                .with_hint("crm configure show marks traced operations: op ... trace_ra=1"),
         );
     }
     if on {
         let dir = trace.folder.as_deref();
         let dir = dir.unwrap_or("/var/lib/heartbeat/trace_ra");
-        shell.say(&format!(
+        shell.print_line(&format!(
             "{id}: if its agent supports tracing, traces are written under {dir}; stop with \
              crm resource untrace {id}"
         ))?;
@@ -85,7 +85,7 @@ fn ensure_known_operation(element: &Element, id: &str, trace: &TraceArgs) -> Res
         return Ok(());
     }
     Err(
-        Failure::usage(format!("{id} has no operation {name:?}")).cure(format!(
+        Failure::usage(format!("{id} has no operation {name:?}")).with_hint(format!(
             "valid operations are {}, and any that are configured",
             ALL_OPERATIONS.join(", ")
         )),

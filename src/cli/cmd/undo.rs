@@ -44,7 +44,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
             continue;
         }
         if !undo.how.json {
-            shell.say(&format!("Reverts change {}", format_summary(change)))?;
+            shell.print_line(&format!("Reverts change {}", format_summary(change)))?;
         }
         let reason = shell.comment.as_ref().map(|why| format!(": {why}"));
         let comment = format!(
@@ -59,7 +59,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
 
 fn nothing_to_undo_error() -> Failure {
     Failure::new(CrmExit::NO_SUCH, "there is no change to undo")
-        .cure("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
+        .with_hint("crm cib log lists all changes; crm cib rollback NUMBER returns to any of them")
 }
 
 /// Returns the preceding history entry.

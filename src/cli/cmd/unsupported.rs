@@ -119,7 +119,7 @@ pub(crate) fn reject_command(
     // `corosync status` is supported, because clients query it.
     if command == "corosync" && rest.first().is_some_and(|command| command == "status") {
         let membership = MembershipView::fetch(&mut *shell.access)?;
-        shell.say(&quorum::status(
+        shell.print_line(&quorum::status(
             &membership,
             &quorum::MemberListStyle::default(),
         ))?;
@@ -130,7 +130,7 @@ pub(crate) fn reject_command(
         .find(|(known, ..)| *known == command);
     let (text, hint) = found.map_or(("not supported", "help"), |(_, text, hint)| (*text, *hint));
     let failure = Failure::new(CrmExit::UNIMPLEMENTED, format!("crm {command}: {text}"));
-    Err(failure.cure(hint))
+    Err(failure.with_hint(hint))
 }
 
 #[cfg(test)]

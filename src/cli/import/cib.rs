@@ -23,7 +23,7 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
     let file = source.file.as_str();
     let root = xml::parse(&source.text, &Limits::STORED).map_err(|error| {
         BlockSyntaxError::new(file, error.line, error.problem.to_string())
-            .cure("export the CIB again with: cibadmin --query")
+            .with_hint("export the CIB again with: cibadmin --query")
     })?;
     let document = wrap_fragment(root, file)?;
     let declared_schema = document.get("validate-with").unwrap_or_default().to_owned();
@@ -33,13 +33,13 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
         // rules/input §3.1: older CIBs are upgraded to the latest schema.
         let to_error = |violation: crate::cib::Violation| {
             BlockSyntaxError::new(file, violation.line, violation.problem)
-                .cure("upgrade it to a newer schema first: cibadmin --upgrade --force")
+                .with_hint("upgrade it to a newer schema first: cibadmin --upgrade --force")
         };
         let violations = schema::check(&Cib::new(old.clone()));
         if let Some(violation) = violations.into_iter().next() {
             return Err(
                 BlockSyntaxError::new(file, violation.line, violation.to_string())
-                    .cure("correct it; crm_verify lists all errors"),
+                    .with_hint("correct it; crm_verify lists all errors"),
             );
         }
         new = upgrade::latest(&old).map_err(to_error)?;
@@ -56,7 +56,7 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
     let Some(configuration) = new.child("configuration") else {
         return Err(
             BlockSyntaxError::new(file, old.line(), "the CIB has no <configuration>")
-                .cure("import a whole CIB, as cibadmin --query prints it"),
+                .with_hint("import a whole CIB, as cibadmin --query prints it"),
         );
     };
     note_objects(&old, configuration, file, builder);
@@ -73,13 +73,14 @@ fn wrap_fragment(root: Element, file: &str) -> Result<Element, BlockSyntaxError>
     if root.is("configuration") {
         return Ok(cib.with_child(root));
     }
-    let section = match Section::of_tag(root.tag()) {
+    let section = match Section::from_tag(root.tag()) {
         _ if known(root.tag()) => root,
         Some(section) => Element::new(section.section()).with_child(root),
         None => {
             let text = format!("<{}> is not a CIB element", root.tag());
-            return Err(BlockSyntaxError::new(file, root.line(), text)
-                .cure("import a <cib>, a <configuration>, one of its sections, or an object"));
+            return Err(BlockSyntaxError::new(file, root.line(), text).with_hint(
+                "import a <cib>, a <configuration>, one of its sections, or an object",
+            ));
         }
     };
     Ok(cib.with_child(Element::new("configuration").with_child(section)))
@@ -162,7 +163,7 @@ fn note_element(
     }
     for inner in old
         .children()
-        .filter(|it| Section::of_tag(it.tag()) == Some(Section::Resource))
+        .filter(|it| Section::from_tag(it.tag()) == Some(Section::Resource))
     {
         note_element(inner, ids, file, builder);
     }
@@ -215,11 +216,14 @@ fn add_objects(
     for section in configuration.children() {
         if !SECTIONS.contains(&section.tag()) {
             let text = format!("<{}> is not a configuration section", section.tag());
-            return Err(BlockSyntaxError::new(file, section.line(), text).cure("remove it"));
+            return Err(BlockSyntaxError::new(file, section.line(), text).with_hint("remove it"));
         }
         let at = SourceLocation::new(file, section.line());
         if section.is("fencing-topology") {
-            builder.add_object(&at, Object::of(Section::Topology, section.clone()));
+            builder.add_object(
+                &at,
+                Object::from_element(Section::Topology, section.clone()),
+            );
             continue;
         }
         for element in section.children() {
@@ -227,13 +231,13 @@ fn add_objects(
             let section_kind = match section.tag() {
                 "rsc_defaults" => Some(Section::RscDefaults),
                 "op_defaults" => Some(Section::OpDefaults),
-                _ => Section::of_tag(element.tag())
+                _ => Section::from_tag(element.tag())
                     .filter(|section_kind| section.is(section_kind.section())),
             };
             let Some(section_kind) = section_kind else {
                 let text = format!("<{}> is not allowed in <{}>", element.tag(), section.tag());
                 return Err(BlockSyntaxError::at(&at, text)
-                    .cure("remove it, or move it to the correct section"));
+                    .with_hint("remove it, or move it to the correct section"));
             };
             let mut element = element.clone();
             if section_kind == Section::Property {
@@ -246,7 +250,7 @@ fn add_objects(
                     continue;
                 }
             }
-            builder.add_object(&at, Object::of(section_kind, element));
+            builder.add_object(&at, Object::from_element(section_kind, element));
         }
     }
     Ok(())

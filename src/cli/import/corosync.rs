@@ -112,7 +112,7 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
         if let Some(name) = line.strip_suffix('{') {
             if stack.len() > MAX_NESTING_DEPTH {
                 let text = format!("sections are nested more than {MAX_NESTING_DEPTH} deep");
-                return Err(BlockSyntaxError::new(file, number, text).cure("close one with }"));
+                return Err(BlockSyntaxError::new(file, number, text).with_hint("close one with }"));
             }
             stack.push(Section {
                 line: number,
@@ -123,7 +123,7 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
             let done = stack.pop().filter(|_| !stack.is_empty());
             let (Some(done), Some(outer)) = (done, stack.last_mut()) else {
                 return Err(BlockSyntaxError::new(file, number, "unmatched }")
-                    .cure("remove it, or add the line that opens its section"));
+                    .with_hint("remove it, or add the line that opens its section"));
             };
             outer.sections.push(done);
         } else if let Some((key, value)) = line.split_once(':') {
@@ -135,7 +135,7 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
             let text =
                 format!("{line:?} is neither `key: value` nor the start or end of a section");
             return Err(BlockSyntaxError::new(file, number, text)
-                .cure("put a colon between key and value, and { after a section name"));
+                .with_hint("put a colon between key and value, and { after a section name"));
         }
     }
     let top = stack.remove(0);
@@ -146,7 +146,7 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
             section.line,
             format!("the section {} is never closed", section.name),
         )
-        .cure("add a } where it ends")),
+        .with_hint("add a } where it ends")),
     }
 }
 
@@ -173,7 +173,7 @@ fn read_node(
     rings.sort_by_key(|(key, ..)| *key);
     let Some((_, _, first)) = rings.first() else {
         return Err(BlockSyntaxError::at(&at, "this node has no ring0_addr")
-            .cure("add its address: ring0_addr: 192.0.2.1"));
+            .with_hint("add its address: ring0_addr: 192.0.2.1"));
     };
     let address = first.parse::<IpAddr>().ok();
     let number = node.get("nodeid").map(str::to_owned).or(match address {
@@ -341,7 +341,7 @@ fn read_totem(
                         &at,
                         format!("{value:?} is not a number of milliseconds"),
                     )
-                    .cure("use for example token: 3000"));
+                    .with_hint("use for example token: 3000"));
                 };
                 let profile = profile_for_token(token_ms);
                 builder.note_converted(

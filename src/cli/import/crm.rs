@@ -20,8 +20,8 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
         let line = lines.line_at(error.span.start);
         let located = BlockSyntaxError::new(&source.file, line, error.message);
         match error.help {
-            Some(help) => located.cure(help),
-            None => located.cure("correct the line; crm configure help shows the syntax"),
+            Some(help) => located.with_hint(help),
+            None => located.with_hint("correct the line; crm configure help shows the syntax"),
         }
     };
     for mut statement in statements(text).map_err(to_error)? {

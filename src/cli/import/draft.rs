@@ -200,7 +200,7 @@ impl ImportBuilder {
     ) -> Result<(), BlockSyntaxError> {
         let to_error = |error: SyntaxError| {
             let located = BlockSyntaxError::at(at, format!("{} (in: {line})", error.message));
-            located.cure("use a simpler name")
+            located.with_hint("use a simpler name")
         };
         for statement in statements(line).map_err(to_error)? {
             let object = parse_statement(&statement).map_err(to_error)?;
@@ -286,7 +286,7 @@ impl ImportResult {
             .map_err(refused)?;
         if let Some((new, old, ip)) = handover::find_duplicate(&changed, &self.generated) {
             let text = format!("{new}: the resource {old} already has the address {ip}");
-            return Err(refused(text).cure(format!(
+            return Err(refused(text).with_hint(format!(
                 "remove the address from the file, or delete that resource: crm configure delete {old}"
             )));
         }
@@ -309,8 +309,8 @@ impl ImportResult {
         let fallback = SourceLocation::new("import", 0);
         let located = BlockSyntaxError::at(at.unwrap_or(&fallback), error.message.clone());
         match error.help {
-            Some(help) => located.cure(help),
-            None if error.message.contains("there is no") => located.cure(
+            Some(help) => located.with_hint(help),
+            None if error.message.contains("there is no") => located.with_hint(
                 "also import the file that defines it, or use --apply if the cluster already \
                      has it",
             ),

@@ -73,7 +73,7 @@ pub(crate) fn import(
         let Some(kind) = kind else {
             return Err(
                 BlockSyntaxError::new(&source.file, 1, "cannot detect the file type")
-                    .cure("specify it with --kind cib, crm, corosync or keepalived"),
+                    .with_hint("specify it with --kind cib, crm, corosync or keepalived"),
             );
         };
         if let Some(line) = source.guessed_from_line {
@@ -104,7 +104,7 @@ pub(crate) fn import(
         let text = "--mixed is for hosts that still run keepalived, but none of these files is a \
              keepalived configuration";
         return Err(BlockSyntaxError::new(&source.file, 1, text)
-            .cure("omit --mixed, or specify the keepalived.conf of each host"));
+            .with_hint("omit --mixed, or specify the keepalived.conf of each host"));
     }
     keepalived::read(&keepalived, context, &mut builder)?;
     Ok(builder.finish())

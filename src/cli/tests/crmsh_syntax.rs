@@ -55,8 +55,8 @@ fn run_script(script: &str) -> (String, String) {
     std::fs::write(&commands, script).expect("a file is written");
     let buffer = OutputBuffer::default();
     let mut shell = Shell::new(Box::new(FileAccess::new(&file)));
-    shell.out = OutputWriter::to(buffer.clone());
-    shell.errors = OutputWriter::to(buffer.clone());
+    shell.out = OutputWriter::from_writer(buffer.clone());
+    shell.errors = OutputWriter::from_writer(buffer.clone());
     let result = crate::prompt::batch(&mut shell, &commands.display().to_string());
     let error = result.err().map(|it| format!("FAILED {}", it.message));
     let cib = std::fs::read_to_string(&file).expect("the file is read");

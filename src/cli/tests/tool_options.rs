@@ -34,7 +34,7 @@ fn run_tool(name: &str, access: FileAccess, args: &[&str]) -> Result<(), Failure
     let (_, run) = TOOLS.iter().find(|it| it.0 == name).expect("a tool");
     let mut tool = Tool {
         access: Box::new(access),
-        out: OutputWriter::to(std::io::sink()),
+        out: OutputWriter::from_writer(std::io::sink()),
         output: ToolOutput::default(),
     };
     let args: Vec<String> = args.iter().map(ToString::to_string).collect();

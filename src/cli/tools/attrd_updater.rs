@@ -137,7 +137,7 @@ fn parse_wait(word: &str) -> Result<AckMode, Failure> {
         "no" | "local" => Ok(AckMode::Local),
         "cluster" => Ok(AckMode::Cluster),
         other => Err(Failure::usage(format!("invalid --wait value {other:?}"))
-            .cure("one of no, local, cluster")),
+            .with_hint("one of no, local, cluster")),
     }
 }
 
@@ -152,7 +152,7 @@ fn run_on_cluster(
         Some(Err(e)) => return Err(Failure::usage(format!("--delay: {e}"))),
     };
     if matches!(command, AttrdAction::Both | AttrdAction::Delay) && dampening_ms.is_none() {
-        return Err(Failure::usage("no dampening delay specified").cure("specify -d SECONDS"));
+        return Err(Failure::usage("no dampening delay specified").with_hint("specify -d SECONDS"));
     }
     let in_agent = std::env::var_os("OCF_RESKEY_CRM_meta_on_node").is_some();
     let node = match node_name(&options) {
@@ -251,7 +251,7 @@ fn node_name(options: &AttrdArgs) -> Option<String> {
 }
 
 fn missing_name_error() -> Failure {
-    Failure::usage("no attribute specified").cure("specify -n NAME")
+    Failure::usage("no attribute specified").with_hint("specify -n NAME")
 }
 
 /// Prints one line per node. Agents `eval` the output, so characters that a shell would expand
@@ -354,7 +354,7 @@ fn run_on_utilization(
     {
         let text = "--utilization uses the CIB directly, for one attribute of one node";
         return Err(
-            Failure::usage(text).cure("combine it only with -n, -N, -S and one of -U, -D, -Q")
+            Failure::usage(text).with_hint("combine it only with -n, -N, -S and one of -U, -D, -Q")
         );
     }
     let name = options.name.as_deref().ok_or_else(missing_name_error)?;

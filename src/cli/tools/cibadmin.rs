@@ -130,7 +130,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             CrmExit::UNSAFE,
             "this can destroy the configuration of the cluster",
         )
-        .cure("use --force to proceed"));
+        .with_hint("use --force to proceed"));
     }
     let input = read_input(&options)?;
     match options.command {
@@ -246,7 +246,7 @@ fn show_access(
     command: &Command,
     style: AccessStyle,
 ) -> Result<(), Failure> {
-    let Some(acl) = Acl::of(cib, &command.origin) else {
+    let Some(acl) = Acl::for_origin(cib, &command.origin) else {
         return output(tool, cib.root());
     };
     let (root, user) = (cib.root(), &command.origin.user);
@@ -269,7 +269,7 @@ fn show_access(
     let text = show_access::render(
         root,
         user,
-        &acl.rights(root),
+        &acl.access_levels(root),
         style,
         &index_paths,
         no_children,
@@ -331,7 +331,7 @@ fn add_line_numbers(failure: Failure, input: &Element, file: &str) -> Failure {
         "nothing was changed; in {file} correct {}",
         locations.join(", ")
     );
-    failure.cure(hint)
+    failure.with_hint(hint)
 }
 
 fn cib_call_failure(error: crate::cib::Error) -> Failure {
@@ -339,11 +339,11 @@ fn cib_call_failure(error: crate::cib::Error) -> Failure {
         error.exit(),
         format!("CIB API call failed: {}", error.text()),
     )
-    .cure(error.to_string())
+    .with_hint(error.to_string())
 }
 
 fn missing_input() -> Failure {
-    Failure::usage("no input specified").cure("use -x FILE, -X TEXT or -p")
+    Failure::usage("no input specified").with_hint("use -x FILE, -X TEXT or -p")
 }
 
 fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, Failure> {
@@ -400,7 +400,7 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
     }
     match parser.free.first() {
         Some(word) => {
-            Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"))
+            Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"))
         }
         None => Ok(Some(options)),
     }
@@ -414,7 +414,7 @@ fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {
         Some("namespace") => Ok(AccessStyle::Namespace),
         Some(other) => Err(
             Failure::usage(format!("invalid --show-access style {other:?}"))
-                .cure("color, text, namespace or auto"),
+                .with_hint("color, text, namespace or auto"),
         ),
     }
 }
@@ -440,7 +440,7 @@ fn read_input(options: &CibadminArgs) -> Result<Option<Element>, Failure> {
     let element = parse(&bytes, &Limits::CIB).map_err(|error| {
         let from = options.file.as_deref().unwrap_or("the input");
         Failure::new(CrmExit::DATA, format!("{from} can't be read: {error}"))
-            .cure("nothing was changed; correct it and run the command again")
+            .with_hint("nothing was changed; correct it and run the command again")
     })?;
     Ok(Some(element))
 }

@@ -64,7 +64,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     let Some(source) = source else {
         return Err(Failure::usage("no configuration source specified")
-            .cure("use --live-check, --xml-file, --xml-text or --xml-pipe"));
+            .with_hint("use --live-check, --xml-file, --xml-text or --xml-pipe"));
     };
     let live = matches!(source, Source::Live) && tool.access.live();
     let mut root = read(tool, source)?;

@@ -53,7 +53,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if let Some(word) = parser.free.first() {
-        return Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"));
     }
     match command {
         Some(("nodes", kinds)) => print_nodes(tool, &kinds, quiet, export),
@@ -64,7 +64,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             .ask(AdminRequest::StepDown { node: None })
             .map(|_| ()),
         Some(_) => print_dc(tool, quiet),
-        None => Err(Failure::usage("no command specified").cure("one of -N, -D, -S NODE, -P, -E")),
+        None => {
+            Err(Failure::usage("no command specified").with_hint("one of -N, -D, -S NODE, -P, -E"))
+        }
     }
 }
 
@@ -85,7 +87,7 @@ fn print_nodes(tool: &mut Tool, kinds: &str, quiet: bool, export: bool) -> Resul
         .find(|kind| !["all", "cluster", "guest", "remote"].contains(kind))
     {
         return Err(Failure::usage(format!("{unknown:?} is not a node type"))
-            .cure("use all, or any of cluster,guest,remote"));
+            .with_hint("use all, or any of cluster,guest,remote"));
     }
     let root = tool.access.cib()?.into_root();
     let all = selected.contains(&"all");

@@ -85,8 +85,9 @@ fn run(
             env!("CARGO_PKG_VERSION")
         )),
         _ => Err(
-            Failure::usage(format!("{name} is not a separate daemon in Systole"))
-                .cure("run `systole daemon`; only `metadata` and `version` are supported here"),
+            Failure::usage(format!("{name} is not a separate daemon in Systole")).with_hint(
+                "run `systole daemon`; only `metadata` and `version` are supported here",
+            ),
         ),
     }
 }

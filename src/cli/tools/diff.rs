@@ -63,7 +63,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "patch" => options.patch = Some(Input::File(value)),
             "stdin" => {
                 let text = "--stdin is not supported: standard input holds only one document";
-                return Err(Failure::usage(text).cure("use - as the file name for one of the two"));
+                return Err(
+                    Failure::usage(text).with_hint("use - as the file name for one of the two")
+                );
             }
             "cib" => options.as_cib = true,
             "no-version" => options.no_version = true,
@@ -80,14 +82,14 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         tool.error("Warning: -u/--no-version ignored with -p/--patch");
     }
     let old = options.old.as_ref().ok_or_else(|| {
-        Failure::usage("no original document specified").cure("use -o FILE or -O TEXT")
+        Failure::usage("no original document specified").with_hint("use -o FILE or -O TEXT")
     })?;
     let old = old.read()?;
     match (&options.patch, &options.new) {
         (Some(patch), _) => apply(tool, &old, &patch.read()?, options.as_cib),
         (None, Some(new)) => compare(tool, &old, &new.read()?, &options),
         (None, None) => Err(Failure::usage("no new document or patch specified")
-            .cure("use -n FILE, -N TEXT or -p PATCH")),
+            .with_hint("use -n FILE, -N TEXT or -p PATCH")),
     }
 }
 
@@ -120,7 +122,7 @@ impl Input {
 fn apply(tool: &mut Tool, old: &Element, patch: &Element, as_cib: bool) -> Result<(), Failure> {
     let result = Patch::from_element(patch).and_then(|patch| {
         if as_cib {
-            patch.check_source(Version::of(old))?;
+            patch.check_source(Version::from_element(old))?;
         }
         let result = patch.apply(old)?;
         patch.check_digest(&result)?;
@@ -128,7 +130,7 @@ fn apply(tool: &mut Tool, old: &Element, patch: &Element, as_cib: bool) -> Resul
     });
     let result = result.map_err(|error| {
         let message = format!("Could not apply patch: {}", error.text());
-        Failure::new(CrmExit::ERROR, message).cure(error.to_string())
+        Failure::new(CrmExit::ERROR, message).with_hint(error.to_string())
     })?;
     let text = write::pretty(&result);
     tool.element(text_element("updated", &text));

@@ -160,7 +160,7 @@ fn print_result(tool: &mut Tool, options: &Iso8601Args, now: DateTime) -> Result
 
 fn invalid(what: &str, text: &str, example: &str) -> Failure {
     Failure::new(CrmExit(2), format!("Invalid {what} specified: {text}"))
-        .cure(format!("use a format like {example}"))
+        .with_hint(format!("use a format like {example}"))
 }
 
 /// `START/END`, `START/DURATION`, `DURATION/END`, or a duration that starts now.

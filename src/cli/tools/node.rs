@@ -57,7 +57,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let Some((name, value)) = command else {
-        return Err(Failure::usage("no command specified").cure("one of -n, -i, -l, -p, -q"));
+        return Err(Failure::usage("no command specified").with_hint("one of -n, -i, -l, -p, -q"));
     };
     // Check before contacting the cluster, so that a usage error does not depend on the cluster's
     // state.
@@ -65,7 +65,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return Err(Failure::usage(format!(
             "this removes {value:?} from the cluster permanently"
         ))
-        .cure("use --force to proceed"));
+        .with_hint("use --force to proceed"));
     }
     run_command(tool, name, &value)
 }

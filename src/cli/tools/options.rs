@@ -165,11 +165,11 @@ impl<'a> OptionParser<'a> {
                 _ => {
                     let names: Vec<&str> = similar.iter().map(|(_, long, _)| *long).collect();
                     return Err(Failure::usage(format!("ambiguous option --{name}"))
-                        .cure(format!("use one of --{}", names.join(", --"))));
+                        .with_hint(format!("use one of --{}", names.join(", --"))));
                 }
             }
         }
-        Err(Failure::usage(format!("unknown option --{name}")).cure("see --help"))
+        Err(Failure::usage(format!("unknown option --{name}")).with_hint("see --help"))
     }
 
     fn parse_short(&mut self, text: &str) -> Result<(&'a str, String), Failure> {
@@ -179,7 +179,7 @@ impl<'a> OptionParser<'a> {
         let implied = implied_options(self.spec);
         let mut known = self.spec.iter().copied().chain(implied);
         let Some(found) = known.find(|(short, _, _)| *short == name) else {
-            return Err(Failure::usage(format!("unknown option -{name}")).cure("see --help"));
+            return Err(Failure::usage(format!("unknown option -{name}")).with_hint("see --help"));
         };
         if !found.2 {
             if !rest.is_empty() && self.may_have_value.contains(&found.1) {

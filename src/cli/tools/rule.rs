@@ -45,7 +45,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if !check {
-        return Err(Failure::usage("No mode operation given").cure("specify --check"));
+        return Err(Failure::usage("No mode operation given").with_hint("specify --check"));
     }
     if rules.is_empty() {
         return Err(Failure::usage("--check requires use of --rule="));
@@ -57,7 +57,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         let start = date.split('/').next().unwrap_or_default();
         now = DateTime::parse(start, now).map_err(|_| {
             Failure::new(CrmExit::DATA, format!("Invalid date specified: '{date}'"))
-                .cure("use a format like 2026-11-21 00:03:17 +02:00")
+                .with_hint("use a format like 2026-11-21 00:03:17 +02:00")
         })?;
     }
     let document = load_document(tool, text)?;
@@ -83,7 +83,7 @@ fn load_document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failu
             CrmExit::DATA,
             format!("Couldn't parse input string: {}", text.trim_end()),
         )
-        .cure(error.to_string())
+        .with_hint(error.to_string())
     })
 }
 

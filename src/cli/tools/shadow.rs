@@ -81,7 +81,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     let (command, name) = command.ok_or_else(|| {
         Failure::usage("no query or command was given")
-            .cure("one of --which, --display, --diff, --file, --edit, --create, --create-empty, --commit, --delete, --reset, --switch; see --help")
+            .with_hint("one of --which, --display, --diff, --file, --edit, --create, --create-empty, --commit, --delete, --reset, --switch; see --help")
     })?;
     if matches!(command, "which" | "display" | "edit" | "diff" | "file") {
         return query(tool, command);
@@ -147,7 +147,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn query(tool: &mut Tool, what: &str) -> Result<(), Failure> {
     let active = access::active_shadow().ok_or_else(|| {
         Failure::new(CrmExit::NO_SUCH, "No active shadow configuration defined")
-            .cure("set CIB_shadow to the name of a shadow CIB")
+            .with_hint("set CIB_shadow to the name of a shadow CIB")
     })?;
     let shown = active.to_string_lossy().into_owned();
     let file = access::shadow_file(&active);
@@ -232,7 +232,7 @@ fn enter(tool: &mut Tool, name: &str, options: &ShadowArgs, what: &str) -> Resul
             CrmExit::OS_FILE,
             format!("failed to run {shell:?}: {error}"),
         )
-        .cure("set SHELL, or use --batch")
+        .with_hint("set SHELL, or use --batch")
     })
 }
 
@@ -252,7 +252,7 @@ fn terminal_program(program: &OsStr) -> Program {
 fn edit(name: &OsStr, file: &Path) -> Result<(), Failure> {
     shadow::read(name)?;
     let editor = std::env::var("EDITOR").map_err(|_| {
-        Failure::new(CrmExit::NO_SUCH, "no editor is configured").cure("set EDITOR")
+        Failure::new(CrmExit::NO_SUCH, "no editor is configured").with_hint("set EDITOR")
     })?;
     let mut words = editor.split_whitespace();
     let mut program = terminal_program(OsStr::new(words.next().unwrap_or("vi")));
@@ -261,7 +261,7 @@ fn edit(name: &OsStr, file: &Path) -> Result<(), Failure> {
             CrmExit::OS_FILE,
             format!("failed to run the editor {editor:?}: {error}"),
         )
-        .cure("set EDITOR")
+        .with_hint("set EDITOR")
     })?;
     if status.success() {
         return Ok(());

@@ -131,14 +131,16 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
-    let rsc =
-        rsc.ok_or_else(|| Failure::usage("no resource specified").cure("specify -r RESOURCE"))?;
+    let rsc = rsc
+        .ok_or_else(|| Failure::usage("no resource specified").with_hint("specify -r RESOURCE"))?;
     if interval.is_some() && operation.is_none() {
-        return Err(Failure::usage("--interval requires --operation").cure("specify -n OPERATION"));
+        return Err(
+            Failure::usage("--interval requires --operation").with_hint("specify -n OPERATION")
+        );
     }
     if !query && !delete && value.is_none() {
         return Err(Failure::usage("no command specified")
-            .cure("--query shows the fail count, --delete clears it"));
+            .with_hint("--query shows the fail count, --delete clears it"));
     }
     if value.as_ref().is_some_and(|value| value != "0") {
         // Fail counts are incremented only by real failures; operators can only clear them.

@@ -116,7 +116,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let (command, given) =
-        command.ok_or_else(|| Failure::usage("no command specified").cure("see --help"))?;
+        command.ok_or_else(|| Failure::usage("no command specified").with_hint("see --help"))?;
     match command {
         "fence" => fence(tool, &options, given, Action::Off),
         "reboot" => fence(tool, &options, given, Action::Reboot),
@@ -191,7 +191,8 @@ impl StonithAdminArgs {
             "option" => {
                 let pair = value.split_once('=').filter(|(name, _)| !name.is_empty());
                 let (name, value) = pair.ok_or_else(|| {
-                    Failure::usage(format!("Invalid option: -o {value}")).cure("use -o NAME=VALUE")
+                    Failure::usage(format!("Invalid option: -o {value}"))
+                        .with_hint("use -o NAME=VALUE")
                 })?;
                 self.params.insert(name.to_owned(), value.to_owned());
             }
@@ -199,7 +200,7 @@ impl StonithAdminArgs {
                 let found = std::env::var(format!("OCF_RESKEY_{value}"));
                 let found = found.map_err(|_| {
                     let text = format!("Invalid option: -e {value}");
-                    Failure::usage(text).cure(format!("set OCF_RESKEY_{value}"))
+                    Failure::usage(text).with_hint(format!("set OCF_RESKEY_{value}"))
                 })?;
                 self.params.insert(value.to_owned(), found);
             }
@@ -226,8 +227,9 @@ impl StonithAdminArgs {
             "as-node-id" => self.by_id = true,
             "html-cgi" | "html-stylesheet" | "html-title" => {
                 let text = format!("--{name} is not supported: this tool has no HTML output");
-                return Err(Failure::usage(text)
-                    .cure("crm_mon --output-as=html --fence-history shows the fencing history"));
+                return Err(Failure::usage(text).with_hint(
+                    "crm_mon --output-as=html --fence-history shows the fencing history",
+                ));
             }
             _ => return Ok(false),
         }
@@ -236,7 +238,7 @@ impl StonithAdminArgs {
 
     fn agent(&self, command: &str) -> Result<String, Failure> {
         self.agent.clone().ok_or_else(|| {
-            Failure::usage(format!("{command} needs an agent")).cure("specify --agent=AGENT")
+            Failure::usage(format!("{command} needs an agent")).with_hint("specify --agent=AGENT")
         })
     }
 }
@@ -410,7 +412,7 @@ fn change_topology_level(
     let index = options.index;
     let failed = |exit, why: String| {
         let text = format!("Can't {verb} topology level {index} for {given}: {why}");
-        Failure::new(exit, text).cure("use --index=LEVEL with a level from 1 to 9")
+        Failure::new(exit, text).with_hint("use --index=LEVEL with a level from 1 to 9")
     };
     if !(min_index..=9).contains(&index) {
         return Err(failed(CrmExit::SOFTWARE, "Invalid argument".into()));

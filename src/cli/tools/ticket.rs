@@ -69,7 +69,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         Some("get-attr") => get(tool, &options),
         Some("cleanup") => cleanup(tool, &options),
         _ if options.changes.is_empty() => {
-            Err(Failure::usage("Must supply a command").cure("see --help"))
+            Err(Failure::usage("Must supply a command").with_hint("see --help"))
         }
         _ => {
             let id = require_ticket_id(&options, CrmExit::USAGE)?;
@@ -136,12 +136,12 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Fa
 }
 
 fn missing_value_error(name: &str) -> Failure {
-    Failure::usage(format!("Must supply value with -v for -S {name}")).cure("specify -v VALUE")
+    Failure::usage(format!("Must supply value with -v for -S {name}")).with_hint("specify -v VALUE")
 }
 
 fn require_ticket_id(options: &TicketArgs, exit: CrmExit) -> Result<&str, Failure> {
     options.ticket.as_deref().ok_or_else(|| {
-        Failure::new(exit, "Must supply ticket ID with -t").cure("specify -t TICKET")
+        Failure::new(exit, "Must supply ticket ID with -t").with_hint("specify -t TICKET")
     })
 }
 

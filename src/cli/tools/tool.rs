@@ -74,7 +74,7 @@ impl Tool {
             "none" => Format::None,
             other => {
                 return Err(Failure::usage(format!("unknown output format `{other}`"))
-                    .cure("--output-as=text, xml or none"));
+                    .with_hint("--output-as=text, xml or none"));
             }
         };
         Ok(())
@@ -92,7 +92,7 @@ impl Tool {
             let text = format!("failed to write {name}: {error}");
             Failure::new(CrmExit::CANNOT_CREATE, text)
         })?;
-        self.out = OutputWriter::to(file);
+        self.out = OutputWriter::from_writer(file);
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl Tool {
             self.output.errors.push(text.to_owned());
         } else {
             // Nothing can be reported if standard error is closed.
-            let _ = writeln!(OutputWriter::on(std::io::stderr()), "{text}");
+            let _ = writeln!(OutputWriter::from_stream(std::io::stderr()), "{text}");
         }
     }
 

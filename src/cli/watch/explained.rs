@@ -18,7 +18,7 @@ impl ComparisonCase<'_> {
     /// Returns an explanation that accounts for all differences; `None` if the known changes, even
     /// combined, leave some difference unexplained.
     #[must_use]
-    pub fn explained(mut self) -> Option<String> {
+    pub fn explain(mut self) -> Option<String> {
         let none = TopLevelIds::new();
         if self.theirs.summary == self.ours.summary
             && self.theirs.scores == self.ours.scores

@@ -36,7 +36,7 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
             CrmExit::DATA,
             format!("{file} is larger than {} bytes", Limits::CIB.bytes),
         )
-        .cure("split it, and load the parts one after the other"));
+        .with_hint("split it, and load the parts one after the other"));
     }
     let (text, warning) = decode::decode_with_warning(file, &bytes)?;
     if let Some(warning) = warning {
@@ -70,7 +70,7 @@ pub(super) fn load(
         ["replace" | "push", file] => (LoadMode::Replace, *file),
         _ => {
             return Err(Failure::usage("expected [xml] update|replace|push FILE")
-                .cure("for example: crm configure load update web.crm"));
+                .with_hint("for example: crm configure load update web.crm"));
         }
     };
     let source = read_input(shell, file)?;

@@ -38,7 +38,7 @@ pub(super) fn run(
     let (Some(_), [result]) = (&drill.node, results) else {
         return Err(
             Failure::usage("a live drill supports only one node at a time")
-                .cure("crm drill --node NODE --really"),
+                .with_hint("crm drill --node NODE --really"),
         );
     };
     if !shell.access.live() {
@@ -54,25 +54,24 @@ pub(super) fn run(
     let lost: Vec<&str> = result.lost_resources().collect();
     if !lost.is_empty() && !shell.force {
         let text = format!("nothing was done: {} would be lost", lost.join(", "));
-        return Err(Failure::new(CrmExit::UNSAFE, text).cure("use --force to proceed anyway"));
+        return Err(Failure::new(CrmExit::UNSAFE, text).with_hint("use --force to proceed anyway"));
     }
     if !plan::is_settled(cib) && !shell.force {
         return Err(
             Failure::new(CrmExit::NOT_YET, "nothing was done: the cluster is busy")
-                .cure("run crm cluster wait first, or use --force"),
+                .with_hint("run crm cluster wait first, or use --force"),
         );
     }
     if (shell.person || drill.ask) && !drill.yes && !shell.force {
         let verb = if drill.fence { "Fence" } else { "Drain" };
-        if !shell.ask(&format!("{verb} {node} now?"))? {
+        if !shell.confirm(&format!("{verb} {node} now?"))? {
             return Err(Failure::new(CrmExit::ERROR, "nothing was done"));
         }
     }
     if in_standby(cib, &node) {
         let text = format!("nothing was done: {node} is already in standby");
-        return Err(
-            Failure::new(CrmExit::EXISTS, text).cure(format!("run crm node online {node} first"))
-        );
+        return Err(Failure::new(CrmExit::EXISTS, text)
+            .with_hint(format!("run crm node online {node} first")));
     }
     let expected = expected_downtime(cib, result, &node, drill.fence)?;
     let start = Mono::now();
@@ -279,7 +278,7 @@ fn report(
             "fencing_ms": fenced_ms,
             "resources": lines.collect::<Vec<_>>(),
         });
-        return shell.say(&format!("{value:#}"));
+        return shell.print_line(&format!("{value:#}"));
     }
     let mut out = match fenced_ms {
         None => format!("{node} was drained."),

@@ -81,8 +81,8 @@ pub fn called_as(args: &[String]) -> Option<u8> {
     let mut deferred = Vec::new();
     let exit = run_deferring_drops(
         &words,
-        &mut OutputWriter::on(std::io::stdout().lock()),
-        &mut OutputWriter::on(std::io::stderr().lock()),
+        &mut OutputWriter::from_stream(std::io::stdout().lock()),
+        &mut OutputWriter::from_stream(std::io::stderr().lock()),
         &mut deferred,
     );
     // The process is about to exit. Freeing a large CIB would add about a fifth to the run time.
@@ -293,7 +293,7 @@ fn simulate(
         save(path, &write::pretty(&graph::write(&outcome.graph)))?;
     }
     if let Some(path) = &options.save_dot {
-        let drawing = outcome.drawing(options.all_actions, options.verbose > 0);
+        let drawing = outcome.to_dot_graph(options.all_actions, options.verbose > 0);
         save(path, &drawing.to_string())?;
     }
     if let Some(path) = &options.save_svg {
@@ -313,7 +313,7 @@ fn simulate(
     let executed = what_if::execute(
         &outcome.graph,
         &mut working,
-        &KnownResources::of(&outcome.facts),
+        &KnownResources::from_facts(&outcome.facts),
         &failures,
     )?;
     report.execution(&executed.steps);

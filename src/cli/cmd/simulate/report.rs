@@ -49,7 +49,7 @@ impl Report {
     }
 
     pub(super) fn section(&mut self, title: &str, entries: &[PageEntry]) {
-        self.page.space();
+        self.page.ensure_blank_line();
         self.page.line(&format!("{title}:"));
         for entry in entries {
             self.page.entry(1, entry);
@@ -69,14 +69,14 @@ impl Report {
             return;
         }
         if facts.options.maintenance_mode {
-            self.page.space();
+            self.page.ensure_blank_line();
             self.page
                 .line("              *** Resource management is DISABLED ***");
             self.page
                 .line("  The cluster will not attempt to start, stop or recover services");
         }
         if let Some(line) = show::counts_line(facts) {
-            self.page.space();
+            self.page.ensure_blank_line();
             self.page.line(&line);
         }
         self.status("Current cluster status", "cluster_status", facts, display);
@@ -112,11 +112,11 @@ impl Report {
             self.elements.push(element);
             return;
         }
-        self.page.space();
+        self.page.ensure_blank_line();
         self.page.line(&format!("{title}:"));
         for (at, entry) in show::status(facts, display).iter().enumerate() {
             if at > 0 {
-                self.page.space();
+                self.page.ensure_blank_line();
             }
             self.page.entry(1, entry);
         }
@@ -132,7 +132,7 @@ impl Report {
             return;
         }
         self.section("Performing Requested Modifications", &items(applied));
-        self.page.space();
+        self.page.ensure_blank_line();
     }
 
     /// Adds scores and utilization, even in quiet mode.
@@ -193,7 +193,7 @@ impl Report {
                 .push(Element::new("transition").with_children(steps));
             return;
         }
-        self.page.space();
+        self.page.ensure_blank_line();
         self.page.line("Executing Cluster Transition:");
         for step in steps {
             let text = step_text(step);
@@ -202,7 +202,7 @@ impl Report {
                 _ => self.page.entry(1, &PageEntry::Item(text)),
             }
         }
-        self.page.space();
+        self.page.ensure_blank_line();
     }
 }
 

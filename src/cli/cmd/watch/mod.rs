@@ -37,7 +37,7 @@ pub fn run(shell: &mut Shell, watch: &args::WatchArgs) -> Result<(), Failure> {
     if !(watch.interval.is_finite() && (0.1..=86_400.0).contains(&watch.interval)) {
         return Err(
             Failure::usage(format!("{} is not a valid interval", watch.interval))
-                .cure("give a number of seconds from 0.1 to 86400"),
+                .with_hint("give a number of seconds from 0.1 to 86400"),
         );
     }
     let mut watcher = Watcher {
@@ -125,7 +125,7 @@ impl Watcher {
                     CrmExit::DATA,
                     format!("failed to read {}: {why}", snapshot.name),
                 )
-                .cure("crm_verify -V lists all its errors"));
+                .with_hint("crm_verify -V lists all its errors"));
             }
         };
         let input = policy_input(&cib);
@@ -140,7 +140,7 @@ impl Watcher {
         }
         let changes = self.tracker.update(comparison.differences);
         let (actions, why) = (comparison.actions, comparison.why);
-        let version = Version::of(&cib).to_string();
+        let version = Version::from_element(&cib).to_string();
         if self.json {
             let line = as_json(
                 snapshot,
@@ -251,7 +251,7 @@ fn compare_with_pacemaker(
         }
         why = match check_legacy_option_names(peer, snapshot, &theirs)? {
             Some(why) => Some(why),
-            None => ComparisonCase::new(cib, input, theirs, ours).explained(),
+            None => ComparisonCase::new(cib, input, theirs, ours).explain(),
         };
     }
     Ok(SchedulerComparison {
@@ -284,7 +284,7 @@ fn check_legacy_option_names(
 
 /// Prints and flushes, since the output may be followed through a pipe.
 fn print_and_flush(shell: &mut Shell, text: &str) -> Result<(), Failure> {
-    shell.say(text)?;
+    shell.print_line(text)?;
     shell.out.flush().map_err(Failure::from)
 }
 

@@ -53,7 +53,7 @@ pub(super) fn reject_own_binary(program: &Path) -> Result<(), Failure> {
     if same(target, current) {
         return Err(
             Failure::usage(format!("{} is a link to this program", program.display()))
-                .cure("specify the path of Pacemaker's program, not Systole's"),
+                .with_hint("specify the path of Pacemaker's program, not Systole's"),
         );
     }
     Ok(())
@@ -88,7 +88,7 @@ impl PacemakerSimulator {
                 CrmExit::USAGE,
                 format!("{} is not Pacemaker's crm_simulate", words[0]),
             )
-            .cure("specify its path with --peer, or use --no-peer to compare with the cluster's next actions"));
+            .with_hint("specify its path with --peer, or use --no-peer to compare with the cluster's next actions"));
         }
         let dir = std::env::temp_dir().join(format!("systole-watch-{}", uuid::Uuid::new_v4()));
         std::fs::create_dir(&dir)?;
@@ -143,7 +143,7 @@ impl PacemakerSimulator {
                     text.trim()
                 ),
             )
-            .cure("use --no-peer to compare with the cluster's next actions"));
+            .with_hint("use --no-peer to compare with the cluster's next actions"));
         }
         Ok(parse_output(&text, what))
     }

@@ -121,7 +121,7 @@ fn empty_directory_error(dir: &Path) -> Result<Option<CibSnapshot>, Failure> {
         CrmExit::NO_INPUT,
         format!("there is no CIB in {}", dir.display()),
     )
-    .cure(
+    .with_hint(
         "specify the directory with the pe-input-N.bz2 files, usually \
              /var/lib/pacemaker/pengine, or omit --once to wait for one",
     ))
@@ -196,11 +196,11 @@ fn sort_key(of: &(SystemTime, PathBuf)) -> (SystemTime, u64, &Path) {
 fn parse_command(line: &str) -> Result<Vec<String>, Failure> {
     let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let Some(program) = words.first().cloned() else {
-        return Err(Failure::usage("--command is empty").cure("--command /usr/sbin/cibadmin"));
+        return Err(Failure::usage("--command is empty").with_hint("--command /usr/sbin/cibadmin"));
     };
     if !program.starts_with('/') {
         return Err(
-            Failure::usage(format!("{program} is not an absolute path")).cure(
+            Failure::usage(format!("{program} is not an absolute path")).with_hint(
                 "give the absolute path, to select Pacemaker's program rather than Systole's: \
                  /usr/sbin/cibadmin",
             ),
@@ -223,7 +223,9 @@ fn parse_command(line: &str) -> Result<Vec<String>, Failure> {
             return Err(Failure::usage(format!(
                 "the cibadmin option {word} may change the watched cluster"
             ))
-            .cure("only queries are allowed: --command '/usr/sbin/cibadmin --query --local'"));
+            .with_hint(
+                "only queries are allowed: --command '/usr/sbin/cibadmin --query --local'",
+            ));
         }
     }
     Ok(words)
@@ -237,7 +239,7 @@ fn command_output(words: &[String]) -> Result<Vec<u8>, Failure> {
             CrmExit::DISCONNECTED,
             format!("{} exited with {code}: {}", words.join(" "), out.trim()),
         )
-        .cure("check that Pacemaker is running on this host, or read a file with --file")),
+        .with_hint("check that Pacemaker is running on this host, or read a file with --file")),
     }
 }
 
@@ -280,7 +282,7 @@ pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, Stri
             COMMAND_TIMEOUT.as_secs()
         ))),
         ProcessExit::CannotExec(_, why) => {
-            Err(failed(why).cure("specify the absolute path of Pacemaker's program"))
+            Err(failed(why).with_hint("specify the absolute path of Pacemaker's program"))
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn read(
             if let Some((_, other)) = assigned.iter().find(|(known, _)| *known == host.name) {
                 let text = format!("both {other} and this file apply to node {}", host.name);
                 return Err(
-                    BlockSyntaxError::new(&source.file, host.line, text).cure(format!(
+                    BlockSyntaxError::new(&source.file, host.line, text).with_hint(format!(
                         "specify the node of each file: crm import NODE1={other} NODE2={}",
                         source.file
                     )),
@@ -145,7 +145,9 @@ fn hosts_for_source(
         let (name, id) = node.split_once(':').unwrap_or((node, node));
         if name.is_empty() || id.is_empty() {
             let text = format!("{node}: the node name or the id is missing");
-            return Err(BlockSyntaxError::new(&source.file, 1, text).cure("write NODE:ID=FILE"));
+            return Err(
+                BlockSyntaxError::new(&source.file, 1, text).with_hint("write NODE:ID=FILE")
+            );
         }
         return Ok(vec![SourceHost {
             config_id: id.to_owned(),

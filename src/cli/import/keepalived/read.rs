@@ -148,7 +148,7 @@ fn note_unknown(item: &Item, builder: &mut ImportBuilder) {
 fn block(item: &Item) -> Result<&[Item], BlockSyntaxError> {
     item.block.as_deref().ok_or_else(|| {
         BlockSyntaxError::at(&item.at, format!("{} has no block", item.text()))
-            .cure("add { ... } after it")
+            .with_hint("add { ... } after it")
     })
 }
 
@@ -156,7 +156,7 @@ fn name(item: &Item) -> Result<&str, BlockSyntaxError> {
     item.words.get(1).map(String::as_str).ok_or_else(|| {
         let word = keyword_of(item);
         BlockSyntaxError::at(&item.at, format!("{word} has no name"))
-            .cure(format!("write {word} NAME {{"))
+            .with_hint(format!("write {word} NAME {{"))
     })
 }
 
@@ -164,7 +164,7 @@ fn name(item: &Item) -> Result<&str, BlockSyntaxError> {
 fn value(item: &Item) -> Result<&str, BlockSyntaxError> {
     item.words.get(1).map(String::as_str).ok_or_else(|| {
         BlockSyntaxError::at(&item.at, format!("{} has no value", item.text()))
-            .cure("add a value after the keyword")
+            .with_hint("add a value after the keyword")
     })
 }
 

@@ -129,7 +129,7 @@ fn run_with_presets(
         }
     }
     if let Some(word) = parser.free.first() {
-        return Err(Failure::usage(format!("unexpected argument {word:?}")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"));
     }
     match options.list.take() {
         Some(kind) => list::list_options(tool, &kind, options.all),
@@ -165,7 +165,7 @@ impl NameSelector {
                 .filter(|name| !name.is_empty())
                 .ok_or_else(|| {
                     Failure::usage("no resource specified, and OCF_RESOURCE_INSTANCE is not set")
-                        .cure("specify --promotion=RESOURCE")
+                        .with_hint("specify --promotion=RESOURCE")
                 })?;
             return Ok(NameSelector::Exact(format!("master-{instance}")));
         }
@@ -182,7 +182,9 @@ impl NameSelector {
             (None, None) if options.query || (options.value.is_none() && !options.delete) => Ok(
                 NameSelector::Pattern(Regex::new("").expect("the empty regex is valid")),
             ),
-            (None, None) => Err(Failure::usage("no attribute specified").cure("specify -n NAME")),
+            (None, None) => {
+                Err(Failure::usage("no attribute specified").with_hint("specify -n NAME"))
+            }
         }
     }
 

@@ -72,7 +72,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     for word in &parser.free {
         let code: i32 = word.parse().map_err(|_| {
             Failure::usage(format!("{word:?} is not a valid code"))
-                .cure("codes are numbers; see --list")
+                .with_hint("codes are numbers; see --list")
         })?;
         let (name, text) = numbering.describe(code);
         show(tool, code, names.then_some(name), &text);

@@ -47,7 +47,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     let Some((command, given)) = command else {
-        return Err(Failure::usage("no command specified").cure("one of -s, -n, -a, -H"));
+        return Err(Failure::usage("no command specified").with_hint("one of -s, -n, -a, -H"));
     };
     match command {
         "status" => print_links(tool, only.as_deref(), brief),
@@ -58,14 +58,14 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         // open.
         "reopen-logs" => Ok(()),
         "kill" => Err(
-            Failure::new(CrmExit::ERROR, "killing a node is not supported").cure(
+            Failure::new(CrmExit::ERROR, "killing a node is not supported").with_hint(
                 "fence it with `stonith_admin -F NODE`, or run `systole stop` on it to stop \
                      its daemon",
             ),
         ),
         _ => Err(
             Failure::new(CrmExit::ERROR, "there is no corosync.conf to reload")
-                .cure("change the membership with `systole join` and `crm cluster remove`"),
+                .with_hint("change the membership with `systole join` and `crm cluster remove`"),
         ),
     }
 }
@@ -181,7 +181,7 @@ fn print_addresses(tool: &mut Tool, given: &str) -> Result<(), Failure> {
             CrmExit::ERROR,
             format!("there is no node with the id {given}"),
         )
-        .cure("`crm_node -l` lists them")
+        .with_hint("`crm_node -l` lists them")
     })?;
     let addresses = member.addresses.iter().map(|it| it.ip().to_string());
     tool.line(&addresses.collect::<Vec<_>>().join(" "))

@@ -45,7 +45,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             other => {
                 let text = format!("--{other} is not supported: keys can't be changed or tracked");
                 return Err(Failure::new(CrmExit::ERROR, text)
-                    .cure("use `crm cluster` to change the membership and node roles"));
+                    .with_hint("use `crm cluster` to change the membership and node roles"));
             }
         }
     }

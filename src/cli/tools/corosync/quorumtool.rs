@@ -58,7 +58,7 @@ pub(crate) fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
                     "i" => MemberSortKey::Id,
                     other => {
                         let text = format!("unknown sort order `{other}`");
-                        return Err(Failure::usage(text).cure("-o a, n or i"));
+                        return Err(Failure::usage(text).with_hint("-o a, n or i"));
                     }
                 }
             }
@@ -88,7 +88,7 @@ fn votes_read_only_error() -> Failure {
         CrmExit::ERROR,
         "votes cannot be set; they are derived from the member roles",
     )
-    .cure("change a node's role with `crm cluster role NODE voter|learner|witness`")
+    .with_hint("change a node's role with `crm cluster role NODE voter|learner|witness`")
 }
 
 /// Prints the status whenever the membership changes.

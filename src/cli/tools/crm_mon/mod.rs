@@ -122,7 +122,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         }
     }
     if let Some(word) = parser.free.first() {
-        return Err(Failure::usage(format!("unexpected argument `{word}`")).cure("see --help"));
+        return Err(Failure::usage(format!("unexpected argument `{word}`")).with_hint("see --help"));
     }
     match options.view.form {
         MonitorFormat::Xml => tool.set_output_format("xml")?,
@@ -143,7 +143,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let repeats = options.daemonize && options.view.form == MonitorFormat::Xml;
     let once = options.once || options.view.simple || (xml && !repeats) || !tool.access.live();
     if let Some(path) = options.output_to.clone().filter(|_| once) {
-        tool.out = OutputWriter::to(std::fs::File::create(&path).map_err(|error| {
+        tool.out = OutputWriter::from_writer(std::fs::File::create(&path).map_err(|error| {
             let text = format!("failed to write {}: {error}", path.display());
             Failure::new(CrmExit::CANNOT_CREATE, text)
         })?);
@@ -198,7 +198,7 @@ impl CrmMonArgs {
                     other => {
                         let text = format!("unknown output format `{other}`");
                         return Err(Failure::usage(text)
-                            .cure("--output-as=console, text, html, xml or none"));
+                            .with_hint("--output-as=console, text, html, xml or none"));
                     }
                 }
             }
@@ -252,7 +252,7 @@ impl CrmMonArgs {
             "interval" => {
                 let ms = span::parse_ms(&value).map_err(|_| {
                     Failure::usage(format!("`{value}` is not a valid interval"))
-                        .cure("use for example 5, 500ms, 2min or PT10S")
+                        .with_hint("use for example 5, 500ms, 2min or PT10S")
                 })?;
                 self.interval = Some(Duration::from_millis(ms.max(100)));
             }
@@ -276,7 +276,7 @@ impl CrmMonArgs {
             "" | "2" | "3" => SectionChange::Include("fencing".into()),
             other => {
                 let text = format!("invalid fence history level `{other}`");
-                return Err(Failure::usage(text).cure("--fence-history=0, 1, 2 or 3"));
+                return Err(Failure::usage(text).with_hint("--fence-history=0, 1, 2 or 3"));
             }
         });
         Ok(())
@@ -385,7 +385,7 @@ fn render_once(
     notifier: &mut Option<external::ExternalNotifier>,
 ) -> Result<String, Failure> {
     let (cib, cluster) = tool.access.whole()?;
-    let fencing = FencingHistoryView::of(cluster.as_ref());
+    let fencing = FencingHistoryView::fetch(cluster.as_ref());
     for errors in notifier
         .iter_mut()
         .map(|notifier| notifier.poll(&cib, &fencing))
@@ -414,7 +414,7 @@ fn wrap_in_envelope(
 fn detach(tool: &mut Tool, options: &CrmMonArgs, args: &[String]) -> Result<(), Failure> {
     if options.output_to.is_none() && options.agent.is_none() {
         let text = "--daemonize requires an output file";
-        return Err(Failure::usage(text).cure("add --output-to=FILE"));
+        return Err(Failure::usage(text).with_hint("add --output-to=FILE"));
     }
     let text = render_once(tool, options, &options.view.head, &mut None)?;
     if let Some(path) = &options.output_to {

@@ -33,7 +33,7 @@ impl ReportMasker {
         for pattern in more {
             Regex::new(pattern).map_err(|error| {
                 Failure::usage(format!("-p {pattern}: {error}"))
-                    .cure("specify a valid regular expression")
+                    .with_hint("specify a valid regular expression")
             })?;
             names.push_str(&format!("|{pattern}"));
         }

@@ -116,7 +116,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         ([dest], None) => options.dest = Some(dest.clone()),
         (words, _) => {
             let text = format!("unexpected arguments: {}", words.join(" "));
-            return Err(Failure::usage(text).cure("specify only one DEST, and quote the times"));
+            return Err(
+                Failure::usage(text).with_hint("specify only one DEST, and quote the times")
+            );
         }
     }
     report(tool, &options)
@@ -126,7 +128,7 @@ fn report(tool: &mut Tool, options: &ReportArgs) -> Result<(), Failure> {
     let now_s = clock::wall_s();
     let Some(from) = &options.from else {
         return Err(Failure::usage("no start time specified")
-            .cure("use --from \"YYYY-M-D H:M:S\" with a time before the problem began"));
+            .with_hint("use --from \"YYYY-M-D H:M:S\" with a time before the problem began"));
     };
     let period = Period {
         from_s: period::parse_local_time(from, now_s)?,
@@ -144,7 +146,7 @@ fn report(tool: &mut Tool, options: &ReportArgs) -> Result<(), Failure> {
             CrmExit::ERROR,
             "ERROR: Cannot determine nodes; specify --nodes or --single-node",
         )
-        .cure(format!(
+        .with_hint(format!(
             "{} does not exist, so this host is not a cluster node",
             paths.config().display()
         )));
@@ -187,7 +189,7 @@ fn destination(options: &ReportArgs, now_s: i64) -> Result<(PathBuf, String), Fa
     };
     if target.exists() && !options.stdout {
         let text = format!("{} already exists", target.display());
-        return Err(Failure::new(CrmExit::CANNOT_CREATE, text).cure("specify another DEST"));
+        return Err(Failure::new(CrmExit::CANNOT_CREATE, text).with_hint("specify another DEST"));
     }
     let top = Path::new(dest).file_name().unwrap_or_default();
     let top = top.to_string_lossy();

@@ -211,7 +211,7 @@ async fn fetch_via_ssh(
     let program = find_in_path(name).ok_or_else(|| format!("{name} is not installed"))?;
     let user = options.user.as_deref().unwrap_or("root");
     let mut remote_command = vec!["systole crm_report --stdout".to_owned()];
-    remote_command.extend(part_spec.words().iter().map(|word| shell_quote(word)));
+    remote_command.extend(part_spec.to_args().iter().map(|word| shell_quote(word)));
     let mut spec = words
         .fold(ProcessSpec::new(program), ProcessSpec::arg)
         .arg(format!("{user}@{}", other.host))

@@ -54,8 +54,9 @@ pub(super) fn parse_local_time(text: &str, now_s: i64) -> Result<i64, Failure> {
     exact
         .or_else(|| try_parse_local_time(text, now_s))
         .ok_or_else(|| {
-            Failure::usage(format!("`{text}` is not a valid time"))
-                .cure("use \"YYYY-M-D H:M:S\"; the seconds, the time or the date may be omitted")
+            Failure::usage(format!("`{text}` is not a valid time")).with_hint(
+                "use \"YYYY-M-D H:M:S\"; the seconds, the time or the date may be omitted",
+            )
         })
 }
 

@@ -32,7 +32,7 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
     if !facts.rscs[rsc].is_primitive() {
         let text = format!("cannot compute digests: {id} is not a primitive");
         let code = CrmExit(OcfExit::UNIMPLEMENTED.0);
-        return Err(Failure::new(code, text).cure("specify a primitive"));
+        return Err(Failure::new(code, text).with_hint("specify a primitive"));
     }
     let override_of = |name: &str| {
         let mut pairs = options.pairs.iter().rev();
@@ -77,7 +77,7 @@ pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fai
     let private = listed("op-secure-params").unwrap_or_else(|| PRIVATE.to_vec());
     let mut nonprivate = base.clone();
     nonprivate.retain(|name, _| !private.contains(&name));
-    if facts.rscs[rsc].flags.fence_device && facts.hashed_as_of_old(op.map(|op| &op.element)) {
+    if facts.rscs[rsc].flags.fence_device && facts.uses_legacy_digest(op.map(|op| &op.element)) {
         nonprivate.retain(|name, _| !is_fencer_parameter(name));
     }
     // Without a parameter list, a recorded restart digest covers all parameters.

@@ -35,14 +35,14 @@ pub(super) fn run(
 fn target_from_options(options: &CrmResourceArgs) -> Result<AgentTarget, Failure> {
     let (Some(class), Some(kind)) = (&options.class, &options.agent) else {
         return Err(Failure::usage("Must supply a resource id with -r")
-            .cure("or specify an agent with --class, --provider and --agent"));
+            .with_hint("or specify an agent with --class, --provider and --agent"));
     };
     AgentTarget::from_agent(class, options.provider.as_deref(), kind)
 }
 
 /// Builds the `command` element that clients read: the agent's output, or else why it was not run.
 fn command_element(result: &AgentRunResult) -> Option<Element> {
-    let (out, mut errors) = (result.heard.out(), result.heard.errors());
+    let (out, mut errors) = (result.heard.stdout(), result.heard.stderr());
     if out.is_empty() && errors.is_empty() {
         errors = result.outcome.reason.clone()?;
     }

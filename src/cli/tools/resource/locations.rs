@@ -30,7 +30,9 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
     let (current, active_count) = vacated_node(&facts, id, options.promoted)?;
     if current.as_deref() == Some(node.as_str()) && !options.force {
         let message = format!("{id} is already active on {node}");
-        return Err(Failure::new(CrmExit::EXISTS, message).cure("use --force to keep it there"));
+        return Err(
+            Failure::new(CrmExit::EXISTS, message).with_hint("use --force to keep it there")
+        );
     }
     let until = lifetime_end(tool, options)?;
     // Remove conflicting constraints: an earlier move to any node, and a ban on the target node.
@@ -83,7 +85,9 @@ fn vacated_node(
     if active_count > 1 && facts.rscs[rsc].clone_facts().is_none() {
         let text = format!("{id} is active in {active_count} locations");
         let failure = Failure::new(CrmExit::MULTIPLE, text);
-        return Err(failure.cure("to move it off one node, run crm_resource --ban --node NODE"));
+        return Err(
+            failure.with_hint("to move it off one node, run crm_resource --ban --node NODE")
+        );
     }
     let only = nodes.first().filter(|_| active_count == 1);
     Ok((
@@ -162,9 +166,8 @@ fn ban_current(tool: &mut Tool, options: &CrmResourceArgs, facts: &Facts) -> Res
             let active_count = nodes.len();
             let message =
                 format!("Resource '{id}' not moved: active in {active_count} locations{also}");
-            return Err(
-                Failure::usage(message).cure("use --node to specify the node to move it away from")
-            );
+            return Err(Failure::usage(message)
+                .with_hint("use --node to specify the node to move it away from"));
         }
     };
     let root = tool.access.cib()?.into_root();
@@ -212,7 +215,7 @@ fn lifetime_end(tool: &mut Tool, options: &CrmResourceArgs) -> Result<Option<Str
     };
     let duration = Duration::parse(text).ok_or_else(|| {
         Failure::usage(format!("Invalid duration specified: {text}"))
-            .cure("use an ISO 8601 duration, such as PT1H or P2D")
+            .with_hint("use an ISO 8601 duration, such as PT1H or P2D")
     })?;
     let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);
     let end = end.to_string();

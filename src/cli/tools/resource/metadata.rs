@@ -38,7 +38,7 @@ pub(super) fn check_kind(kind: &str) -> Result<(), Failure> {
 fn require_option_list(kind: &str) -> Result<OptionList, Failure> {
     find_option_list(kind).ok_or_else(|| {
         Failure::usage(format!("unknown option list type '{kind}'"))
-            .cure("--list-options=primitive or fencing")
+            .with_hint("--list-options=primitive or fencing")
     })
 }
 

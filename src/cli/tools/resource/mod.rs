@@ -205,7 +205,7 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Fa
             }
             _ => {
                 return Err(
-                    Failure::usage(format!("unexpected argument {word:?}")).cure(
+                    Failure::usage(format!("unexpected argument {word:?}")).with_hint(
                         "NAME=VALUE overrides a parameter, for --digests, --validate and --force-*",
                     ),
                 );
@@ -298,7 +298,7 @@ fn check_agent(options: &CrmResourceArgs) -> Result<(), Failure> {
         return Err(Failure::usage(
             "--resource can't be used with --class, --agent and --provider",
         )
-        .cure("specify either a resource or an agent"));
+        .with_hint("specify either a resource or an agent"));
     }
     Ok(())
 }
@@ -412,7 +412,7 @@ fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let id = options.require_resource()?;
     let tag = options.element_tag.as_deref().ok_or_else(|| {
         Failure::usage("You need to specify a resource type with -t")
-            .cure("-t primitive, group, clone or bundle")
+            .with_hint("-t primitive, group, clone or bundle")
     })?;
     let root = tool.access.cib()?.into_root();
     let (element, _) = object::find_resource_element(&root, id)

@@ -55,7 +55,7 @@ fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
     let buffer = OutputBuffer::default();
     let mut tool = Tool {
         access: Box::new(FileAccess::new(&file)),
-        out: crate::out::OutputWriter::to(buffer.clone()),
+        out: crate::out::OutputWriter::from_writer(buffer.clone()),
         output: ToolOutput::new("crm_resource", &args),
     };
     let result = run(&mut tool, &args);

@@ -211,7 +211,7 @@ fn read_instance_line(
             let valid = value(line)?.parse().ok().filter(|number| (0..=255).contains(number));
             let Some(priority) = valid else {
                 let text = format!("{:?} is not a number from 0 to 255", value(line)?);
-                return Err(BlockSyntaxError::at(&line.at, text).cure("use a number from 1 to 255; keepalived currently falls back to 100"));
+                return Err(BlockSyntaxError::at(&line.at, text).with_hint("use a number from 1 to 255; keepalived currently falls back to 100"));
             };
             builder.note_converted(&line.at, text, format!("a location constraint with score {priority} on {}", host.name));
             instance.priority = (line.at.clone(), priority);
