@@ -76,13 +76,13 @@ pub struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     /// Bootstraps the cluster on the first host, joins the other hosts, and starts all daemons.
-    pub fn found(lab: &'a Lab, profile: Option<&str>) -> Result<Self, ClusterError> {
-        Self::found_at(lab, profile, |name| vec![lab.ip(name)])
+    pub fn bootstrap(lab: &'a Lab, profile: Option<&str>) -> Result<Self, ClusterError> {
+        Self::bootstrap_at(lab, profile, |name| vec![lab.ip(name)])
     }
 
-    /// Like `found`, with several addresses per host, the preferred one first. Hosts without an
+    /// Like `bootstrap`, with several addresses per host, the preferred one first. Hosts without an
     /// address do not join.
-    pub fn found_at(
+    pub fn bootstrap_at(
         lab: &'a Lab,
         profile: Option<&str>,
         addresses: impl Fn(&str) -> Vec<Ipv4Addr>,
@@ -231,7 +231,7 @@ impl<'a> Cluster<'a> {
         };
         self.lab.signal(&job, signal)?;
         if signal == Signal::KILL {
-            self.lab.ended(&job, Duration::from_secs(10))?;
+            self.lab.wait_for_exit(&job, Duration::from_secs(10))?;
         }
         Ok(())
     }
@@ -244,12 +244,12 @@ impl<'a> Cluster<'a> {
             cause,
         })?;
         let path = path.to_string_lossy().into_owned();
-        self.anywhere(&["configure", "load", "update", &path])
+        self.crm_on_any_host(&["configure", "load", "update", &path])
             .map(drop)
     }
 
     /// Runs the crm shell on the first host that succeeds, retrying for up to 20 s.
-    pub fn anywhere(&self, args: &[&str]) -> Result<String, ClusterError> {
+    pub fn crm_on_any_host(&self, args: &[&str]) -> Result<String, ClusterError> {
         let until = Mono::now().plus(20_000);
         loop {
             let mut last = None;
@@ -275,8 +275,8 @@ impl<'a> Cluster<'a> {
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         for job in daemons {
-            if self.lab.is_on(&job.host) && !self.lab.runs(&job) {
-                let code = self.lab.ended(&job, Duration::from_millis(1))?;
+            if self.lab.is_on(&job.host) && !self.lab.is_running(&job) {
+                let code = self.lab.wait_for_exit(&job, Duration::from_millis(1))?;
                 let log = fs::read_to_string(self.lab.log(&job.host, "daemon")).unwrap_or_default();
                 let end: Vec<&str> = log.lines().rev().take(8).collect();
                 let log = end.into_iter().rev().collect::<Vec<_>>().join("\n");
@@ -410,7 +410,7 @@ impl<'a> Prober<'a> {
     }
 
     /// Waits until a host replies.
-    pub fn await_answer(&self, limit_ms: u64) -> Result<String, ClusterError> {
+    pub fn await_reply(&self, limit_ms: u64) -> Result<String, ClusterError> {
         let until = Mono::now().plus(limit_ms);
         loop {
             if let Some(host) = self.active() {

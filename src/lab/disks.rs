@@ -99,7 +99,7 @@ impl Lab {
 
     /// Stalls the disks of these hosts simultaneously, once or intermittently. Returns when all are
     /// frozen.
-    pub fn stop_disks(&self, hosts: &[String], timing: StallTiming) -> Result<(), LabError> {
+    pub fn stall_disks(&self, hosts: &[String], timing: StallTiming) -> Result<(), LabError> {
         self.file_systems()?;
         let disks: Vec<Arc<Disk>> = hosts
             .iter()
@@ -112,14 +112,14 @@ impl Lab {
     }
 
     /// Whether a stall is in progress on the host's disk.
-    pub fn disk_is_stopped(&self, host: &str) -> bool {
+    pub fn is_disk_stalled(&self, host: &str) -> bool {
         self.disks
             .for_host(host)
             .is_some_and(|disk| disk.is_stalled())
     }
 
-    /// Ends a stall from [`Lab::stop_disks`] early.
-    pub fn disk_goes_on(&self, host: &str) {
+    /// Ends a stall from [`Lab::stall_disks`] early.
+    pub fn resume_disk(&self, host: &str) {
         if let Some(disk) = self.disks.for_host(host) {
             disk.end_stall();
         }

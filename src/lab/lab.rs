@@ -364,7 +364,7 @@ impl Lab {
         let pid = self.wait_for(name, "boot", BOOT_TIMEOUT, |state| {
             state.pid.filter(|_| state.ready)
         })?;
-        self.smooth(name)?;
+        self.remove_impairment(name)?;
         let mut interfaces = vec![(
             LAN_BRIDGE,
             name.to_owned(),
@@ -453,8 +453,8 @@ impl Lab {
     ///
     /// # Errors
     /// Fails if no tap device can be created because `/dev/net/tun` is missing or inaccessible.
-    pub fn roughen(&self, name: &str, impairment: Impairment, seed: u64) -> Result<(), LabError> {
-        self.smooth(name)?;
+    pub fn impair(&self, name: &str, impairment: Impairment, seed: u64) -> Result<(), LabError> {
+        self.remove_impairment(name)?;
         let installed = self.runtime.block_on(InstalledImpairment::install(
             LAN_BRIDGE, name, impairment, seed,
         ));
@@ -464,8 +464,8 @@ impl Lab {
         Ok(())
     }
 
-    /// Removes the impairment added by [`Lab::roughen`], if any.
-    pub fn smooth(&self, name: &str) -> Result<(), LabError> {
+    /// Removes the impairment added by [`Lab::impair`], if any.
+    pub fn remove_impairment(&self, name: &str) -> Result<(), LabError> {
         let Some(installed) = lock(&self.impairments).remove(name) else {
             return Ok(());
         };
@@ -475,7 +475,7 @@ impl Lab {
 
     /// Starts or ends a one-way partition in which the host can send but not receive. Returns
     /// `false` if `ip` is missing or fails.
-    pub fn deafen(&self, name: &str, deaf: bool) -> bool {
+    pub fn block_inbound(&self, name: &str, deaf: bool) -> bool {
         let (on, flush) = if deaf {
             ("off", "fdb_flush")
         } else {
@@ -570,7 +570,7 @@ impl Lab {
         let file = |what: &str| self.dir.join(name).join(format!("run-{stamp}.{what}"));
         let (out, err) = (file("out"), file("err"));
         let job = self.start_redirected(name, argv, env, out.clone(), err.clone())?;
-        let code = match self.ended(&job, limit) {
+        let code = match self.wait_for_exit(&job, limit) {
             Ok(code) => code,
             Err(e) => {
                 self.signal(&job, Signal::KILL)?;
@@ -590,7 +590,7 @@ impl Lab {
     }
 
     /// Waits for a program to exit. Returns its exit status, or 128 + signal.
-    pub fn ended(&self, job: &Job, limit: Duration) -> Result<i32, LabError> {
+    pub fn wait_for_exit(&self, job: &Job, limit: Duration) -> Result<i32, LabError> {
         self.wait_for(&job.host, "finish running a program", limit, |state| {
             state
                 .ended
@@ -601,7 +601,7 @@ impl Lab {
     }
 
     /// Whether a program is still running.
-    pub fn runs(&self, job: &Job) -> bool {
+    pub fn is_running(&self, job: &Job) -> bool {
         self.host(&job.host).is_ok_and(|host| {
             let state = lock(&host.state.0);
             state.ready
@@ -623,7 +623,7 @@ impl Lab {
 
     /// Returns the intervals during which a host held an address, according to the kernel rather
     /// than the cluster status.
-    pub fn held(&self, name: &str, ip: Ipv4Addr) -> Vec<AddressHold> {
+    pub fn address_holds(&self, name: &str, ip: Ipv4Addr) -> Vec<AddressHold> {
         let Ok(host) = self.host(name) else {
             return Vec::new();
         };
@@ -654,7 +654,7 @@ impl Lab {
     /// Returns the hosts that currently hold the address.
     pub fn holders(&self, ip: Ipv4Addr) -> Vec<String> {
         let has = |name: &String| {
-            self.held(name, ip)
+            self.address_holds(name, ip)
                 .last()
                 .is_some_and(|h| h.until_us.is_none())
         };
@@ -663,18 +663,18 @@ impl Lab {
 
     /// Returns the total time, in microseconds, for which two hosts held the address at once (split
     /// brain).
-    pub fn held_twice_us(&self, ip: Ipv4Addr) -> u64 {
-        self.held_twice(ip).iter().map(|twice| twice.for_us).sum()
+    pub fn overlap_us(&self, ip: Ipv4Addr) -> u64 {
+        self.overlaps(ip).iter().map(|twice| twice.for_us).sum()
     }
 
     /// Returns each interval during which two hosts held the address at once.
-    pub fn held_twice(&self, ip: Ipv4Addr) -> Vec<AddressOverlap> {
+    pub fn overlaps(&self, ip: Ipv4Addr) -> Vec<AddressOverlap> {
         let now = clock::boot_us();
         let spans: Vec<(String, u64, u64)> = self
             .names()
             .into_iter()
             .flat_map(|name| {
-                let held = self.held(&name, ip);
+                let held = self.address_holds(&name, ip);
                 held.into_iter()
                     .map(move |h| (name.clone(), h.from_us, h.until_us.unwrap_or(now)))
             })

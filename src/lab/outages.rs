@@ -264,12 +264,12 @@ fn run_outages(args: &Args) -> Result<bool, HarnessError> {
     if args.disks.is_some() {
         lab.file_systems()?;
     }
-    let cluster = Cluster::found(&lab, args.profile.as_deref())?;
+    let cluster = Cluster::bootstrap(&lab, args.profile.as_deref())?;
     cluster.await_all_online(60_000)?;
     cluster.await_level(60_000)?;
     cluster.load(BASE_CONFIG)?;
     if args.no_fencing {
-        cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
+        cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }
     let mut test = OutageTest::new(&lab, &cluster, args.busy_disk)?;
     let mut rng = StdRng::seed_from_u64(args.seed);

@@ -88,7 +88,7 @@ impl ProbeLog {
 
     /// Returns the longest gap between replies in a time window, ignoring ARP claims. A gap starts
     /// at the preceding reply, even if that is before `from_us`.
-    pub fn silence(&self, from_us: u64, until_us: u64) -> ReplyGap {
+    pub fn longest_gap(&self, from_us: u64, until_us: u64) -> ReplyGap {
         let mut longest: Option<ReplyGap> = None;
         let mut last = self
             .answers
@@ -120,19 +120,19 @@ impl ProbeLog {
     }
 
     /// Returns the first reply after `after_us` from a host other than `old`.
-    pub fn taken_over(&self, after_us: u64, old: &str) -> Option<&ProbeReply> {
+    pub fn first_takeover(&self, after_us: u64, old: &str) -> Option<&ProbeReply> {
         self.answers
             .iter()
             .find(|a| a.at_us > after_us && a.who != old)
     }
 
     /// Returns how often two hosts replied or claimed the address at the same time.
-    pub fn seen_twice(&self) -> usize {
+    pub fn count_conflicts(&self) -> usize {
         count_alternations(&self.answers) + count_alternations(&self.claims)
     }
 
     /// Describes each change of the replying or claiming host, for diagnostics.
-    pub fn turns(&self) -> String {
+    pub fn describe_host_changes(&self) -> String {
         let of = |kind: &str, replies: &[ProbeReply]| {
             let turns = replies.windows(2).filter(|two| two[0].who != two[1].who);
             let words = turns.map(|two| {
@@ -249,7 +249,7 @@ fn listen_for_claims(ip: Ipv4Addr, log: &dyn Fn(&str, &str)) {
     else {
         return;
     };
-    let Ok(interfaces) = runtime.block_on(async { RouteNetlink::connect()?.seen(None).await })
+    let Ok(interfaces) = runtime.block_on(async { RouteNetlink::connect()?.snapshot(None).await })
     else {
         return;
     };
@@ -266,10 +266,10 @@ fn listen_for_claims(ip: Ipv4Addr, log: &dyn Fn(&str, &str)) {
     let mut next_us = clock::boot_us();
     loop {
         if clock::boot_us() >= next_us {
-            drop(socket.ask(ip));
+            drop(socket.send_probe(ip));
             next_us += 20_000;
         }
-        if let Some(mac) = socket.claim(ip) {
+        if let Some(mac) = socket.receive_claim(ip) {
             log("claim", &crate::net::garp::mac_text(&mac));
         }
     }
@@ -293,29 +293,29 @@ mod tests {
     #[test]
     fn outage_is_the_longest_gap() {
         let record = record("100:a 105:a 110:a 900:b 905:b 910:b");
-        let gap = record.silence(50_000, 1_000_000);
+        let gap = record.longest_gap(50_000, 1_000_000);
         assert_eq!(gap.ms(), 790.0);
         assert_eq!(
             (gap.before.as_deref(), gap.after.as_deref()),
             (Some("a"), Some("b"))
         );
-        assert_eq!(record.taken_over(110_000, "a").unwrap().at_us, 900_000);
-        assert_eq!(record.seen_twice(), 0);
+        assert_eq!(record.first_takeover(110_000, "a").unwrap().at_us, 900_000);
+        assert_eq!(record.count_conflicts(), 0);
     }
 
     #[test]
     fn gap_extends_to_end_of_window() {
-        let gap = record("100:a 105:a").silence(90_000, 2_105_000);
+        let gap = record("100:a 105:a").longest_gap(90_000, 2_105_000);
         assert_eq!((gap.ms(), gap.after), (2000.0, None));
     }
 
     #[test]
     fn detects_two_simultaneous_holders() {
-        assert_eq!(record("100:a 105:b 110:a 115:b").seen_twice(), 2);
+        assert_eq!(record("100:a 105:b 110:a 115:b").count_conflicts(), 2);
         let moved = record("100:a 105:b 110:b 2000:a");
-        assert_eq!(moved.seen_twice(), 0);
+        assert_eq!(moved.count_conflicts(), 0);
         let turns = "answers: a until 100, b from 105 ms; b until 110, a from 2000 ms\nclaims: ";
-        assert_eq!(moved.turns(), turns);
+        assert_eq!(moved.describe_host_changes(), turns);
     }
 
     #[test]

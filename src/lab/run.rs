@@ -248,7 +248,7 @@ fn run_rounds(
     lab: &Lab,
     started: u64,
 ) -> Result<bool, HarnessError> {
-    let cluster = Cluster::found(lab, args.profile.as_deref())?;
+    let cluster = Cluster::bootstrap(lab, args.profile.as_deref())?;
     cluster.await_all_online(20_000)?;
     progress.print(&format!(
         "Cluster of {} created, {:.1} s.",
@@ -257,11 +257,11 @@ fn run_rounds(
     ))?;
     cluster.load(args.example.configuration())?;
     if args.no_fencing {
-        cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
+        cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }
     if args.hosts == 2 {
         // Without fencing this is rejected, and the error explains why.
-        cluster.anywhere(&["cluster", "two-node", "on"])?;
+        cluster.crm_on_any_host(&["cluster", "two-node", "on"])?;
         cluster.await_all_online(20_000)?;
     }
     if args.busy_disk {
@@ -270,7 +270,7 @@ fn run_rounds(
         }
     }
     let prober = Prober::start(lab, VIP)?;
-    let active = prober.await_answer(30_000)?;
+    let active = prober.await_reply(30_000)?;
     progress.print(&format!(
         "{VIP} answers from {active}, {:.1} s.\n",
         elapsed_s(started)
@@ -330,7 +330,7 @@ fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
     ))?;
     let others: Vec<String> = lab.names().into_iter().filter(|h| *h != active).collect();
     if demo.args.stall > 0 {
-        lab.stop_disks(&others, StallTiming::once(demo.args.stall))?;
+        lab.stall_disks(&others, StallTiming::once(demo.args.stall))?;
     }
     let wall_us = clock::wall_ms() * 1000;
     let fault_us = clock::boot_us();
@@ -340,7 +340,7 @@ fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
         let record = prober.record();
         let now_us = clock::boot_us();
         let first = if moved {
-            record.taken_over(fault_us, &active)
+            record.first_takeover(fault_us, &active)
         } else {
             record
                 .answers
@@ -359,8 +359,8 @@ fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
     let end_us = clock::boot_us();
     let record = prober.record();
     // Include the steady period just before the fault, which shows the normal gap between replies.
-    let gap = record.silence(fault_us - 100_000, end_us);
-    let takeover = record.taken_over(fault_us, &active).filter(|_| moved);
+    let gap = record.longest_gap(fault_us - 100_000, end_us);
+    let takeover = record.first_takeover(fault_us, &active).filter(|_| moved);
     let fenced = lab
         .switch_log()
         .into_iter()
@@ -375,8 +375,8 @@ fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
         outage_ms: gap.ms(),
         takeover_ms: takeover.map(|a| (a.at_us - fault_us) as f64 / 1000.0),
         fenced_ms: fenced.map(|(at, _)| (at - fault_us) as f64 / 1000.0),
-        heard_twice: record.seen_twice(),
-        held_twice_ms: lab.held_twice_us(VIP) as f64 / 1000.0,
+        heard_twice: record.count_conflicts(),
+        held_twice_ms: lab.overlap_us(VIP) as f64 / 1000.0,
         active,
     };
     demo.progress.print(&format_timeline(
@@ -400,7 +400,7 @@ fn run_round(demo: &DemoContext<'_>) -> Result<Round, HarnessError> {
 
 /// Returns the active host for this round, first moving the service if `--victim` requires it.
 fn choose_victim(demo: &DemoContext<'_>) -> Result<String, HarnessError> {
-    let active = demo.prober.await_answer(30_000)?;
+    let active = demo.prober.await_reply(30_000)?;
     let leader = demo.cluster.leader(&active);
     let leads = leader.as_ref() == Some(&active);
     let wanted = match demo.args.victim {
@@ -413,11 +413,11 @@ fn choose_victim(demo: &DemoContext<'_>) -> Result<String, HarnessError> {
     };
     let what = demo.args.example.name();
     demo.cluster
-        .anywhere(&["resource", "move", what, &wanted])?;
+        .crm_on_any_host(&["resource", "move", what, &wanted])?;
     demo.cluster.wait("the service to move", 20_000, || {
         demo.prober.active().as_deref() == Some(wanted.as_str())
     })?;
-    demo.cluster.anywhere(&["resource", "clear", what])?;
+    demo.cluster.crm_on_any_host(&["resource", "clear", what])?;
     Ok(wanted)
 }
 
@@ -450,7 +450,7 @@ fn inject(demo: &DemoContext<'_>, active: &str) -> Result<(), HarnessError> {
 /// Returns all hosts to the powered-on, connected and online state.
 fn restore(demo: &DemoContext<'_>) -> Result<(), HarnessError> {
     for host in demo.lab.names() {
-        demo.lab.disk_goes_on(&host);
+        demo.lab.resume_disk(&host);
         if demo.lab.is_on(&host) {
             demo.lab.heal(&host)?;
             demo.cluster.signal_daemon(&host, Signal::CONT)?;
@@ -462,11 +462,11 @@ fn restore(demo: &DemoContext<'_>) -> Result<(), HarnessError> {
             }
         }
         if demo.args.fault == Fault::Standby {
-            demo.cluster.anywhere(&["node", "online", &host])?;
+            demo.cluster.crm_on_any_host(&["node", "online", &host])?;
         }
     }
     demo.cluster.await_all_online(30_000)?;
-    demo.prober.await_answer(30_000)?;
+    demo.prober.await_reply(30_000)?;
     demo.cluster.check_daemons()?;
     Ok(())
 }
@@ -498,7 +498,7 @@ fn collect_timeline(
         ));
     }
     for host in demo.lab.names() {
-        for held in demo.lab.held(&host, VIP) {
+        for held in demo.lab.address_holds(&host, VIP) {
             all.push(entry(held.from_us, &host, format!("has {VIP}")));
             if let Some(until_us) = held.until_us {
                 all.push(entry(until_us, &host, format!("no longer has {VIP}")));
@@ -515,7 +515,7 @@ fn collect_timeline(
             all.push(entry(at_us, &host, text));
         }
     }
-    let gap = record.silence(fault_us - 100_000, end_us);
+    let gap = record.longest_gap(fault_us - 100_000, end_us);
     if let Some(host) = gap.before {
         all.push(entry(
             gap.from_us,

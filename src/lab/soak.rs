@@ -131,12 +131,12 @@ fn run_soak(args: &Args) -> Result<bool, HarnessError> {
         disks: None,
     })?;
     std::fs::create_dir_all(lab.dir().join("shared"))?;
-    let cluster = Cluster::found(&lab, Some(&args.profile))?;
+    let cluster = Cluster::bootstrap(&lab, Some(&args.profile))?;
     cluster.await_all_online(20_000)?;
     cluster.load(RESOURCE_CONFIG)?;
     let prober = Prober::start(&lab, VIP)?;
-    prober.await_answer(30_000)?;
-    cluster.anywhere(&["-w", "cluster", "wait", "30"])?;
+    prober.await_reply(30_000)?;
+    cluster.crm_on_any_host(&["-w", "cluster", "wait", "30"])?;
 
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let busy = args.busy.unwrap_or(4 * cpus);
@@ -165,7 +165,7 @@ fn run_soak(args: &Args) -> Result<bool, HarnessError> {
     }
     report.seconds = Mono::now().since(started) / 1000;
     report.fencings = lab.switch_log().len() - switched;
-    let gap = prober.record().silence(from_us, clock::boot_us());
+    let gap = prober.record().longest_gap(from_us, clock::boot_us());
     report.longest_silence_ms = gap.ms();
     for host in lab.names() {
         let status = cluster.crm(&host, &["cluster", "status", "--json"])?;

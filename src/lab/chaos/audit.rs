@@ -82,7 +82,7 @@ impl ChaosTest<'_> {
 
     /// Checks the safety invariants, which must hold under any fault.
     fn check_safety(&mut self) -> Option<String> {
-        let overlap = self.lab.held_twice(VIP).into_iter();
+        let overlap = self.lab.overlaps(VIP).into_iter();
         if let Some(overlap) = overlap.max_by_key(|overlap| overlap.for_us / 1000)
             && overlap.for_us >= 1000
         {
@@ -163,7 +163,7 @@ impl ChaosTest<'_> {
     /// with the status.
     fn check_placement(&self, names: &[String]) -> Option<String> {
         let holds = |host: &&String| {
-            let held = self.lab.held(host, VIP);
+            let held = self.lab.address_holds(host, VIP);
             held.last().is_some_and(|held| held.until_us.is_none())
         };
         let runs_counter = |host: &&String| {

@@ -160,7 +160,7 @@ impl ChaosTest<'_> {
         let duration_ms = 200 + self.random_below(7_800);
         let severity = self.random_below(100);
         let busy = |(_, _, at): &(Mono, Fault, String)| *at == host;
-        let stopped = self.lab.disk_is_stopped(&host);
+        let stopped = self.lab.is_disk_stalled(&host);
         if !self.is_healthy(&host) || stopped || self.active_faults.iter().any(busy) {
             return Ok(());
         }
@@ -193,13 +193,13 @@ impl ChaosTest<'_> {
             Fault::Pause => self.signal(&host, Signal::STOP)?,
             Fault::Cut => self.lab.cut(&host)?,
             Fault::Deaf => {
-                let _ = self.lab.deafen(&host, true);
+                let _ = self.lab.block_inbound(&host, true);
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
                 let seed = self.random_below(u64::MAX);
                 // This may fail if the host is losing power at this moment, which removes its link.
                 if let Some(impairment) = impairment
-                    && let Err(e) = self.lab.roughen(&host, impairment, seed)
+                    && let Err(e) = self.lab.impair(&host, impairment, seed)
                 {
                     self.print_progress(&e.to_string())?;
                 }
@@ -267,14 +267,14 @@ impl ChaosTest<'_> {
         };
         let works = |fault: &Fault| match fault {
             it if it.needs_file_system() => lab.file_systems().is_ok(),
-            Fault::Deaf => lab.deafen(CLIENT, true) && lab.deafen(CLIENT, false),
+            Fault::Deaf => lab.block_inbound(CLIENT, true) && lab.block_inbound(CLIENT, false),
             _ => match fault.impairment(1) {
-                Some(impairment) => lab.roughen(CLIENT, impairment, 1).is_ok(),
+                Some(impairment) => lab.impair(CLIENT, impairment, 1).is_ok(),
                 None => true,
             },
         };
         self.supported_faults = requested.iter().copied().filter(works).collect();
-        self.lab.smooth(CLIENT)?;
+        self.lab.remove_impairment(CLIENT)?;
         let left_out = requested
             .iter()
             .filter(|fault| !self.supported_faults.contains(fault));
@@ -300,10 +300,10 @@ impl ChaosTest<'_> {
     pub(super) fn heal(&mut self, fault: Fault, host: &str) -> Result<(), HarnessError> {
         match fault {
             Fault::DiskFull => self.free_disk(host),
-            Fault::DiskStall | Fault::DiskSlow => self.lab.disk_goes_on(host),
+            Fault::DiskStall | Fault::DiskSlow => self.lab.resume_disk(host),
             Fault::StorageStall => {
                 for host in self.lab.names() {
-                    self.lab.disk_goes_on(&host);
+                    self.lab.resume_disk(&host);
                 }
             }
             // The disk is mounted writable again at the next boot.
@@ -325,10 +325,10 @@ impl ChaosTest<'_> {
             Fault::Pause => self.signal(host, Signal::CONT)?,
             Fault::Cut => self.lab.heal(host)?,
             Fault::Deaf => {
-                let _ = self.lab.deafen(host, false);
+                let _ = self.lab.block_inbound(host, false);
             }
             Fault::Loss | Fault::Delay | Fault::Duplicate | Fault::Slow => {
-                if let Err(e) = self.lab.smooth(host) {
+                if let Err(e) = self.lab.remove_impairment(host) {
                     self.print_progress(&e.to_string())?;
                 }
             }
@@ -368,7 +368,7 @@ impl ChaosTest<'_> {
         };
         let on = hosts.iter().filter(|host| self.lab.is_on(host));
         let on: Vec<String> = on.cloned().collect();
-        match self.lab.stop_disks(&on, timing) {
+        match self.lab.stall_disks(&on, timing) {
             Err(e) => Ok(self.print_progress(&e.to_string())?),
             Ok(()) => Ok(()),
         }

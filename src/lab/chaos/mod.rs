@@ -235,14 +235,14 @@ fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
         lab.file_systems()?;
     }
     std::fs::create_dir_all(lab.dir().join("shared"))?;
-    let cluster = Cluster::found(&lab, args.profile.as_deref())?;
+    let cluster = Cluster::bootstrap(&lab, args.profile.as_deref())?;
     cluster.await_all_online(20_000)?;
     cluster.load(include_str!("chaos.crm"))?;
     if args.no_fencing {
-        cluster.anywhere(&["configure", "property", "stonith-enabled=false"])?;
+        cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }
     let prober = Prober::start(&lab, VIP)?;
-    prober.await_answer(30_000)?;
+    prober.await_reply(30_000)?;
     let client = WorkloadClient::new(&cluster, args.seed);
     client.reset_counter()?;
     let mut chaos = ChaosTest {
@@ -397,7 +397,7 @@ impl ChaosTest<'_> {
     /// Whether the host is powered on and its daemon is running.
     fn is_healthy(&self, host: &str) -> bool {
         let daemon = self.cluster.daemon(host);
-        self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.runs(&daemon))
+        self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.is_running(&daemon))
     }
 
     /// Heals due faults and acts as administrator and systemd: powers hosts on and restarts

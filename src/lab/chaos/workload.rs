@@ -36,7 +36,7 @@ impl<'a> WorkloadClient<'a> {
     pub(super) fn reset_counter(&self) -> Result<(), ClusterError> {
         let zero = format!("{COUNTER_PROPERTY}=0");
         self.cluster
-            .anywhere(&["configure", "property", &zero])
+            .crm_on_any_host(&["configure", "property", &zero])
             .map(drop)
     }
 
@@ -107,9 +107,10 @@ impl<'a> WorkloadClient<'a> {
     /// Reverts the operator's standby and move commands.
     pub(super) fn revert_operator_commands(&self) -> Result<(), ClusterError> {
         for host in self.cluster.lab.names() {
-            self.cluster.anywhere(&["node", "online", &host])?;
+            self.cluster.crm_on_any_host(&["node", "online", &host])?;
         }
-        self.cluster.anywhere(&["resource", "clear", "service"])?;
+        self.cluster
+            .crm_on_any_host(&["resource", "clear", "service"])?;
         Ok(())
     }
 }

@@ -112,7 +112,7 @@ impl<'a> OutageTest<'a> {
             &constraints[0],
             &constraints[1],
         ];
-        self.cluster.anywhere(&args)?;
+        self.cluster.crm_on_any_host(&args)?;
         // Random delay, so that the fault is not in phase with any timer.
         thread::sleep(Duration::from_millis(300 + clock::boot_us() % 700));
         let load = load_average();
@@ -120,7 +120,7 @@ impl<'a> OutageTest<'a> {
         self.harm.clear();
 
         if stall_ms > 0 {
-            self.lab.stop_disks(&others, StallTiming::once(stall_ms))?;
+            self.lab.stall_disks(&others, StallTiming::once(stall_ms))?;
         }
         let fault_us = clock::boot_us();
         self.lab.crash(&lost)?;
@@ -128,7 +128,7 @@ impl<'a> OutageTest<'a> {
         let outage = failing
             .prober
             .record()
-            .silence(fault_us - 100_000, clock::boot_us());
+            .longest_gap(fault_us - 100_000, clock::boot_us());
         self.lab.boot(&lost)?;
         self.cluster.start_daemon(&lost)?;
         self.start_disk_load(&lost)?;
@@ -137,7 +137,7 @@ impl<'a> OutageTest<'a> {
         let gap = healthy
             .prober
             .record()
-            .silence(fault_us - 100_000, clock::boot_us());
+            .longest_gap(fault_us - 100_000, clock::boot_us());
         self.record_harm(&others, &failing, &healthy, fault_us);
         let resources = [failing.id.clone(), healthy.id.clone()];
         failing.prober.stop()?;
@@ -150,7 +150,7 @@ impl<'a> OutageTest<'a> {
             &resources[0],
             &resources[1],
         ];
-        self.cluster.anywhere(&args)?;
+        self.cluster.crm_on_any_host(&args)?;
         Ok(Round {
             lost,
             leader,
@@ -229,7 +229,7 @@ impl<'a> OutageTest<'a> {
             self.supervise_hosts(Some(&failing.host))?;
             let (now, now_us) = (Mono::now(), clock::boot_us());
             let record = failing.prober.record();
-            let first = record.taken_over(fault_us, &failing.host);
+            let first = record.first_takeover(fault_us, &failing.host);
             let steady = first.is_some_and(|first| now_us > first.at_us + STEADY_MS * 1000)
                 && record
                     .answers
@@ -288,7 +288,7 @@ impl<'a> OutageTest<'a> {
             if lost == Some(host.as_str()) {
                 continue;
             }
-            let runs = |job| self.lab.runs(&job);
+            let runs = |job| self.lab.is_running(&job);
             if !self.lab.is_on(&host) {
                 self.exited_since.remove(&host);
                 let since = *self.off_since.entry(host.clone()).or_insert(now);
@@ -336,7 +336,7 @@ impl<'a> OutageTest<'a> {
                 self.harm.push(Harm::Fenced(host.clone()));
             }
         }
-        let held = self.lab.held(&healthy.host, healthy.ip);
+        let held = self.lab.address_holds(&healthy.host, healthy.ip);
         if held
             .iter()
             .any(|held| held.until_us.is_some_and(|until| until > fault_us))
@@ -346,7 +346,7 @@ impl<'a> OutageTest<'a> {
             self.harm.push(harm(healthy.host.clone()));
         }
         for it in [failing, healthy] {
-            let overlap = self.lab.held_twice(it.ip).into_iter();
+            let overlap = self.lab.overlaps(it.ip).into_iter();
             for overlap in
                 overlap.filter(|overlap| overlap.from_us > fault_us && overlap.for_us >= 1000)
             {
