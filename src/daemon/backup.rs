@@ -88,7 +88,7 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
 /// Returns a node's paths. The socket of the default node directory is outside that directory, even
 /// if `--dir` names the directory explicitly.
 fn node_paths(dir: Option<&Path>) -> Paths {
-    let (named, default) = (Paths::of(dir), Paths::new(None));
+    let (named, default) = (Paths::from_dir_or_env(dir), Paths::new(None));
     match named.data == default.data && !named.socket.exists() {
         true => default,
         false => named,
@@ -257,5 +257,8 @@ fn admin_failure(failure: systole_admin::failure::Failure) -> Failure {
 
 fn warn(text: &str) {
     // Nothing can be reported if standard error is closed.
-    let _ = writeln!(OutputWriter::on(std::io::stderr()), "warning: {text}");
+    let _ = writeln!(
+        OutputWriter::from_stream(std::io::stderr()),
+        "warning: {text}"
+    );
 }

@@ -79,7 +79,7 @@ impl CertificateManager {
     fn reload_ca_keys(&self) -> Result<(), crate::rpc::Error> {
         // Delete the former CA, in case the daemon crashed before it could do so.
         if let [only] = self.raft.local().authorities.as_slice() {
-            ClusterCa::forget_former(&self.paths.data, &only.fingerprint)?;
+            ClusterCa::retire_previous(&self.paths.data, &only.fingerprint)?;
         }
         let all = ClusterCa::all(&self.paths.data)?.into_iter();
         let all = all.map(|it| (it.fingerprint(), Arc::new(it))).collect();
@@ -95,7 +95,7 @@ impl CertificateManager {
     fn local_credentials(&self) -> LocalCredentials {
         let ca_keys = self.ca_keys.lock().expect("lock is not poisoned");
         LocalCredentials {
-            certificate: self.keys.facts(),
+            certificate: self.keys.certificate_fields(),
             issuer: self.keys.issuer(),
             trusted: self.keys.trusted().into_keys().collect(),
             keys: ca_keys.keys().cloned().collect(),
@@ -108,7 +108,7 @@ impl CertificateManager {
         let min_generations = min_generations
             .map(|(id, it)| (*id, it.generation))
             .collect();
-        self.keys.set_floors(min_generations);
+        self.keys.set_min_generations(min_generations);
     }
 
     async fn run(self: Arc<Self>, mut receiver: mpsc::UnboundedReceiver<RenewalReply>) {
@@ -148,7 +148,7 @@ impl CertificateManager {
     }
 
     fn renewal_message(&self) -> String {
-        let certificate = self.keys.facts();
+        let certificate = self.keys.certificate_fields();
         let state = self.raft.local();
         let name = state.members.get(&self.me).map(|it| it.name.to_string());
         let until = crate::terms::DateTime::from_epoch(certificate.until_s);
@@ -216,7 +216,7 @@ impl CertificateManager {
             .credentials
             .get(&self.me)
             .map_or(0, |it| it.generation);
-        let generation = recorded.max(self.keys.facts().generation) + 1;
+        let generation = recorded.max(self.keys.certificate_fields().generation) + 1;
         let key = KeyAndCsr::create(None).map_err(|e| e.to_string())?;
         let pem = match self.sign(&key.request, self.me, generation, authority) {
             Some(signed) => signed?,
@@ -289,7 +289,7 @@ impl CertificateManager {
     /// Returns the current signing CA.
     pub(super) fn signing_ca(&self) -> Result<Arc<ClusterCa>, String> {
         let state = self.raft.local();
-        let signing = state.signing().map(|it| it.fingerprint.clone());
+        let signing = state.signing_ca().map(|it| it.fingerprint.clone());
         let signing = signing.or_else(|| self.keys.issuer()).unwrap_or_default();
         let authority = self.held_ca(&signing);
         authority.ok_or_else(|| "this node does not have the CA key".into())
@@ -309,7 +309,7 @@ impl CertificateManager {
             return Err("the peer sent the key of a different CA than requested".into());
         }
         fetched
-            .keep_as_next(&self.paths.data)
+            .store_as_next(&self.paths.data)
             .map_err(|e| e.to_string())?;
         self.reload_ca_keys().map_err(|e| e.to_string())
     }
@@ -365,7 +365,7 @@ impl CertificateManager {
             },
         };
         match response {
-            Ok(text) => PeerResponse::to::<PeerCertificateRequest>(&text),
+            Ok(text) => PeerResponse::encode_reply::<PeerCertificateRequest>(&text),
             Err(why) => PeerResponse::Refused(why),
         }
     }
@@ -422,12 +422,12 @@ impl CertificateManager {
         self.reload_ca_keys().map_err(tls)?;
         let before = state.authorities.get(1);
         let before = before.and_then(|newest| self.held_ca(&newest.fingerprint));
-        new.keep_as_next(&self.paths.data).map_err(tls)?;
+        new.store_as_next(&self.paths.data).map_err(tls)?;
         self.reload_ca_keys().map_err(tls)?;
         let response = self.raft.change(ClusterChange::Keys(change)).await;
         let response = response.map_err(write_failure)?;
         if let (Err(rejection), Some(before)) = (check_accepted(&response), before) {
-            before.keep_as_next(&self.paths.data).map_err(tls)?;
+            before.store_as_next(&self.paths.data).map_err(tls)?;
             self.reload_ca_keys().map_err(tls)?;
             return Err(rejection);
         }
@@ -459,5 +459,5 @@ async fn query_peer(
     peer_request: &PeerCertificateRequest,
     timeout: Duration,
 ) -> Result<String, String> {
-    peers.ask(to, peer_request.clone(), timeout).await
+    peers.call_named(to, peer_request.clone(), timeout).await
 }

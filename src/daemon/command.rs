@@ -125,7 +125,7 @@ fn resolve_token(text: &str) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
     if text.contains('/') {
         let short: rpc::ShortToken = text.parse().map_err(rpc_failure)?;
         let resolved = build_runtime()?
-            .block_on(short.whole())
+            .block_on(short.resolve())
             .map_err(rpc_failure)?;
         return Ok((resolved.token, Some(resolved.now_s)));
     }
@@ -189,7 +189,7 @@ struct LocalNodeArgs {
 /// Creates a cluster.
 pub fn init(init: &InitArgs) -> ExitCode {
     run_and_report("init", || {
-        let paths = Paths::of(init.node.dir.as_deref());
+        let paths = Paths::from_dir_or_env(init.node.dir.as_deref());
         if init.if_needed && paths.config().exists() {
             return init
                 .node
@@ -232,7 +232,7 @@ pub fn init(init: &InitArgs) -> ExitCode {
 /// Joins a cluster.
 pub fn join(join: &JoinArgs) -> ExitCode {
     run_and_report("join", || {
-        let paths = Paths::of(join.node.dir.as_deref());
+        let paths = Paths::from_dir_or_env(join.node.dir.as_deref());
         let wait_ms = join.wait.as_deref().map_or(Ok(0), span::parse_ms);
         let wait_ms = wait_ms.map_err(|e| (CrmExit::USAGE, e.to_string()))?;
         if !join.if_needed {
@@ -485,8 +485,12 @@ pub(super) fn build_runtime() -> Result<tokio::runtime::Runtime, Failure> {
 }
 
 fn send_request(dir: Option<&Path>, request: &AdminRequest) -> Result<String, Failure> {
-    match rpc::call_blocking(&Paths::of(dir).socket, request, REQUEST_TIMEOUT)
-        .map_err(rpc_failure)?
+    match rpc::call_blocking(
+        &Paths::from_dir_or_env(dir).socket,
+        request,
+        REQUEST_TIMEOUT,
+    )
+    .map_err(rpc_failure)?
     {
         AdminResponse::Text(text) => Ok(text),
         AdminResponse::Failed { exit, message } => Err((exit, message)),

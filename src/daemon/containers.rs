@@ -66,11 +66,8 @@ impl ContainerEnrollment {
         server: (&str, u16),
     ) -> Result<bool, String> {
         let authorities = self.certificates.authorities();
-        let mut secrets: Vec<Secret> = authorities
-            .iter()
-            .map(|it| Secret::of_authority(it))
-            .collect();
-        secrets.extend(Secret::of_people(&self.path).map_err(|e| e.to_string())?);
+        let mut secrets: Vec<Secret> = authorities.iter().map(|it| Secret::from_ca(it)).collect();
+        secrets.extend(Secret::from_operator_file(&self.path).map_err(|e| e.to_string())?);
         let params = EnrollmentParams {
             name: name.clone(),
             cluster_name: self.raft.local().name.clone(),

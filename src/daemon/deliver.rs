@@ -86,7 +86,7 @@ impl CoordinatorNotifier {
                 }
                 if now.mine {
                     let event = coordinator::Event::NotDone { key, why };
-                    return this.coordinator.tell(event);
+                    return this.coordinator.send(event);
                 }
                 let Some(leader) = now.leader else { continue };
                 let request = PeerRequest::NotDone {
@@ -105,7 +105,7 @@ impl CoordinatorNotifier {
         let coordinator = self.coordinator.clone();
         tokio::spawn(async move {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            coordinator.tell(coordinator::Event::NotDone { key, why });
+            coordinator.send(coordinator::Event::NotDone { key, why });
         });
     }
 }

@@ -93,7 +93,7 @@ async fn request_report(
         let (started, wall) = (Mono::now(), wall_ms());
         let response = service
             .peers
-            .ask(member.id, query.clone(), RESPONSE_TIMEOUT)
+            .call_named(member.id, query.clone(), RESPONSE_TIMEOUT)
             .await;
         let round_trip_ms = Mono::now().since(started);
         let received = match response {
@@ -129,18 +129,18 @@ pub(super) async fn local_report(
         .lock()
         .expect("lock is not poisoned")
         .connect();
-    let agent_env = service.executor.place().clone();
-    let until_s = service.common.keys.facts().until_s;
+    let agent_env = service.executor.agent_environment().clone();
+    let until_s = service.common.keys.certificate_fields().until_s;
     let addresses = service
         .addresses
         .subscribe_peer_addresses()
         .borrow()
         .clone();
-    let paths = service.peers.every_path();
+    let paths = service.peers.path_statuses();
     let name = service.name.to_string();
     let time_ms = wall_ms();
     let disk_busy_ms = service.raft.disk_busy_ms();
-    let repeating_actions = service.coordinator.picture().in_vain.clone();
+    let repeating_actions = service.coordinator.status().in_vain.clone();
     let state = service.raft.local();
     let watchdog = service
         .shared
@@ -177,7 +177,7 @@ pub(super) async fn local_report(
         disks_unread: watchdog
             .as_ref()
             .filter(|watchdog| !watchdog.disks.is_empty())
-            .and_then(|watchdog| watchdog.obeys().err()),
+            .and_then(|watchdog| watchdog.watched_disks().err()),
         sbd_defaults: match &watchdog {
             Some(watchdog) if !watchdog.disks.is_empty() => None,
             watchdog => std::fs::read_to_string(sbd::DEFAULTS)

@@ -40,7 +40,7 @@ impl ConfirmationTimer {
             .0
             .filter(|(number, _)| trial.is_some_and(|it| it.number == *number));
         self.0 = running.or(trial.map(|it| (it.number, now)));
-        let period_ms = u64::try_from(trial?.lasts_s()).unwrap_or(0) * 1000;
+        let period_ms = u64::try_from(trial?.timeout_s()).unwrap_or(0) * 1000;
         let (number, since) = self.0?;
         (now.since(since) >= period_ms).then_some(number)
     }
@@ -113,7 +113,7 @@ fn due_tasks(state: &State, expired: Option<u64>, now_s: i64) -> Vec<Housekeepin
     let old = state.cib.root();
     let expired: Vec<String> = Move::all(old, now_s)
         .into_iter()
-        .filter(|it| it.is_over(now_s))
+        .filter(|it| it.is_expired(now_s))
         .map(|it| it.id)
         .collect();
     if !expired.is_empty() {

@@ -27,6 +27,7 @@ mod log;
 mod notifications;
 mod outcome;
 mod preflight;
+mod released;
 mod reload;
 pub mod remote;
 mod renewal;

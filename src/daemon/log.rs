@@ -49,7 +49,7 @@ pub fn init() {
         None => {
             let layer = tracing_subscriber::fmt::layer()
                 .fmt_fields(TextFields)
-                .with_writer(|| OutputWriter::on(std::io::stderr()))
+                .with_writer(|| OutputWriter::from_stream(std::io::stderr()))
                 .with_ansi(false)
                 .with_target(false)
                 .with_timer(TimestampFormat);

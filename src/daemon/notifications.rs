@@ -109,7 +109,7 @@ impl Router {
     fn alert(&self, node: NodeName, kind: AlertKind) {
         if self.runs_resources {
             let at = Moment::now();
-            self.alerts.happened(AlertEvent {
+            self.alerts.notify(AlertEvent {
                 at,
                 node,
                 what: kind,

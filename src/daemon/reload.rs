@@ -27,7 +27,7 @@ pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
     tracing::info!("restarting the daemon; resources keep running");
     let idle = async {
         while executor
-            .picture()
+            .status()
             .running
             .iter()
             .any(|op| op.task != Verb::Monitor)

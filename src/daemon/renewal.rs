@@ -69,7 +69,7 @@ pub(super) fn due_steps(
         }));
     }
     let newest = state.authorities.last().map(|it| &it.fingerprint);
-    let signing = state.signing().map(|it| &it.fingerprint);
+    let signing = state.signing_ca().map(|it| &it.fingerprint);
     let signing = signing.or(own.issuer.as_ref()).cloned();
     let expires_soon = is_renewal_due(own.certificate.until_s, now_s, days);
     // A certificate from the newest CA is never outdated: all nodes are moving to that CA.
@@ -116,7 +116,7 @@ pub(super) fn remote_is_due(
     days: i64,
 ) -> bool {
     let newest = state.authorities.last().map(|it| &it.fingerprint);
-    let signing = state.signing().map(|it| &it.fingerprint);
+    let signing = state.signing_ca().map(|it| &it.fingerprint);
     let outdated = signing.is_some()
         && certificate.issuer.as_ref() != signing
         && certificate.issuer.as_ref() != newest;

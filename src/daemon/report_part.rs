@@ -81,7 +81,7 @@ impl ReportParts {
             }
             all.insert(number, PartState::Collecting);
         }
-        let (parts, args) = (self.clone(), spec.words());
+        let (parts, args) = (self.clone(), spec.to_args());
         tokio::spawn(async move {
             let part = match parts.run(number, args).await {
                 Ok((file, length)) => PartState::Done(Arc::new(file), length),

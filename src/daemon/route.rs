@@ -159,7 +159,7 @@ impl Router {
             // Check on every event, not only on ticks: the executor and fencer need the term to
             // reject stale commands.
             let term = Term(self.highest_term.load(Ordering::Acquire));
-            if term > self.node.term_told() {
+            if term > self.node.announced_term() {
                 self.step(Event::TermSeen(term)).await;
             }
             match input {
@@ -205,7 +205,7 @@ impl Router {
             utc_offset_s: clock::utc_offset_s(wall_s),
             cib: state.cib.clone(),
             index: state.index,
-            presence: self.presence.view(),
+            presence: self.presence.snapshot(),
             two_node: self.raft.two_node().map(|status| status.phase),
             lost_peer: self.raft.lost_peer(),
         };
@@ -250,14 +250,14 @@ impl Router {
         self.announce_cluster_level().await;
         let now = *self.raft.leadership().borrow();
         self.event_counter.observe_leader(now.leader);
-        let (voters, (term, index)) = self.raft.voters_and_place();
+        let (voters, (term, index)) = self.raft.voters_with_log_id();
         self.step(Event::Leadership(now, voters)).await;
         // Announce the voter set's log position only after the state machine has the set itself. A
         // node that advertised a newer set than it uses could keep running on leases from former
         // voters.
         self.announced_voters = presence::VoterConfigId { term, index };
         let event = presence::Event::Roll(self.announced_voters);
-        self.presence.tell(event).await;
+        self.presence.send(event).await;
     }
 
     async fn on_executor(&mut self, out: executor::driver::ExecutorOutput) {
@@ -343,7 +343,7 @@ impl Router {
         let level = self.raft.local().level().0;
         if level > self.announced_level {
             self.announced_level = level;
-            self.presence.tell(presence::Event::Level(level)).await;
+            self.presence.send(presence::Event::Level(level)).await;
         }
         if level >= Level::OWNERSHIP.0
             && let Some(renewals) = self.renewals.take()
@@ -360,7 +360,7 @@ impl Router {
     }
 
     fn upgrade_guard(&mut self, is_busy: bool) {
-        let (now, view) = (Mono::now(), self.presence.view());
+        let (now, view) = (Mono::now(), self.presence.snapshot());
         let incarnation = Some(view.incarnation).filter(|_| view.held);
         let upgrade = &mut self.guard_upgrade;
         if is_busy || !node::convert::has_joined(self.node.cib(), self.me, incarnation) {
@@ -381,11 +381,11 @@ impl Router {
         self.record_peer_contact();
         self.announce_cluster_level().await;
         // The voter set can change without a leader change.
-        let (_, (term, index)) = self.raft.voters_and_place();
+        let (_, (term, index)) = self.raft.voters_with_log_id();
         if self.announced_voters != (presence::VoterConfigId { term, index }) {
             self.leadership_changed().await;
         }
-        let executor = self.executor.picture();
+        let executor = self.executor.status();
         let (active, busy) = (!executor.active.is_empty(), executor.busy);
         if !self.guard_upgrade.is_done {
             self.upgrade_guard(executor.running.iter().any(|op| op.interval_ms == 0));
@@ -398,7 +398,7 @@ impl Router {
             self.fencing_history = Arc::clone(&history);
             self.step(Event::FencingHistory(history)).await;
         }
-        let busy = busy || self.coordinator.picture().busy;
+        let busy = busy || self.coordinator.status().busy;
         self.step(Event::Tick { active, busy }).await;
         if self.raft.withdrawable_fencing().is_some() {
             self.step(Event::PeerReturned).await;
@@ -413,7 +413,7 @@ impl Router {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut last_contact = self.shared.heard.lock().expect("lock is not poisoned");
         if leadership.mine {
-            for (id, state, ago_ms) in self.presence.view().peers {
+            for (id, state, ago_ms) in self.presence.snapshot().peers {
                 // If this leader has never heard from the peer, keep the existing timestamp, which
                 // is more accurate.
                 if !matches!(
@@ -424,19 +424,19 @@ impl Router {
                 }
             }
         } else if let Some(leader) = leadership.leader {
-            last_contact.insert(leader, self.raft.leader_heard());
+            last_contact.insert(leader, self.raft.last_leader_contact());
         }
     }
 
     /// Polls the watchdog status, which is part of this node's lease-expiry policy.
     async fn poll_watchdog(&mut self) {
-        if self.watchdog.look(Mono::now(), &self.guard_client) {
+        if self.watchdog.poll(Mono::now(), &self.guard_client) {
             *self.shared.watchdog.lock().expect("lock is not poisoned") = self.watchdog.state();
             let (timeout_ms, disks) = (self.watchdog.armed_ms(), self.watchdog.disks());
             self.step(Event::Watchdog(timeout_ms, disks)).await;
         }
-        if !self.node.is_alone() {
-            self.watchdog.compare(self.node.cib(), &self.name);
+        if !self.node.is_isolated() {
+            self.watchdog.check_timeout(self.node.cib(), &self.name);
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) async fn handle_request(dir: PathBuf, request: SecretRequest) -> Peer
         apply_request(&dir, request)
     });
     match done.await {
-        Ok(Ok(response)) => PeerResponse::to::<SecretRequest>(&response),
+        Ok(Ok(response)) => PeerResponse::encode_reply::<SecretRequest>(&response),
         Ok(Err(why)) => PeerResponse::Refused(why.to_string()),
         Err(why) => PeerResponse::Refused(why.to_string()),
     }
@@ -101,7 +101,7 @@ impl Service {
         let tasks = runs.map(|member| {
             let (id, name) = (member.id, member.name.to_string());
             let (own, peers, request) = (id == self.me, self.peers.clone(), request.clone());
-            let dir = self.executor.place().secrets.clone();
+            let dir = self.executor.agent_environment().secrets.clone();
             tokio::spawn(async move {
                 let result = match own {
                     true => Ok(handle_request(dir, request).await),

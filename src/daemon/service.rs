@@ -76,7 +76,7 @@ impl PeerService for Service {
                 command,
                 remote,
             } => {
-                let mut me = self.presence.view();
+                let mut me = self.presence.snapshot();
                 // Report the run lease as held only once the main loop has seen it too. Until then,
                 // the main loop stops local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
@@ -99,7 +99,7 @@ impl PeerService for Service {
                     return PeerResponse::Refused("this node is not the leader".into());
                 }
                 self.coordinator
-                    .tell(coordinator::Event::NotDone { key, why });
+                    .send(coordinator::Event::NotDone { key, why });
                 PeerResponse::Done
             }
             PeerRequest::Fencer(message) => {
@@ -283,7 +283,7 @@ impl Service {
                 .await?;
             return Ok(AdminResponse::Text(text));
         }
-        let common = self.common.answer(&caller, grant, &request).await;
+        let common = self.common.handle(&caller, grant, &request).await;
         match (common, request) {
             (Some(AdminResponse::Status(mut status)), _) => {
                 self.add_to_status(&mut status);
@@ -334,7 +334,7 @@ impl Service {
                 }
                 let id = self.resolve_member(&node)?;
                 if self.raft.two_node().is_some_and(|now| now.peer == id) {
-                    let done = self.raft.peer_is_off(id, &caller.user);
+                    let done = self.raft.confirm_peer_down(id, &caller.user);
                     done.map_err(|why| (CrmExit::UNSAFE, format!("`{node}`: {why}")))?;
                 } else {
                     self.check_manual_confirmation(&node, id).await?;
@@ -385,7 +385,7 @@ impl Service {
     fn query(&self, caller: &Caller, command: &Command) -> Result<AdminResponse, Failure> {
         let mut command = command.clone();
         let cib = self.local_cib();
-        caller.sign(&mut command.origin, &cib);
+        caller.set_origin(&mut command.origin, &cib);
         match cib::query(&cib, &command) {
             Ok(Some(element)) => Ok(AdminResponse::Xml(crate::xml::write::compact(&element))),
             Ok(None) => Ok(AdminResponse::Done),

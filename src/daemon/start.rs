@@ -124,7 +124,7 @@ pub(super) fn die_with_parent() {
 }
 
 async fn run_node(options: &Options) -> anyhow::Result<()> {
-    let paths = Paths::of(options.dir.as_deref());
+    let paths = Paths::from_dir_or_env(options.dir.as_deref());
     let config = Arc::new(NodeConfig::load(&paths)?);
     let timing = resolve_timing(&config, options.profile.as_deref())?;
     let (me, name) = (config.node, config.name.clone());
@@ -158,7 +158,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         boot: runtime::boot_id(),
         resumed: guard::is_alive(&paths.data) || guard_dir.as_deref().is_some_and(Journal::exists),
     };
-    presence.tell(presence::Event::Startup(startup)).await;
+    presence.send(presence::Event::Startup(startup)).await;
     let (supervisor, mut failures) = Supervisor::new();
     let guard_client = Arc::new(Mutex::new(GuardClient::new(&paths.data)));
     let certificates =
@@ -255,7 +255,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         report_parts: super::report_part::ReportParts::new(paths.clone()),
         web_auth: super::service::web_auth::WebAuthState::new(
             paths.clone(),
-            executor.place().secrets.clone(),
+            executor.agent_environment().secrets.clone(),
         ),
         disks: crate::sbd::Health::new(config.sbd.clone().unwrap_or_default().devices),
         timing: timing.presence,
@@ -356,7 +356,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         attributes: attributes_out,
         router_requests: router_inbox,
         two_node_requests: raft
-            .wants()
+            .take_two_node_requests()
             .context("the Raft request channel is already in use")?,
     };
     let routing = tokio::spawn(router.run(inbox));
@@ -373,7 +373,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         super::housekeeping::run_loop(raft.clone(), name.clone()),
     );
     if role.runs_resources() {
-        let secrets_dir = executor.place().secrets.clone();
+        let secrets_dir = executor.agent_environment().secrets.clone();
         supervisor.spawn(
             "the replication of secrets",
             super::secrets::run_sync_loop(raft.clone(), secrets_from, me, secrets_dir),
@@ -425,12 +425,12 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     {
         tracing::info!(error = %e, "no other node took over leadership: {e}");
     }
-    if executor.picture().active.is_empty() {
+    if executor.status().active.is_empty() {
         raft.leave().await;
     }
     raft.shutdown().await;
     if outcome == stop::ShutdownOutcome::Clean {
-        guard_client.lock().expect("lock is not poisoned").bye();
+        guard_client.lock().expect("lock is not poisoned").release();
     }
     alerts.finish().await;
     tracing::info!(node = %name, "cluster services stopped on {name}");
@@ -457,7 +457,7 @@ fn lease_tls(keys: &rpc::Keyring, cluster: uuid::Uuid) -> presence::Tls {
         server_name: rpc::any_node(cluster),
         peer_of: Arc::new(move |der| peer_of.member_of(der)),
         revision: Arc::new(move || revision.revision()),
-        round: Arc::new(move || round.round()),
+        round: Arc::new(move || round.rotation_count()),
     }
 }
 
@@ -560,7 +560,7 @@ fn executor_config(
     };
     executor::driver::Config {
         place: agent_environment(paths, &config.name),
-        limit: executor::driver::Config::usual_limit(),
+        limit: executor::driver::Config::default_concurrency(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: last_call_id(raft, config),
@@ -598,7 +598,7 @@ fn run_policy_engine(
     };
     let started_at = boot_us();
     let outcome = policy::schedule_cached(cib.root(), &input, cache);
-    counts::DECISION.took(Duration::from_micros(boot_us() - started_at));
+    counts::DECISION.observe_duration(Duration::from_micros(boot_us() - started_at));
     let violations = graph::check_against(&outcome.graph, cib.root());
     let (blocked, invalid): (Vec<_>, Vec<_>) = violations
         .into_iter()

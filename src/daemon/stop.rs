@@ -361,7 +361,7 @@ impl GracefulShutdown<'_> {
     }
 
     fn snapshot(&self, may_exit: bool, unmanaged: &mut UnmanagedCache) -> ShutdownSnapshot {
-        let status = self.executor.picture();
+        let status = self.executor.status();
         let mut active: Vec<String> = status.active.iter().map(ToString::to_string).collect();
         if !active.is_empty() {
             let names = unmanaged.names(&self.raft.local().cib, self.name);

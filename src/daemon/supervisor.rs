@@ -93,7 +93,7 @@ impl WatchedTasks {
         let (fencer, steps) = (self.fencer.clone(), Arc::clone(&fencer_steps));
         tokio::spawn(async move {
             while fencer
-                .ask(fencer::FencerToolRequest::Registered)
+                .request(fencer::FencerToolRequest::Registered)
                 .await
                 .is_some()
             {
@@ -105,7 +105,7 @@ impl WatchedTasks {
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(5 * CHECK_INTERVAL).await;
-                coordinator.tell(coordinator::Event::Tick);
+                coordinator.send(coordinator::Event::Tick);
                 executor.send(executor::Event::Tick).await;
             }
         });

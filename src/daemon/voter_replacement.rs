@@ -41,7 +41,7 @@ impl Router {
         if delay_ms == 0 || self.raft.voters() != [voters] {
             return;
         }
-        let view = self.presence.view();
+        let view = self.presence.snapshot();
         let silent_ms = |id: NodeId| {
             if id == self.me {
                 return Some(0);

@@ -47,7 +47,7 @@ pub(super) struct WebTokenArgs {
 impl WebTokenArgs {
     /// Sends the request to the daemon and returns the text to print.
     pub(super) fn run(&self, dir: Option<&Path>, valid: Option<&str>) -> Result<String, Failure> {
-        let paths = Paths::of(dir);
+        let paths = Paths::from_dir_or_env(dir);
         let auth_request = self.build_request(valid)?;
         let request = AdminCall::Guests(auth_request).into();
         let response =

@@ -100,7 +100,7 @@ impl GuardClient {
     /// Sends the lease; called several times per lease period. Reconnects if necessary.
     ///
     /// # Errors
-    /// Fails if there is no guard, unless this daemon has signed off with [`Self::bye`].
+    /// Fails if there is no guard, unless this daemon has signed off with [`Self::release`].
     pub fn lease(&mut self, lease: Lease) -> std::io::Result<()> {
         if self.signed_off {
             return Ok(());
@@ -180,7 +180,7 @@ impl GuardClient {
     }
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.
-    pub fn bye(&mut self) {
+    pub fn release(&mut self) {
         if self.connect() {
             let _ = self.send_message(&GuardMessage::Bye);
         }

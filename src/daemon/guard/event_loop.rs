@@ -512,7 +512,7 @@ mod tests {
         std::thread::spawn(move || run(&socket, Some(&settings), |_| true));
         let mut guard_client = GuardClient::for_process(0, dir.path());
         until("a connection to the guard", || guard_client.connect());
-        guard_client.bye();
+        guard_client.release();
         let read_device = || std::fs::read_to_string(&device).expect("the file exists");
         let left = read_device();
         until("a keepalive", || read_device() != left);
@@ -528,7 +528,7 @@ mod tests {
         let stopped = run_guard(|dir| {
             let mut guard_client = GuardClient::for_process(0, dir);
             until("a connection to the guard", || guard_client.connect());
-            guard_client.bye();
+            guard_client.release();
             until("the guard's exit", || !super::super::is_alive(dir));
             guard_client
                 .lease(lease(1))
@@ -586,7 +586,7 @@ mod tests {
             let mut new_client = GuardClient::for_process(0, dir.path());
             until("a connection to the second guard", || new_client.connect());
             record("connected");
-            new_client.bye();
+            new_client.release();
             first
                 .join()
                 .unwrap()
@@ -637,7 +637,7 @@ mod tests {
                 assert!(!is_reset(&settings.device));
             }
             assert!(guard_client.resource(&"vip".into(), None));
-            guard_client.bye();
+            guard_client.release();
             guard
                 .join()
                 .unwrap()

@@ -154,14 +154,14 @@ impl SlotPoller {
         *last_error = None;
         loop {
             let started_at = Mono::now();
-            let action = match decide_reaction(&disk.orders(slot, &node)?, !has_marker) {
+            let action = match decide_reaction(&disk.read_message(slot, &node)?, !has_marker) {
                 SlotReaction::Nothing => None,
                 SlotReaction::Clear(why) => {
                     tracing::warn!(
                         device = %self.path.display(),
                         "SBD slot on {}: {why}", self.path.display()
                     );
-                    disk.order(slot, Message::Clear, &node)?;
+                    disk.write_message(slot, Message::Clear, &node)?;
                     None
                 }
                 SlotReaction::Obey(action) => Some(action),
@@ -263,7 +263,7 @@ mod tests {
     fn is_fenceable(guard_client: &GuardClient) -> bool {
         guard_client
             .watchdog()
-            .is_some_and(|status| status.obeys().is_ok())
+            .is_some_and(|status| status.watched_disks().is_ok())
     }
 
     #[test]
@@ -271,11 +271,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("temporary directory");
         let (settings, mut disk) = set_up_node(dir.path());
         let slot = disk.slot_of("h1").expect("a slot is free");
-        disk.order(slot, Message::Reset, "h2")
+        disk.write_message(slot, Message::Reset, "h2")
             .expect("the temporary file is writable");
         let guard_client = start(dir.path(), &settings);
         until("an empty slot", || {
-            disk.orders(slot, "h1").expect("the file exists").message == Ok(Message::Clear)
+            disk.read_message(slot, "h1")
+                .expect("the file exists")
+                .message
+                == Ok(Message::Clear)
         });
         until("the guard's report that the node is fenceable", || {
             is_fenceable(&guard_client)
@@ -286,7 +289,7 @@ mod tests {
             "{}",
             read_device()
         );
-        disk.order(slot, Message::Off, "h2")
+        disk.write_message(slot, Message::Off, "h2")
             .expect("the temporary file is writable");
         until("the power-off", || {
             read_device().starts_with("timeout_ms=0 ") && read_device().contains("Off")

@@ -65,7 +65,7 @@ impl WatchdogStatus {
     ///
     /// # Errors
     /// The reason why it cannot be fenced through them.
-    pub fn obeys(&self) -> Result<Disks, String> {
+    pub fn watched_disks(&self) -> Result<Disks, String> {
         fenceable_disks(&self.disks, self.timeout_ms)
     }
 }
@@ -483,7 +483,7 @@ impl CachedWatchdogStatus {
 
     /// Polls the guard for the watchdog status, if the poll interval has elapsed. Returns true if
     /// the status changed.
-    pub fn look(&mut self, now: Mono, guard_client: &Mutex<GuardClient>) -> bool {
+    pub fn poll(&mut self, now: Mono, guard_client: &Mutex<GuardClient>) -> bool {
         let due = self
             .polled_at
             .is_none_or(|at| now.since(at) >= POLL_INTERVAL_MS);
@@ -507,7 +507,10 @@ impl CachedWatchdogStatus {
 
     /// Returns the shared disks through which this node can be fenced.
     pub fn disks(&self) -> Disks {
-        let fenceable = self.status.as_ref().and_then(|status| status.obeys().ok());
+        let fenceable = self
+            .status
+            .as_ref()
+            .and_then(|status| status.watched_disks().ok());
         fenceable.unwrap_or(Disks::NONE)
     }
 
@@ -518,7 +521,7 @@ impl CachedWatchdogStatus {
 
     /// Warns once if `stonith-watchdog-timeout` does not fit this node's watchdog.
     /// // rules/cluster §16.9
-    pub fn compare(&mut self, cib: &Cib, name: &NodeName) {
+    pub fn check_timeout(&mut self, cib: &Cib, name: &NodeName) {
         let own_ms = self.armed_ms();
         let text = options::value(cib, "stonith-watchdog-timeout").unwrap_or_default();
         let option_ms = span::ms_or_zero(Some(text));

@@ -453,7 +453,7 @@ impl Driver {
                 private: false,
                 wait: attributes::AckMode::Local,
             };
-            attributes.ask(request).await;
+            attributes.request(request).await;
         });
     }
 
@@ -594,7 +594,11 @@ impl Driver {
         if leave {
             let node = NodeName::from(rsc.as_str());
             let attributes = self.settings.attributes.clone();
-            tokio::spawn(async move { attributes.ask(attributes::Request::Forget { node }).await });
+            tokio::spawn(async move {
+                attributes
+                    .request(attributes::Request::Forget { node })
+                    .await
+            });
         }
     }
 

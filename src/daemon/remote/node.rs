@@ -74,7 +74,7 @@ const UNIT: &str = "systole-remote.service";
 pub fn join(join: &RemoteJoinArgs) -> ExitCode {
     run_and_report("remote join", || {
         let (token, _) = join.token.read()?;
-        let paths = Paths::of(join.dir.as_deref());
+        let paths = Paths::from_dir_or_env(join.dir.as_deref());
         let enrolled = command::build_runtime()?.block_on(rpc::enrol(&paths, &token));
         let config = enrolled.map_err(rpc_failure)?;
         let runs = !join.no_start && systemd_unit::can_start(UNIT, join.dir.as_deref());
@@ -131,7 +131,7 @@ async fn load_identity(options: &RemoteArgs, paths: &Paths) -> Result<RemoteConf
     // The key file alone does not prove that this is a container: container hosts and former
     // Pacemaker nodes have it too.
     let contained = options.called_by_container || pid1::is_contained();
-    let has_identity = RemoteConfig::is_there(paths) || paths.config().exists();
+    let has_identity = RemoteConfig::exists(paths) || paths.config().exists();
     if contained && !has_identity && authkey.exists() {
         return rpc::wait_for_enrollment(paths, authkey, &listen_addresses(options)).await;
     }
@@ -153,7 +153,7 @@ fn listen_addresses(options: &RemoteArgs) -> Vec<SocketAddr> {
 }
 
 async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
-    let paths = Paths::of(options.dir.as_deref());
+    let paths = Paths::from_dir_or_env(options.dir.as_deref());
     let config = load_identity(options, &paths).await?;
     let name = config.name.clone();
     let program = std::env::current_exe().context("failed to find the path of this binary")?;
@@ -164,7 +164,7 @@ async fn run_node(options: &RemoteArgs) -> anyhow::Result<()> {
 
     let (executor, reports) = executor::driver::start(executor::driver::Config {
         place: start::agent_environment(&paths, &name),
-        limit: executor::driver::Config::usual_limit(),
+        limit: executor::driver::Config::default_concurrency(),
         state_dir: paths.data.join("executor"),
         run_dir: paths.data.join("run"),
         last_call: 0,
@@ -395,7 +395,7 @@ impl Driver {
                     );
                 }
             }
-            Effect::Renew(connection) => match self.keys.draw() {
+            Effect::Renew(connection) => match self.keys.generate_key() {
                 Ok(request) => self.send(connection, FromRemote::Sign(request)),
                 Err(e) => tracing::warn!(
                     error = %e,
@@ -420,7 +420,7 @@ impl Driver {
 
     /// Reports this node's certificate, so that the member can decide whether to renew it.
     fn report_certificate(&mut self, connection: ConnectionId) {
-        match self.keys.shows() {
+        match self.keys.certificate_info() {
             Ok(certificate) => self.send(connection, FromRemote::Shows(certificate)),
             Err(e) => tracing::warn!(
                 error = %e,

@@ -154,7 +154,7 @@ impl Router {
     /// Processes a remote node's reports, then passes them back to their connection, which writes
     /// them to the CIB.
     pub(crate) fn on_remote(&mut self, batch: super::RemoteReports) {
-        if self.node.is_alone() {
+        if self.node.is_isolated() {
             // The connection is being closed. The reports are resent on the next one.
             return;
         }
@@ -167,7 +167,7 @@ impl Router {
     fn forward_outcomes(&self, batch: &[executor::Report], node: &NodeName) {
         for key in reports::completed_actions(batch) {
             let done = crate::coordinator::Event::Done(key.clone());
-            self.coordinator.tell(done);
+            self.coordinator.send(done);
         }
         for (key, why) in reports::rejected_actions(batch) {
             tracing::info!(%node, error = %why, "action was not executed on {node}: {why}");

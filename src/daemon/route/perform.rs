@@ -21,10 +21,10 @@ const GUARD_RESPAWN_INTERVAL_MS: u64 = 2_000;
 impl Router {
     pub(super) async fn perform(&mut self, effect: Effect) {
         match effect {
-            Effect::Coordinator(event) => self.coordinator.tell(event),
+            Effect::Coordinator(event) => self.coordinator.send(event),
             Effect::Executor(event) => self.executor.send(event).await,
             Effect::Fencer(event) => self.fencer.send(event).await,
-            Effect::Presence(event) => self.presence.tell(event).await,
+            Effect::Presence(event) => self.presence.send(event).await,
             Effect::Attributes(event) => self.attributes.send(event).await,
             Effect::Guard(lease) => self.send_lease_to_guard(lease),
             Effect::StopPlan(plan, rules) => {
@@ -127,7 +127,7 @@ impl Router {
             Effect::Overlay(cib) => {
                 *self.shared.overlay.lock().expect("lock is not poisoned") = cib;
             }
-            Effect::Configured(cib) => self.alerts.configured(cib),
+            Effect::Configured(cib) => self.alerts.set_config(cib),
             Effect::Shown(cib) => self.send_cib_to_attributes(cib).await,
             Effect::Say(level, text) => self.log(level, &text),
         }

@@ -32,13 +32,13 @@ impl Service {
             command.origin.client = format!("{} (client)", command.origin.client);
         }
         let state = self.raft.local();
-        validate_whole_cib(command, state.measure())?;
+        validate_whole_cib(command, state.schema_strictness())?;
         live_status::preserve_live_status(&state.cib, command)?;
         if may_touch_nodes(command) {
             let running = state.members.values().filter(|m| m.role.runs_resources());
             let running = running.map(|m| (m.id, m.name.clone())).collect();
             if let Some(other) =
-                rewrite_for_admission(&state.cib, &running, command, state.measure())?
+                rewrite_for_admission(&state.cib, &running, command, state.schema_strictness())?
             {
                 tracing::info!(
                     "a configuration from {} lists different nodes; keeping this cluster's nodes",
@@ -50,7 +50,7 @@ impl Service {
                 **command = other;
             }
         }
-        check_dependency_chains(&state.cib, command, state.measure())?;
+        check_dependency_chains(&state.cib, command, state.schema_strictness())?;
         Ok(request)
     }
 }

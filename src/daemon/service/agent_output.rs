@@ -17,10 +17,10 @@ impl Service {
         let others = members.keys().copied().filter(|id| *id != self.me);
         let tasks = others.map(|id| {
             let (peers, rscs) = (self.peers.clone(), rscs.clone());
-            tokio::spawn(async move { peers.ask(id, rscs, NODE_TIMEOUT).await })
+            tokio::spawn(async move { peers.call_named(id, rscs, NODE_TIMEOUT).await })
         });
         let tasks: Vec<_> = tasks.collect();
-        let mut outputs = self.executor.said().of(&rscs);
+        let mut outputs = self.executor.agent_output().failures_for(&rscs);
         for task in tasks {
             if let Ok(Ok(theirs)) = task.await {
                 outputs.extend(theirs);

@@ -21,24 +21,25 @@ impl Service {
             PeerCall::Attributes(message) => {
                 let event = attributes::Event::Told(from, message);
                 self.attributes.send(event).await;
-                PeerResponse::to::<attributes::Message>(&())
+                PeerResponse::encode_reply::<attributes::Message>(&())
             }
-            PeerCall::Checkup(request) => PeerResponse::to::<HealthReportRequest>(
+            PeerCall::Checkup(request) => PeerResponse::encode_reply::<HealthReportRequest>(
                 &diagnostics::local_report(self, request).await,
             ),
-            PeerCall::Said(rscs) => {
-                PeerResponse::to::<Vec<String>>(&self.executor.said().of(&rscs))
-            }
-            PeerCall::Part(query) => {
-                PeerResponse::to::<NodeReportPartRequest>(&self.report_parts.handle_request(query))
-            }
-            PeerCall::Secrets(query) => {
-                secrets::handle_request(self.executor.place().secrets.clone(), query).await
-            }
-            PeerCall::Note(query) => PeerResponse::to::<RedeemLoginCode>(
-                &self.web_auth.login_codes.take(&query.digest, Mono::now()),
+            PeerCall::Said(rscs) => PeerResponse::encode_reply::<Vec<String>>(
+                &self.executor.agent_output().failures_for(&rscs),
             ),
-            PeerCall::Inputs(query) => PeerResponse::to::<NodeInputsRequest>(
+            PeerCall::Part(query) => PeerResponse::encode_reply::<NodeReportPartRequest>(
+                &self.report_parts.handle_request(query),
+            ),
+            PeerCall::Secrets(query) => {
+                secrets::handle_request(self.executor.agent_environment().secrets.clone(), query)
+                    .await
+            }
+            PeerCall::Note(query) => PeerResponse::encode_reply::<RedeemLoginCode>(
+                &self.web_auth.login_codes.redeem(&query.digest, Mono::now()),
+            ),
+            PeerCall::Inputs(query) => PeerResponse::encode_reply::<NodeInputsRequest>(
                 &scheduler_inputs::handle_request(self.report_parts.node_dir(), query).await,
             ),
             PeerCall::Certificates(tool_request) => {
@@ -47,7 +48,7 @@ impl Service {
                     .await
             }
             PeerCall::Addresses(addresses) => match self.addresses.prepare(&addresses) {
-                Ok(()) => PeerResponse::to::<Vec<SocketAddr>>(&()),
+                Ok(()) => PeerResponse::encode_reply::<Vec<SocketAddr>>(&()),
                 Err(why) => PeerResponse::Refused(why),
             },
         }
@@ -62,7 +63,7 @@ impl Service {
     ) -> Result<AdminResponse, Failure> {
         match call {
             AdminCall::Attributes(request) => {
-                let response = self.attributes.ask(request).await;
+                let response = self.attributes.request(request).await;
                 json_response::<attributes::Request>(&response.ok_or_else(shutting_down_error)?)
             }
             AdminCall::Checkup(request) => json_response::<HealthReportRequest>(
@@ -87,7 +88,8 @@ impl Service {
                 json_response::<WebAuthRequest>(&self.handle_web_auth(caller, grant, query).await?)
             }
             AdminCall::Secrets(query) => {
-                let query = secrets::stamp_as_newest(query, &self.executor.place().secrets);
+                let query =
+                    secrets::stamp_as_newest(query, &self.executor.agent_environment().secrets);
                 json_response::<SecretRequest>(&self.broadcast_secret_request(query).await)
             }
             AdminCall::Inputs(request) => {
@@ -113,7 +115,7 @@ impl Service {
         else {
             return self
                 .fencer
-                .ask(tool_request)
+                .request(tool_request)
                 .await
                 .ok_or_else(shutting_down_error);
         };

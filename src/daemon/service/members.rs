@@ -74,7 +74,7 @@ impl Service {
         addresses: &[SocketAddr],
     ) -> Result<(), String> {
         let timeout = Duration::from_secs(5);
-        self.peers.ask(id, addresses.to_vec(), timeout).await
+        self.peers.call_named(id, addresses.to_vec(), timeout).await
     }
 
     /// Implements `crm cluster rotate-certificate`.
@@ -121,7 +121,10 @@ impl Service {
         if id == self.me {
             return Ok(self.report_parts.handle_request(request.ask));
         }
-        let response = self.peers.ask(id, request.ask, REPORT_PART_TIMEOUT).await;
+        let response = self
+            .peers
+            .call_named(id, request.ask, REPORT_PART_TIMEOUT)
+            .await;
         response.map_err(|why| (CrmExit::DISCONNECTED, why))
     }
 }

@@ -33,9 +33,9 @@ impl Service {
             "Number of events waiting in a queue of this daemon.",
         );
         for (queue, waiting) in [
-            ("attributes", self.attributes.waiting()),
-            ("executor", self.executor.waiting()),
-            ("fencer", self.fencer.waiting()),
+            ("attributes", self.attributes.queue_len()),
+            ("executor", self.executor.queue_len()),
+            ("fencer", self.fencer.queue_len()),
         ] {
             queues.add(&[("queue", queue)], waiting as f64);
         }
@@ -53,8 +53,11 @@ impl Service {
             .expect("lock is not poisoned")
             .guard_pid();
         families.extend(Usage::families([
-            ("daemon", Usage::own()),
-            ("guard", guard.and_then(|pid| Usage::of(&pid.to_string()))),
+            ("daemon", Usage::current_process()),
+            (
+                "guard",
+                guard.and_then(|pid| Usage::for_pid(&pid.to_string())),
+            ),
         ]));
         MetricsResponse {
             cib: format!("{}{suffix}", cib.version()),

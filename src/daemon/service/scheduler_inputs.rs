@@ -40,7 +40,7 @@ impl Service {
             let response = tokio::spawn(async move {
                 match own {
                     true => handle_request(&data, node_request).await,
-                    false => match peers.ask(id, node_request, NODE_TIMEOUT).await {
+                    false => match peers.call_named(id, node_request, NODE_TIMEOUT).await {
                         Ok(response) => response,
                         Err(why) => NodeInputsResponse::Failed(reword_old_release_error(why)),
                     },

@@ -51,7 +51,7 @@ impl Service {
 
     /// Adds the state of the lease, the coordinator and the executor.
     pub(super) fn add_to_status(&self, status: &mut ClusterStatus) {
-        let (view, coordinator) = (self.presence.view(), self.coordinator.picture());
+        let (view, coordinator) = (self.presence.snapshot(), self.coordinator.status());
         let peers: Vec<_> = view
             .peers
             .iter()
@@ -61,7 +61,7 @@ impl Service {
             .collect();
         let running: Vec<_> = self
             .executor
-            .picture()
+            .status()
             .running
             .iter()
             .map(ToString::to_string)
@@ -87,7 +87,7 @@ impl Service {
             "executor": { "running": running },
             "leaving": self.shutdown_handle.wait_reason(),
             "disk_busy_ms": self.raft.disk_busy_ms(),
-            "disk_free_mib": crate::diagnostics::free_mib(self.executor.place()),
+            "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "two_node": self.two_node_status(),
             "level": self.level_status(),

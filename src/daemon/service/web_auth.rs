@@ -104,7 +104,7 @@ impl Service {
 
     async fn issue_login_code(&self, caller: &Caller) -> Result<WebAuthResponse, Failure> {
         let settings = self.web_settings()?;
-        if !settings.is_open() {
+        if !settings.is_remote_access_enabled() {
             let file = self.web_auth.paths.settings();
             let file = file.unwrap_or_else(|| self.web_auth.paths.config());
             return Err((
@@ -128,7 +128,7 @@ impl Service {
         let code = self
             .web_auth
             .login_codes
-            .make(&self.with_relevant_groups(caller), Mono::now());
+            .issue(&self.with_relevant_groups(caller), Mono::now());
         Ok(WebAuthResponse::Note {
             link: format!("{url}/login?code={code}"),
             code,
@@ -174,14 +174,14 @@ impl Service {
             return Err((CrmExit::ERROR, why));
         }
         let now_ms = wall_ms();
-        let claims = AccessTokenClaims::program(
+        let claims = AccessTokenClaims::api_token(
             &self.with_relevant_groups(caller),
             &name,
             scope,
             now_ms,
             valid_s,
         );
-        let text = signer.seal(&claims);
+        let text = signer.sign(&claims);
         let text = text.map_err(|why| (CrmExit::ERROR, why))?;
         let entry = ApiTokenInfo {
             name,
@@ -225,7 +225,7 @@ impl Service {
             (CrmExit::NO_SUCH, why)
         })?;
         let sent = self
-            .update_token_register(|ledger| ledger.end(name.to_owned(), made_ms, until_s))
+            .update_token_register(|ledger| ledger.revoke(name.to_owned(), made_ms, until_s))
             .await?;
         let mut unreached = Vec::new();
         for (id, response) in sent {
@@ -255,7 +255,7 @@ impl Service {
                 "a login code has four groups of four letters or digits, like K7QP-2M9X-4DTW-8HRC",
             )
         })?;
-        let mut redeemed = self.web_auth.login_codes.take(&digest, Mono::now());
+        let mut redeemed = self.web_auth.login_codes.redeem(&digest, Mono::now());
         if redeemed == RedeemResult::Unknown {
             let mut queries: FuturesUnordered<_> = self
                 .other_secret_holders()
@@ -291,7 +291,7 @@ impl Service {
             }
         };
         let claims = AccessTokenClaims::session(&caller, wall_ms());
-        let signed = TokenSigner::new(&self.web_ca_key().await?).seal(&claims);
+        let signed = TokenSigner::new(&self.web_ca_key().await?).sign(&claims);
         let signed = signed.map_err(|why| (CrmExit::ERROR, why))?;
         tracing::info!(user = %caller.user, "user {} logged in to the web UI", caller.user);
         Ok(WebAuthResponse::Guest(
@@ -308,10 +308,12 @@ impl Service {
         let found = self.with_token_store(move |registry| {
             let claims = registry.check(&token, now_s)?;
             let next = claims.renewed(now_s).filter(|_| active);
-            let signer = registry.authority().map(|ca_pem| TokenSigner::new(&ca_pem));
+            let signer = registry
+                .web_ca_pem()
+                .map(|ca_pem| TokenSigner::new(&ca_pem));
             let signed = next
                 .zip(signer)
-                .and_then(|(next, signer)| signer.seal(&next).ok());
+                .and_then(|(next, signer)| signer.sign(&next).ok());
             Ok::<_, String>((claims, signed))
         });
         let found = found.await?;
@@ -327,9 +329,9 @@ impl Service {
         if let Ok(claims) = found
             && claims.name.is_none()
         {
-            let (label, made_ms, until_s) = (claims.label(), claims.made_ms, claims.latest_s());
+            let (label, made_ms, until_s) = (claims.label(), claims.made_ms, claims.max_expiry_s());
             // Do not wait for offline members.
-            self.update_token_register(|ledger| ledger.end(label, made_ms, until_s))
+            self.update_token_register(|ledger| ledger.revoke(label, made_ms, until_s))
                 .await?;
         }
         Ok(WebAuthResponse::Text(String::new()))
@@ -389,11 +391,11 @@ impl Service {
         let _lock = self.web_auth.update_lock.lock().await;
         let me = self.me.0;
         let mut ledger = self
-            .with_token_store(move |registry| registry.register(me))
+            .with_token_store(move |registry| registry.ledger(me))
             .await?;
-        ledger.forget(wall_s());
+        ledger.remove_expired(wall_s());
         change(&mut ledger);
-        let secret = SecretRequest::Keep(TokenRegistry::new_register(me, &ledger));
+        let secret = SecretRequest::Keep(TokenRegistry::ledger_secret(me, &ledger));
         self.replicate_secret(secrets::stamp_as_newest(secret, &self.web_auth.secrets))
             .await
     }
@@ -423,7 +425,7 @@ impl Service {
     /// from earlier releases have none.
     async fn web_ca_key(&self) -> Result<String, Failure> {
         let _lock = self.web_auth.update_lock.lock().await;
-        if let Some(ca_pem) = self.with_token_store(TokenRegistry::authority).await? {
+        if let Some(ca_pem) = self.with_token_store(TokenRegistry::web_ca_pem).await? {
             return Ok(ca_pem);
         }
         let state = self.raft.local();
@@ -442,11 +444,11 @@ impl Service {
         let names = TokenRegistry::names(state.next_id.0);
         secrets::fetch_from_peers(&self.peers, &others, &self.web_auth.secrets, names.clone())
             .await;
-        if let Some(ca_pem) = self.with_token_store(TokenRegistry::authority).await? {
+        if let Some(ca_pem) = self.with_token_store(TokenRegistry::web_ca_pem).await? {
             return Ok(ca_pem);
         }
         let pem = WebCa::create(&state.name).map_err(rpc_failure)?;
-        let secret = TokenRegistry::new_authority(pem.to_pem(), wall_ms());
+        let secret = TokenRegistry::web_ca_secret(pem.to_pem(), wall_ms());
         for (_, sent) in self.replicate_secret(SecretRequest::Keep(secret)).await? {
             // Offline members fetch it when they rejoin.
             drop(sent.await);
@@ -455,7 +457,7 @@ impl Service {
         // that is about to be replaced.
         secrets::fetch_from_peers(&self.peers, &others, &self.web_auth.secrets, names).await;
         tracing::info!("created the CA for the web UI");
-        let ca_pem = self.with_token_store(TokenRegistry::authority).await?;
+        let ca_pem = self.with_token_store(TokenRegistry::web_ca_pem).await?;
         ca_pem.ok_or_else(|| {
             let why = "the web CA was created but cannot be read back: check the `@web` files among the \
                  node's secrets";
@@ -483,7 +485,7 @@ impl Service {
                 chain: chain.to_owned(),
                 key: BearerSecret(key.to_owned()),
             };
-            if certificate.is_good(&authority, &names, now_s) {
+            if certificate.is_up_to_date(&authority, &names, now_s) {
                 return Ok(certificate);
             }
             let certificate = authority.issue(&names, now_s)?;

@@ -204,7 +204,7 @@ impl World {
                 of + 1
             ));
         }
-        if self.scenario.freeze && self.nodes[n].machine.is_alone() {
+        if self.scenario.freeze && self.nodes[n].machine.is_isolated() {
             return; // An isolated node recovers its own resources locally.
         }
         let term = self.nodes[n].raft.term;

@@ -22,7 +22,7 @@ impl World {
         let n = self.random_below(self.nodes.len() as u64) as usize;
         let choice = self.random_below(8);
         let node = &self.nodes[n];
-        let is_available = node.up && node.paused_until <= self.now && !node.machine.is_alone();
+        let is_available = node.up && node.paused_until <= self.now && !node.machine.is_isolated();
         self.schedule_client_action(after);
         // A node that has just started may not have seen the operator's changes yet, so a later
         // client action repeats this check.

@@ -49,8 +49,8 @@ impl World {
         if !self.operator_changes_reverted(leader) {
             return Some("L4: the operator's changes have not been reverted".into());
         }
-        if self.nodes[leader].coordinator.picture().busy {
-            let flight = self.nodes[leader].coordinator.picture().in_flight;
+        if self.nodes[leader].coordinator.status().busy {
+            let flight = self.nodes[leader].coordinator.status().in_flight;
             return Some(format!(
                 "L2: {} still has actions in progress: {flight:?}",
                 self.nodes[leader].name
@@ -166,7 +166,7 @@ impl World {
             );
         }
         if !one.graph.is_empty() {
-            let actions = one.graph.synapses.iter().map(|s| s.action.told());
+            let actions = one.graph.synapses.iter().map(|s| s.action.describe());
             let actions: Vec<String> = actions.collect();
             return Some(format!(
                 "L2: the cluster has settled, but the policy engine still schedules {}",

@@ -28,7 +28,7 @@ impl World {
             utc_offset_s: 0,
             cib: node.state.clone(),
             index: node.applied as u64,
-            presence: node.presence.view(mono),
+            presence: node.presence.snapshot(mono),
             two_node: two_node
                 .map(|two| two.phase())
                 .filter(|phase| *phase != TwoNodePhase::Off),
@@ -198,7 +198,7 @@ impl World {
         self.stop_cpu_timer(begun, |work| &mut work.presence_us);
         self.nodes[n].wakes.presence = self.nodes[n].presence.wake_at(mono);
         if self.has_takeover() {
-            let view = self.nodes[n].presence.view(mono);
+            let view = self.nodes[n].presence.snapshot(mono);
             if view.held {
                 let renewed = guard::GuardMessage::Renewed(view.until.0, view.heard.0);
                 let _ = self.nodes[n].guard.handle_message(mono, renewed);

@@ -269,7 +269,7 @@ impl World {
             .guard
             .handle_message(mono, guard::GuardMessage::Hello(1));
         let presence = presence::Machine::new(node.id, incarnation_id, LEASE_TIMING);
-        node.presence = presence.with_note(node.voter_record);
+        node.presence = presence.with_voter_record(node.voter_record);
         let is_raised_later = self.scenario.raised
             && (self.scenario.takeover == Takeover::Off || now < self.raised_at);
         if !is_raised_later {
@@ -441,7 +441,7 @@ impl World {
                 command,
             } => {
                 let node = &self.nodes[n];
-                let mut me = node.presence.view(node.local_time(self.now));
+                let mut me = node.presence.snapshot(node.local_time(self.now));
                 me.held &= node.accepts_commands;
                 let accepted = deliver::check_can_accept(&me, incarnation);
                 match accepted {
@@ -518,7 +518,7 @@ impl World {
         }
         let node = &self.nodes[n];
         let active = !node.executor.active().is_empty();
-        let busy = node.executor.busy() || node.coordinator.picture().busy;
+        let busy = node.executor.busy() || node.coordinator.status().busy;
         self.step_node(n, Event::Tick { active, busy });
     }
 

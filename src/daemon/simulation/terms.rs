@@ -197,7 +197,7 @@ impl World {
         };
         let (newest, now) = (self.checks.terms.newest_start, self.now);
         // An isolated node executes commands that it issued itself, so their term may be old.
-        if term < newest && !self.nodes[n].machine.is_alone() {
+        if term < newest && !self.nodes[n].machine.is_isolated() {
             self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} on a command from term {}, after a node did so in term {newest}",
                 n + 1,

@@ -43,7 +43,7 @@ pub fn stop(stop: &StopArgs) -> ExitCode {
         let within_ms =
             span::parse_ms(&stop.within).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
         let started_at = Mono::now();
-        let socket = Paths::of(stop.dir.as_deref()).socket;
+        let socket = Paths::from_dir_or_env(stop.dir.as_deref()).socket;
         let Some(daemon) = DaemonProcess::find_by_socket(&socket) else {
             // Send the request anyway, to get a precise error.
             let response = rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
