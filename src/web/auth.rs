@@ -222,9 +222,9 @@ impl WebRequest {
         authorise(&user.caller, group, &AdminRequest::Status, &snapshot.cib)
             .map_err(|_| denied.clone())?;
         let mut origin = Origin::default();
-        user.caller.sign(&mut origin, &snapshot.cib);
+        user.caller.set_origin(&mut origin, &snapshot.cib);
         let readable_cib =
-            Acl::of(&snapshot.cib, &origin).map(|acl| acl.redact(snapshot.cib.root()));
+            Acl::for_origin(&snapshot.cib, &origin).map(|acl| acl.redact(snapshot.cib.root()));
         match readable_cib {
             Some(Ok(root)) => Ok(WebUser {
                 readable_cib: Some(Cib::new(root)),
@@ -276,7 +276,7 @@ impl WebRequest {
         let uid = tables.find_map(|table| socket_owner(&table, peer, own));
         let uid = uid.ok_or(unknown)?;
         Ok(WebUser {
-            caller: Caller::known(uid, None, admin_group),
+            caller: Caller::lookup(uid, None, admin_group),
             scope: Scope::Admin,
             readable_cib: None,
             credential: UserCredential::User(uid),
@@ -384,7 +384,7 @@ mod tests {
 
         let client = |is_cookie| {
             let client = TokenClient {
-                caller: Caller::known(0, None, "haclient"),
+                caller: Caller::lookup(0, None, "haclient"),
                 scope: Scope::Admin,
                 token: BearerSecret(String::new()),
                 is_cookie,

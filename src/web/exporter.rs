@@ -115,7 +115,7 @@ fn attribute_metrics(list: Option<&Element>) -> MetricFamily {
     for node in nodes {
         for attribute in node.children_named("attribute") {
             let name = attribute.get("name").unwrap_or_default();
-            let value = match secrets.are(name) {
+            let value = match secrets.is_secret(name) {
                 true => MASK,
                 false => attribute.get("value").unwrap_or_default(),
             };

@@ -96,7 +96,7 @@ pub fn run(web: &WebArgs) -> ExitCode {
 }
 
 fn run_server(web: &WebArgs) -> ExitCode {
-    let paths = Paths::of(web.dir.as_deref());
+    let paths = Paths::from_dir_or_env(web.dir.as_deref());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         // A forecast occupies a thread for seconds; pages and metrics must not wait for it.

@@ -191,7 +191,7 @@ impl Metrics {
     /// scrapers never see stale values.
     async fn collect(&mut self, settings: &MetricsSettings) -> Vec<MetricFamily> {
         let started = Mono::now();
-        let usage = Usage::families([("web", Usage::own())]);
+        let usage = Usage::families([("web", Usage::current_process())]);
         match self.daemon.snapshot(None).await {
             Ok(snapshot) => {
                 let mut families = self.build_families(snapshot, started, settings).await;

@@ -231,7 +231,7 @@ fn fetch_scheduler_input(request: &mut ApiRequest) -> Result<SavedInput, Problem
     );
     let name = InputName::parse(number).ok_or_else(|| {
         Failure::usage(format!("{number:?} is not a transition"))
-            .cure("use its number, or its `input` as listed by GET /api/v1/transitions")
+            .with_hint("use its number, or its `input` as listed by GET /api/v1/transitions")
     })?;
     Ok(transition_archive::fetch(&mut request.access, &node, name)?)
 }
@@ -266,8 +266,9 @@ pub(super) fn get_change(request: &mut ApiRequest) -> Result<ApiResponse, Proble
     let param = request.path_param("number").to_owned();
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| {
-            Failure::usage(format!("{text:?} is not a change number"))
-                .cure("GET /api/v1/changes lists the changes; use 5..7 for the diff between two")
+            Failure::usage(format!("{text:?} is not a change number")).with_hint(
+                "GET /api/v1/changes lists the changes; use 5..7 for the diff between two",
+            )
         })
     };
     let Some((from, to)) = param.split_once("..") else {

@@ -152,7 +152,9 @@ fn rejection_problem((status, text): (StatusCode, String)) -> Problem {
 
 fn daemon_unavailable(why: &str) -> Problem {
     let hint = "run systemctl start systole, or send the request to another cluster node";
-    Failure::new(CrmExit::DISCONNECTED, why).cure(hint).into()
+    Failure::new(CrmExit::DISCONNECTED, why)
+        .with_hint(hint)
+        .into()
 }
 
 fn busy_problem(detail: &str) -> Problem {

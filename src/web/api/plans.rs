@@ -234,7 +234,7 @@ pub(super) fn roll_back(request: &mut ApiRequest) -> Result<ApiResponse, Problem
     let param = request.path_param("number").to_owned();
     let number = param.parse().map_err(|_| {
         Failure::usage(format!("{param:?} is not a change number"))
-            .cure("GET /api/v1/changes lists them")
+            .with_hint("GET /api/v1/changes lists them")
     })?;
     let mut options: CommitParameters = request.json_body()?;
     let default_comment = || format!("rolled back to change {number}");
@@ -284,7 +284,7 @@ impl ActionParameters {
         };
         let text = format!("nothing was done: {action} does not accept {name:?}");
         let hint = "omit the field; use \"dry_run\": true to preview the action";
-        Err(Failure::usage(text).cure(hint).into())
+        Err(Failure::usage(text).with_hint(hint).into())
     }
 }
 
@@ -340,7 +340,7 @@ fn unknown_action(action: &str, valid_actions: &str) -> Problem {
     let text = format!("unknown action {action:?}");
     let failure = Failure::new(crate::terms::CrmExit::NO_SUCH, text);
     failure
-        .cure(format!("valid actions: {valid_actions}"))
+        .with_hint(format!("valid actions: {valid_actions}"))
         .into()
 }
 
@@ -372,7 +372,7 @@ pub(super) fn clear_move(request: &mut ApiRequest) -> Result<ApiResponse, Proble
     let mut moves = full_status(request)?.moves.into_iter();
     let found = moves.find(|it| it.id == move_id).ok_or_else(|| {
         let text = format!("no move or ban has the id {move_id:?}");
-        Failure::new(crate::terms::CrmExit::NO_SUCH, text).cure("GET /api/v1/moves lists them")
+        Failure::new(crate::terms::CrmExit::NO_SUCH, text).with_hint("GET /api/v1/moves lists them")
     })?;
     let operation = ResourceOperation::Clear { node: found.node };
     let id = found.resource;

@@ -235,7 +235,7 @@ mod tests {
         let at = text.find("wrong").expect("the text contains the word");
         let failure = Failure {
             source: Some((text.to_owned(), at..at + 5)),
-            ..Failure::new(CrmExit::CONFIG, "no").cure("one\ntwo")
+            ..Failure::new(CrmExit::CONFIG, "no").with_hint("one\ntwo")
         };
         let problem = Problem::from(failure);
         let position = problem.0.r#where.expect("a position");

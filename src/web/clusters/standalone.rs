@@ -27,7 +27,7 @@ struct StandaloneState {
 /// # Errors
 /// Names the address that cannot be bound, or the error in the settings.
 pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), String> {
-    let settings = move || WebSettings::alone(&paths).map_err(|e| e.to_string());
+    let settings = move || WebSettings::load_standalone(&paths).map_err(|e| e.to_string());
     settings()?;
     // Only local users are admitted, so listen on loopback by default.
     let loopback = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);

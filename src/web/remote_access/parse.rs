@@ -132,7 +132,7 @@ mod tests {
                 let _ = crate::rpc::matches_host(&["*.example.org".to_owned()], host);
             }
             let token = cookie(&text, "a").or_else(|| bearer(&text)).unwrap_or(&text);
-            proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").open(token).is_none());
+            proptest::prop_assert!(crate::rpc::TokenSigner::new("kept").verify(token).is_none());
             let written = format!("to={}", encode_field(&text));
             proptest::prop_assert_eq!(field(&written, "to"), Some(text));
         }

@@ -45,14 +45,14 @@ impl MockDaemon {
         match request {
             WebAuthRequest::Enter(BearerSecret(code)) => {
                 let digest = LoginCodeStore::digest(&code).ok_or("malformed login code")?;
-                let RedeemResult::By(caller) = self.login_codes.take(&digest, Mono::now()) else {
+                let RedeemResult::By(caller) = self.login_codes.redeem(&digest, Mono::now()) else {
                     return Err(
                         "the code was already used: create another with `systole token --web`"
                             .into(),
                     );
                 };
                 let claims = AccessTokenClaims::session(&caller, wall_ms());
-                let sealed = TokenSigner::new(SHARED_SECRET).seal(&claims)?;
+                let sealed = TokenSigner::new(SHARED_SECRET).sign(&claims)?;
                 authenticated(&claims, Some(sealed))
             }
             WebAuthRequest::Whose { ticket: claims, .. } => {
@@ -114,7 +114,7 @@ async fn set_up(settings: &str) -> Fixture {
     let text = std::fs::read_to_string(paths.config()).expect("init wrote the settings") + settings;
     std::fs::write(paths.config(), text).expect("writable");
     let secrets = paths.data.join("secrets");
-    let authority = TokenRegistry::new_authority(SHARED_SECRET.into(), wall_ms());
+    let authority = TokenRegistry::web_ca_secret(SHARED_SECRET.into(), wall_ms());
     authority.write(&secrets).expect("writable");
     let daemon = Arc::new(MockDaemon {
         tokens: TokenRegistry::new(&secrets),
@@ -149,9 +149,9 @@ fn anna() -> Caller {
 }
 
 fn token(scope: Scope) -> String {
-    let claims = AccessTokenClaims::program(&anna(), "p", scope, wall_ms(), 60);
+    let claims = AccessTokenClaims::api_token(&anna(), "p", scope, wall_ms(), 60);
     TokenSigner::new(SHARED_SECRET)
-        .seal(&claims)
+        .sign(&claims)
         .expect("within the size limit")
         .0
 }
@@ -231,7 +231,7 @@ async fn login_code_is_exchanged_for_a_cookie_once() {
         form.text
     );
 
-    let code = fixture.daemon.login_codes.make(&anna(), Mono::now());
+    let code = fixture.daemon.login_codes.issue(&anna(), Mono::now());
     let sent = format!("to=%2F%2Fevil.example&code={code}");
     let own = [("sec-fetch-site", "same-origin")];
     let foreign = [("sec-fetch-site", "cross-site")];
@@ -364,7 +364,7 @@ async fn each_rejection_names_its_limit() {
         };
         assert_ne!(response.status, StatusCode::TOO_MANY_REQUESTS, "{guess}");
     }
-    let code = fixture.daemon.login_codes.make(&anna(), Mono::now());
+    let code = fixture.daemon.login_codes.issue(&anna(), Mono::now());
     let line = format!("GET /login?code={code}");
     let late = fixture.send(CLIENT_IP, &line, &[], "").await;
     assert_eq!(late.status, StatusCode::TOO_MANY_REQUESTS);

@@ -50,7 +50,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 /// Serves these routes to remote clients, if the settings enable remote access.
 pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
     let settings = match WebSettings::load(&paths) {
-        Ok(settings) if settings.is_open() => settings,
+        Ok(settings) if settings.is_remote_access_enabled() => settings,
         Ok(_) => return,
         Err(e) => {
             return tracing::error!(error = %e, "remote access to the web UI is disabled: {e}");

@@ -97,12 +97,12 @@ impl PageContext {
         // The check above lets any role request a change, so also check that the ACLs give this
         // user write access to something.
         let mut origin = Origin::default();
-        self.caller.sign(&mut origin, self.cib());
+        self.caller.set_origin(&mut origin, self.cib());
         let root = self.cib().root();
-        match Acl::of(self.cib(), &origin) {
+        match Acl::for_origin(self.cib(), &origin) {
             Some(acl)
                 if acl
-                    .rights(root)
+                    .access_levels(root)
                     .values()
                     .all(|it| *it != AccessLevel::Write) =>
             {

@@ -50,7 +50,8 @@ pub(super) fn export_incident(
 ) -> Result<PageResponse, Failure> {
     let at: Option<i64> = form.get("at").and_then(|it| it.parse().ok());
     let at = at.ok_or_else(|| {
-        Failure::usage("no incident was specified").cure("use an incident's link in the timeline")
+        Failure::usage("no incident was specified")
+            .with_hint("use an incident's link in the timeline")
     })?;
     let all = group_incidents(collect_events(context)?);
     let distance = |it: &&Incident| it.start_ms().abs_diff(at);
@@ -58,7 +59,7 @@ pub(super) fn export_incident(
     let found = found.filter(|it| distance(it) <= START_TOLERANCE_MS.unsigned_abs());
     let found = found.ok_or_else(|| {
         let text = "no retained incident started at that time";
-        Failure::new(CrmExit::NO_SUCH, text).cure("the timeline lists the retained incidents")
+        Failure::new(CrmExit::NO_SUCH, text).with_hint("the timeline lists the retained incidents")
     })?;
     let (cluster, node, locale) = (
         context.status().name.as_str(),

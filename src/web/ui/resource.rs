@@ -91,7 +91,7 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     let now_s = clock::wall_s();
     let is_about = |constraint: &&Wish| {
         let rsc = constraint.what.rsc.as_str();
-        (rsc == id || parts.contains(&rsc)) && !constraint.what.is_over(now_s)
+        (rsc == id || parts.contains(&rsc)) && !constraint.what.is_expired(now_s)
     };
     let moves: Vec<&Wish> = moves.iter().filter(is_about).collect();
     let moved = moves.iter().any(|constraint| constraint.what.rsc == id);

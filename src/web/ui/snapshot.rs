@@ -121,7 +121,7 @@ impl Access for ReadOnlyAccess {
 
     fn write(&mut self, _: Command) -> Result<Option<Element>, Failure> {
         let failure = Failure::new(CrmExit::INSUFFICIENT_PRIV, "this view is read-only");
-        Err(failure.cure("use crm in a shell"))
+        Err(failure.with_hint("use crm in a shell"))
     }
 
     fn ask(&mut self, request: AdminRequest) -> Result<AdminResponse, Failure> {

@@ -73,7 +73,7 @@ fn page_context(history: &str, quorate: bool) -> PageContext {
     };
     // No daemon listens on this socket.
     let socket = Path::new("/nonexistent/socket");
-    let caller = Caller::known(0, None, "haclient");
+    let caller = Caller::lookup(0, None, "haclient");
     let connect = Arc::new(|| connect_impersonating(socket.to_owned(), UserCredential::User(0)));
     PageContext::new(snapshot, Some(Arc::new(forecast)), socket, caller, connect)
 }

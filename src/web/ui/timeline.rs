@@ -109,7 +109,7 @@ pub(super) fn render_view(
 pub(super) fn collect_events(context: &mut PageContext) -> Result<Vec<TimelineEvent>, Failure> {
     let locale = context.locale;
     let changes = fetch_entries(&mut context.access, AdminRequest::Log { last: MAX_CHANGES })?;
-    let fencing = FencingHistoryView::of(Some(context.status()));
+    let fencing = FencingHistoryView::fetch(Some(context.status()));
     let mut operations = OperationEvents::new();
     collect_operations(context.cib().root(), &mut operations);
     for entry in &context.log_entries {

@@ -92,8 +92,8 @@ fn help_in(source: &str, name: &str) -> String {
 /// Returns the metrics that the daemon sends. `metrics.rs` in the test suite checks the page
 /// against a real daemon.
 fn daemon_families() -> Vec<MetricFamily> {
-    counts::FENCING_TIME.took(["n1"], Duration::ZERO);
-    counts::ACTIONS.took(["ocf:systole:Dummy", "start"], Duration::ZERO);
+    counts::FENCING_TIME.observe_duration(["n1"], Duration::ZERO);
+    counts::ACTIONS.observe_duration(["ocf:systole:Dummy", "start"], Duration::ZERO);
     counts::ADDRESS_MOVES.add(["lb"]);
     let mut families = counts::read();
     let source = include_str!("../../../daemon/service/metrics.rs");
@@ -151,7 +151,7 @@ fn row(family: &MetricFamily) -> [String; 4] {
 async fn metrics_page_is_current() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cib = Cib::new(parse(CIB.as_bytes(), &Limits::CIB).expect("well-formed XML"));
-    let mut metrics = Metrics::new(&Paths::of(Some(dir.path())));
+    let mut metrics = Metrics::new(&Paths::from_dir_or_env(Some(dir.path())));
     let found = service_states(&cib, &facts_of(&cib));
     metrics.outages.observe(Mono::now(), found, |_| None);
     let worst_case = WorstCase {
