@@ -122,7 +122,7 @@ fn simulate(bencher: divan::Bencher<'_, '_>, resources: usize) {
         execute(
             &outcome.graph,
             &mut draft,
-            &KnownResources::of(&outcome.facts),
+            &KnownResources::from_facts(&outcome.facts),
             &[],
         )
     });

@@ -14,7 +14,7 @@ fuzz_target!(|text: &str| {
     }
     let shown = words::cookie(text, "__Host-systole").or_else(|| words::bearer(text));
     for shown in shown.into_iter().chain([text]) {
-        assert!(Sealer::new("kept").open(shown).is_none(), "accepted a forged token");
+        assert!(Sealer::new("kept").verify(shown).is_none(), "accepted a forged token");
     }
     if let Some(code) = words::field(text, "code") {
         let _ = Notes::digest(&code);

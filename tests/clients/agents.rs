@@ -58,7 +58,7 @@ fn on_stage(play: impl FnOnce(&Stage<'_>)) {
         format!("127.0.0.1 localhost\n{hosts}"),
     )
     .unwrap();
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     play(&Stage {
         lab: &lab,

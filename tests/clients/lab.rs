@@ -75,7 +75,7 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     fs::write(machine().join("hosts"), known.collect::<String>()).unwrap();
     // Sessions do not test timing. Use a slow profile so that a busy machine is not mistaken for a
     // host failure.
-    let cluster = Cluster::found(&lab, Some("wan")).unwrap();
+    let cluster = Cluster::bootstrap(&lab, Some("wan")).unwrap();
     cluster.await_all_online(30_000).unwrap();
     cluster.load("property stonith-enabled=false\n").unwrap();
     play(&Stage {

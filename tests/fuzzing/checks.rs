@@ -174,7 +174,7 @@ fn settles(cib: &Element, first: Outcome, kept: &mut SchedulerCache) -> Result<(
         // timestamps.
         let mut draft = WorkingCib::new(&cib, crate::status::NOW_S + 1 + round);
         draft.forgets = true;
-        let known = KnownResources::of(&outcome.facts);
+        let known = KnownResources::from_facts(&outcome.facts);
         let circle = has_circle(&outcome.graph);
         match execute(&outcome.graph, &mut draft, &known, &[]) {
             // The status lists a node twice, so it cannot be simulated.

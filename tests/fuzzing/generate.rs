@@ -65,7 +65,7 @@ fn live(dice: &mut Dice, cib: Element) -> Element {
     if execute(
         &outcome.graph,
         &mut draft,
-        &KnownResources::of(&outcome.facts),
+        &KnownResources::from_facts(&outcome.facts),
         &failures,
     )
     .is_err()

@@ -106,7 +106,7 @@ pub(crate) fn agree(cib: &Element) -> Result<(), Problem> {
         return Ok(());
     };
     let case = ComparisonCase::new(cib, &input(cib), theirs, ours);
-    match case.explained() {
+    match case.explain() {
         Some(why) => {
             count(&why);
             if std::env::var_os("FUZZ_EXPLAIN").is_some() {

@@ -379,7 +379,7 @@ fn hanging_checks_do_not_delay_other_checks() {
 /// checker survives a daemon restart.
 fn address_moves_to_a_node_that_reaches_the_servers() {
     let lab = lab(3);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
     let _web = nginx(&lab, "host3");
     let config = "property stonith-enabled=false\n\

@@ -50,7 +50,7 @@ fn prints(cluster: &Cluster<'_>, lab: &Lab, words: &[&str], expected: &[&str]) -
 
 fn shows_server_health_per_node() {
     let lab = lab(3);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
     // No host has the address of the last real server.
     let config = "property stonith-enabled=false\n\
@@ -141,7 +141,7 @@ fn shows_server_health_per_node() {
         "drained",
         "10.77.0.3:80",
     ];
-    cluster.anywhere(&drain).unwrap();
+    cluster.crm_on_any_host(&drain).unwrap();
     prints(
         &cluster,
         &lab,
@@ -155,7 +155,7 @@ fn shows_the_vrrp_master() {
         return crate::skip("keepalived is not installed");
     }
     let lab = lab(2);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
     let speaker = "property stonith-enabled=false\n\
         primitive gw ocf:systole:vrrp params interface=eth0 vrid=51 addresses=10.77.0.100/24 priority=100 \
@@ -184,7 +184,7 @@ fn shows_the_vrrp_master() {
     // The advert intervals must match. A mismatch is reported with the peer's address and the fix.
     let set = |name: &str, value: &str| {
         let words = ["resource", "param", "gw", "set", name, value];
-        cluster.anywhere(&words).unwrap();
+        cluster.crm_on_any_host(&words).unwrap();
     };
     set("advert_int", "2");
     let heal = "`crm resource param gw set advert_int 1` fixes this.";

@@ -152,7 +152,9 @@ impl Stage<'_> {
     }
 
     fn status(&self) -> String {
-        self.cluster.anywhere(&["status"]).unwrap_or_default()
+        self.cluster
+            .crm_on_any_host(&["status"])
+            .unwrap_or_default()
     }
 
     /// Returns the host and role of each running replica.
@@ -239,7 +241,7 @@ fn replicas_run_in_podman_containers() {
     let groups = Groups::new();
     let Some(lab) = hosts(3) else { return };
     let _power = Power(&lab);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(60_000).unwrap();
     let stage = Stage { cluster: &cluster };
     let begun = boot_us();
@@ -299,7 +301,9 @@ fn replicas_run_in_podman_containers() {
         .unwrap();
     println!("promoted elsewhere after {:.1} s", took(begun));
 
-    cluster.anywhere(&["resource", "stop", "ward"]).unwrap();
+    cluster
+        .crm_on_any_host(&["resource", "stop", "ward"])
+        .unwrap();
     let left = HOSTS.into_iter().filter(|it| *it != host);
     let left: Vec<&str> = left.collect();
     let gone = || {
@@ -332,7 +336,7 @@ fn remote_node_hosts_containers() {
         "host1" => vec![lab.ip(name)],
         _ => Vec::new(),
     };
-    let cluster = Cluster::found_at(&lab, None, members).unwrap();
+    let cluster = Cluster::bootstrap_at(&lab, None, members).unwrap();
     let stage = Stage { cluster: &cluster };
     let online = || cluster.online("host1").len() == 1;
     cluster.wait("a member", 60_000, online).unwrap();

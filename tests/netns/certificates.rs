@@ -36,7 +36,10 @@ fn copy(stage: &Stage<'_>, host: &str, back: bool) {
 fn restarted(stage: &Stage<'_>, host: &str) {
     stage.cluster.signal_daemon(host, Signal::KILL).unwrap();
     let job = stage.cluster.daemon(host).unwrap();
-    stage.lab.ended(&job, Duration::from_secs(10)).unwrap();
+    stage
+        .lab
+        .wait_for_exit(&job, Duration::from_secs(10))
+        .unwrap();
     stage.cluster.start_daemon(host).unwrap();
 }
 
@@ -127,7 +130,7 @@ fn rotation_does_not_interrupt_writes() {
         let trusted = std::fs::read_to_string(stage.lab.disk(victim).join("ca.pem")).unwrap();
         stage
             .cluster
-            .anywhere(&["configure", "property", "stonith-enabled=false"])
+            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         copy(stage, victim, true);
         // Make the host trust both CAs, so that only its own certificate is old. Hide the CA key so

@@ -80,7 +80,7 @@ fn on_stage(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
 pub(crate) fn on_stage_of(hosts: u8, service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     let lab = lab_of(hosts, service_network);
     let vip = if service_network { SERVICE_VIP } else { VIP };
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     on_stage_with(&lab, &cluster, vip, play);
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn on_stage_of(hosts: u8, service_network: bool, play: impl FnOnce(&S
 pub(crate) fn on_two_networks(play: impl FnOnce(&Stage<'_>)) {
     let lab = lab_of(3, true);
     let both = |name: &str| vec![lab.ip(name), lab.service_ip(name)];
-    let cluster = Cluster::found_at(&lab, None, both).unwrap();
+    let cluster = Cluster::bootstrap_at(&lab, None, both).unwrap();
     on_stage_with(&lab, &cluster, SERVICE_VIP, play);
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn on_file_systems(play: impl FnOnce(&Stage<'_>)) {
     if let Err(e) = lab.file_systems() {
         return crate::skip(&e.to_string());
     }
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     on_stage_with(&lab, &cluster, VIP, play);
 }
 
@@ -128,7 +128,7 @@ pub(crate) fn on_stage_with(
         .load(&EXAMPLE.replace(&VIP.to_string(), &vip.to_string()))
         .unwrap();
     let prober = Prober::start(lab, vip).unwrap();
-    prober.await_answer(30_000).unwrap();
+    prober.await_reply(30_000).unwrap();
     play(&Stage {
         lab,
         cluster,
@@ -139,7 +139,7 @@ pub(crate) fn on_stage_with(
 
 impl Stage<'_> {
     pub(crate) fn active(&self) -> String {
-        self.prober.await_answer(20_000).unwrap()
+        self.prober.await_reply(20_000).unwrap()
     }
 
     pub(crate) fn leader(&self) -> String {
@@ -164,7 +164,7 @@ impl Stage<'_> {
     /// Moves the virtual IP to a host.
     pub(crate) fn settle_on(&self, host: &str) {
         self.cluster
-            .anywhere(&["resource", "move", "vip", host])
+            .crm_on_any_host(&["resource", "move", "vip", host])
             .unwrap();
         self.cluster
             .wait("the move", 20_000, || {
@@ -172,7 +172,7 @@ impl Stage<'_> {
             })
             .unwrap();
         self.cluster
-            .anywhere(&["resource", "clear", "vip"])
+            .crm_on_any_host(&["resource", "clear", "vip"])
             .unwrap();
     }
 
@@ -182,27 +182,30 @@ impl Stage<'_> {
             .wait("a takeover", 60_000, || {
                 let record = self.prober.record();
                 record
-                    .taken_over(fault_us, old)
+                    .first_takeover(fault_us, old)
                     .is_some_and(|a| boot_us() > a.at_us + 1_000_000)
             })
             .unwrap();
-        let silence = self.prober.record().silence(fault_us - 100_000, boot_us());
+        let silence = self
+            .prober
+            .record()
+            .longest_gap(fault_us - 100_000, boot_us());
         println!("outage {:.0} ms", silence.ms());
         silence.ms()
     }
 
     pub(crate) fn never_twice(&self) {
         assert_eq!(
-            self.lab.held_twice_us(self.vip),
+            self.lab.overlap_us(self.vip),
             0,
             "two hosts had the address"
         );
         let record = self.prober.record();
         assert_eq!(
-            record.seen_twice(),
+            record.count_conflicts(),
             0,
             "two hosts replied\n{}",
-            record.turns()
+            record.describe_host_changes()
         );
     }
 
@@ -217,7 +220,7 @@ impl Stage<'_> {
         for host in self.lab.names().iter().filter(|name| *name != old) {
             for held in self
                 .lab
-                .held(host, self.vip)
+                .address_holds(host, self.vip)
                 .iter()
                 .filter(|h| h.from_us > fault_us)
             {
@@ -291,7 +294,7 @@ fn partitioned_host_releases_the_address_before_takeover() {
     on_stage(true, |stage| {
         stage
             .cluster
-            .anywhere(&["configure", "property", "stonith-enabled=false"])
+            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         let active = stage.active();
         let fault_us = boot_us();
@@ -315,12 +318,12 @@ fn killed_daemon_causes_no_outage() {
         thread::sleep(Duration::from_secs(3));
         stage.cluster.await_all_online(30_000).unwrap();
         assert_eq!(stage.active(), active);
-        let held = stage.lab.held(&active, VIP);
+        let held = stage.lab.address_holds(&active, VIP);
         assert!(
             held.len() == 1 && held[0].until_us.is_none(),
             "the address was removed: {held:?}"
         );
-        let silence = stage.prober.record().silence(before_us, boot_us());
+        let silence = stage.prober.record().longest_gap(before_us, boot_us());
         println!("longest outage {:.0} ms", silence.ms());
         assert!(silence.ms() < 1000.0);
     });
@@ -342,7 +345,7 @@ fn guard_stops_the_resources_of_a_frozen_daemon() {
     on_stage(true, |stage| {
         stage
             .cluster
-            .anywhere(&["configure", "property", "stonith-enabled=false"])
+            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         let active = stage.active();
         let fault_us = boot_us();
@@ -359,7 +362,7 @@ fn guard_stops_a_resource_that_was_just_started() {
     on_stage(true, |stage| {
         stage
             .cluster
-            .anywhere(&["configure", "property", "stonith-enabled=false"])
+            .crm_on_any_host(&["configure", "property", "stonith-enabled=false"])
             .unwrap();
         let old = stage.active();
         let new = stage
@@ -370,10 +373,10 @@ fn guard_stops_a_resource_that_was_just_started() {
             .unwrap();
         let mut move_it = vec!["resource", "move", "vip"];
         move_it.push(&new);
-        stage.cluster.anywhere(&move_it).unwrap();
+        stage.cluster.crm_on_any_host(&move_it).unwrap();
         // The kernel reports the address before the agent has exited.
         let begun_us = boot_us();
-        while stage.lab.held(&new, stage.vip).is_empty() {
+        while stage.lab.address_holds(&new, stage.vip).is_empty() {
             assert!(
                 boot_us() < begun_us + 20_000_000,
                 "the address did not move"
@@ -398,7 +401,7 @@ fn last_host_stops_resources_without_quorum() {
         let gone = || {
             stage
                 .lab
-                .held(&active, VIP)
+                .address_holds(&active, VIP)
                 .last()
                 .is_some_and(|h| h.until_us.is_some())
         };
@@ -481,7 +484,7 @@ fn acknowledged_writes_survive_a_leader_change() {
         assert!(acknowledged.len() > 10 && counted > 10);
         let xml = stage
             .cluster
-            .anywhere(&["configure", "show", "xml"])
+            .crm_on_any_host(&["configure", "show", "xml"])
             .unwrap();
         for name in &acknowledged {
             let found = xml.matches(&format!("name=\"{name}\"")).count();

@@ -84,19 +84,19 @@ fn writes_to_a_stalled_disk_block() {
         let stop = StallTiming::once(700);
         stage
             .lab
-            .stop_disks(std::slice::from_ref(&host), stop)
+            .stall_disks(std::slice::from_ref(&host), stop)
             .unwrap();
-        assert!(stage.lab.disk_is_stopped(&host));
+        assert!(stage.lab.is_disk_stalled(&host));
         sh(stage, &host, "echo it > $1/late");
         let took_ms = (boot_us() - began) / 1000;
         assert!(took_ms >= 700, "{took_ms} ms");
         // A stalled disk must not block a power-off.
         stage
             .lab
-            .stop_disks(std::slice::from_ref(&host), StallTiming::once(600_000))
+            .stall_disks(std::slice::from_ref(&host), StallTiming::once(600_000))
             .unwrap();
         restart(stage, &host);
-        assert!(!stage.lab.disk_is_stopped(&host));
+        assert!(!stage.lab.is_disk_stalled(&host));
         stage.never_twice();
     });
 }
@@ -114,7 +114,10 @@ fn agent_state_is_cleared_at_boot() {
         );
         stage.cluster.load(&text).unwrap();
         let runs_on = |host: &str| {
-            let status = stage.cluster.anywhere(&["status"]).unwrap_or_default();
+            let status = stage
+                .cluster
+                .crm_on_any_host(&["status"])
+                .unwrap_or_default();
             let mut lines = status.lines();
             lines.any(|line| {
                 line.contains("systole:Dummy") && line.ends_with(&format!("Started {host}"))
@@ -126,14 +129,14 @@ fn agent_state_is_cleared_at_boot() {
             .unwrap();
         stage
             .cluster
-            .anywhere(&["-w", "configure", "delete", "there"])
+            .crm_on_any_host(&["-w", "configure", "delete", "there"])
             .unwrap();
         // Make sure that the state file is on the disk.
         sh(stage, &host, "sync $1/run/rsctmp/*; sync -f $1");
         restart(stage, &host);
         stage
             .cluster
-            .anywhere(&["-w", "cluster", "wait", "60"])
+            .crm_on_any_host(&["-w", "cluster", "wait", "60"])
             .unwrap();
         let logs = stage.lab.names().into_iter();
         let logs: String = logs

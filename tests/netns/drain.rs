@@ -204,7 +204,7 @@ fn real_server_is_drained_and_restored() {
     for host in ["host2", "host3"] {
         shell(&lab, host, "ip route add 10.79.0.0/24 via 10.77.0.1");
     }
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
     let config = "property stonith-enabled=false\n\
         primitive vip ocf:systole:IPaddr2 params ip=10.79.0.100 cidr_netmask=24 nic=eth0 op monitor interval=5s\n\

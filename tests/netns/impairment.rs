@@ -31,8 +31,8 @@ fn impairments_take_effect() {
     on_stage_of(3, false, |stage| {
         let answers_in_2_s = |how: Option<Impairment>| {
             match how {
-                Some(how) => stage.lab.roughen(CLIENT, how, 1).unwrap(),
-                None => stage.lab.smooth(CLIENT).unwrap(),
+                Some(how) => stage.lab.impair(CLIENT, how, 1).unwrap(),
+                None => stage.lab.remove_impairment(CLIENT).unwrap(),
             }
             // Wait for the bridge to relearn the MAC addresses.
             thread::sleep(Duration::from_millis(1500));
@@ -65,7 +65,7 @@ fn impairments_take_effect() {
         };
         let late = answers_in_2_s(Some(how));
         assert!(ASKED.contains(&late), "{late} replies per second");
-        let silence = stage.prober.record().silence(late_us, boot_us());
+        let silence = stage.prober.record().longest_gap(late_us, boot_us());
         assert!(silence.ms() >= 390.0, "{} ms", silence.ms());
         let again = answers_in_2_s(None);
         assert!(ASKED.contains(&again), "{again} replies per second");
@@ -95,9 +95,9 @@ fn cluster_tolerates_an_impaired_link() {
             let term = status(stage, &leader)["term"].clone();
             let writer = Writer::start(stage.lab.disk(&leader).join("systole.sock"));
             thread::sleep(Duration::from_secs(1));
-            stage.lab.roughen(rough, how, 7).unwrap();
+            stage.lab.impair(rough, how, 7).unwrap();
             thread::sleep(Duration::from_secs(6));
-            stage.lab.smooth(rough).unwrap();
+            stage.lab.remove_impairment(rough).unwrap();
             // A node that misses too many heartbeats may be fenced.
             if !stage.lab.is_on(rough) {
                 let log = std::fs::read_to_string(stage.lab.log(&leader, "daemon")).unwrap();

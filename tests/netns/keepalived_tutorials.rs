@@ -90,7 +90,7 @@ fn imported<'a>(lab: &'a Lab, pair: &str, changes: &[(&str, &str)]) -> Cluster<'
         "host1" | "host2" => vec![lab.ip(name)],
         _ => Vec::new(),
     };
-    let cluster = Cluster::found_at(lab, None, members).unwrap();
+    let cluster = Cluster::bootstrap_at(lab, None, members).unwrap();
     let token = cluster
         .systole("host1", &["token", "--role", "witness"])
         .unwrap();
@@ -187,8 +187,11 @@ impl<'a> Client<'a> {
                 return last[0].to_owned();
             }
             if Instant::now() > end {
-                let status = self.cluster.anywhere(&["status"]).unwrap_or_default();
-                let attributes = self.cluster.anywhere(&["configure", "show"]);
+                let status = self
+                    .cluster
+                    .crm_on_any_host(&["status"])
+                    .unwrap_or_default();
+                let attributes = self.cluster.crm_on_any_host(&["configure", "show"]);
                 panic!(
                     "{}: {last:?} answers, not {who:?}\n{status}\n{attributes:?}",
                     self.what

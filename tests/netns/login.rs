@@ -58,7 +58,7 @@ fn browsers_and_api_clients_log_in_remotely() {
         return crate::skip("curl is not installed");
     }
     let lab = lab_of(3, true);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     let visitor = Visitor {
         lab: &lab,

@@ -64,13 +64,13 @@ pub(crate) fn undisturbed(
         assert_eq!(now["term"], *term, "{host} has another leader");
         assert_eq!(now["more"]["lease"]["held"], true, "{host} lost its lease");
     }
-    let held = stage.lab.held(active, stage.vip);
+    let held = stage.lab.address_holds(active, stage.vip);
     let last = held.last().unwrap();
     assert!(
         last.until_us.is_none() && last.from_us < since_us,
         "the address was removed: {held:?}"
     );
-    let silence = stage.prober.record().silence(since_us, boot_us());
+    let silence = stage.prober.record().longest_gap(since_us, boot_us());
     assert!(
         silence.ms() < 1000.0,
         "the client waited {} ms",

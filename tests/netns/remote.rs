@@ -66,7 +66,7 @@ fn on_stage(play: impl FnOnce(&Stage<'_>)) {
         true => Vec::new(),
         false => vec![lab.ip(name)],
     };
-    let cluster = Cluster::found_at(&lab, None, members).unwrap();
+    let cluster = Cluster::bootstrap_at(&lab, None, members).unwrap();
     let stage = Stage {
         lab: &lab,
         cluster: &cluster,
@@ -117,7 +117,9 @@ impl Stage<'_> {
     }
 
     fn status(&self) -> String {
-        self.cluster.anywhere(&["status"]).unwrap_or_default()
+        self.cluster
+            .crm_on_any_host(&["status"])
+            .unwrap_or_default()
     }
 
     /// Returns the node on which a resource is started.
@@ -209,7 +211,7 @@ fn runs_and_recovers_resources() {
         let pair = stage.lab.disk(REMOTE).join("remote.pem");
         let former = std::fs::read(&pair).unwrap();
         let rotate = ["cluster", "rotate-certificate", "--authority"];
-        stage.cluster.anywhere(&rotate).unwrap();
+        stage.cluster.crm_on_any_host(&rotate).unwrap();
         let renewed = || std::fs::read(&pair).unwrap() != former;
         stage
             .cluster
@@ -305,7 +307,10 @@ fn dead_node_is_fenced_once() {
             .cluster
             .wait("all reconnects", 90_000, failed_everywhere);
         assert!(failed.is_ok(), "{}", stage.status());
-        stage.cluster.anywhere(&["cluster", "wait", "60"]).unwrap();
+        stage
+            .cluster
+            .crm_on_any_host(&["cluster", "wait", "60"])
+            .unwrap();
         let history = stage.tool(
             "host1",
             &["stonith_admin", "--history", REMOTE, "--output-as=xml"],

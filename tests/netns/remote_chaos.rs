@@ -119,7 +119,7 @@ fn chaos(stage: &Stage<'_>, reach: &str, words: &[&str]) -> String {
                 stage.cluster.start_daemon(&host).unwrap();
             }
             let daemon = stage.cluster.daemon(&host);
-            if !daemon.is_some_and(|daemon| stage.lab.runs(&daemon)) {
+            if !daemon.is_some_and(|daemon| stage.lab.is_running(&daemon)) {
                 // The host may have been powered off in the meantime.
                 let _ = stage.cluster.start_daemon(&host);
             }

@@ -127,7 +127,7 @@ fn fences_only_nodes_that_watch_their_slot() {
     };
     disk.sbd(&["-1", "2", "-4", "5", "create"]);
     let lab = lab_of(3, false);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     let text = format!(
         "property stonith-enabled=true\nprimitive disk stonith:fence_sbd params devices={} \

@@ -118,7 +118,7 @@ struct Logged<'a> {
 impl<'a> Logged<'a> {
     /// Starts a cluster with this configuration, and waits until the log contains all of `awaited`.
     fn start(lab: &'a Lab, configuration: &[&str], awaited: &[&str]) -> Self {
-        let cluster = Cluster::found(lab, None).unwrap();
+        let cluster = Cluster::bootstrap(lab, None).unwrap();
         cluster.await_all_online(60_000).unwrap();
         for host in lab.names() {
             for (name, text) in [
@@ -152,7 +152,9 @@ impl<'a> Logged<'a> {
 
     fn settle(&self) {
         sleep(Duration::from_secs(3));
-        self.cluster.anywhere(&["cluster", "wait", "60"]).unwrap();
+        self.cluster
+            .crm_on_any_host(&["cluster", "wait", "60"])
+            .unwrap();
     }
 
     /// Restarts each daemon as `systemctl reload` does.
@@ -160,7 +162,9 @@ impl<'a> Logged<'a> {
         for host in self.lab.names() {
             let daemon = self.cluster.daemon(&host).unwrap();
             self.cluster.signal_daemon(&host, signal).unwrap();
-            self.lab.ended(&daemon, Duration::from_secs(30)).unwrap();
+            self.lab
+                .wait_for_exit(&daemon, Duration::from_secs(30))
+                .unwrap();
             self.cluster.start_daemon(&host).unwrap();
             self.cluster.await_all_online(60_000).unwrap();
             self.settle();

@@ -32,7 +32,7 @@ fn on_two(service_network: bool, play: impl FnOnce(&Stage<'_>)) {
     on_stage_of(2, service_network, |stage| {
         stage
             .cluster
-            .anywhere(&["cluster", "two-node", "on"])
+            .crm_on_any_host(&["cluster", "two-node", "on"])
             .unwrap();
         together(stage);
         play(stage);
@@ -128,7 +128,7 @@ fn exactly_one_node_survives_a_partition() {
             stage.taken_over(fault_us, loser);
             stage.fenced_before_takeover(fault_us, loser);
         } else {
-            let silence = stage.prober.record().silence(fault_us, boot_us());
+            let silence = stage.prober.record().longest_gap(fault_us, boot_us());
             println!(
                 "{winner} kept the address: outage of {:.0} ms",
                 silence.ms()

@@ -46,7 +46,7 @@ fn upgrade_from(commit: &str) {
     unpack_program(release, &old);
     becomes(&lab, "systole", &old);
     becomes(&lab, "crm", &old);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     on_stage_with(&lab, &cluster, crate::cluster::VIP, |stage| {
         let end = AtomicBool::new(false);
         let written = std::thread::scope(|scope| {
@@ -68,7 +68,10 @@ fn replace_all(stage: &Stage<'_>) {
     for host in &hosts {
         let daemon = stage.cluster.daemon(host).unwrap();
         stage.cluster.signal_daemon(host, Signal::TERM).unwrap();
-        stage.lab.ended(&daemon, Duration::from_secs(30)).unwrap();
+        stage
+            .lab
+            .wait_for_exit(&daemon, Duration::from_secs(30))
+            .unwrap();
         stage.cluster.start_daemon(host).unwrap();
         while stage.cluster.await_all_online(5_000).is_err() {
             // A leader running a released version may record a node as leaving after it has
@@ -91,7 +94,7 @@ pub(crate) fn await_our_level(cluster: &Cluster<'_>) {
         let words = ["cluster", "status", "--json"];
         let text = cluster.crm("host1", &words).unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-        status["more"]["level"]["now"] == Level::OURS.0
+        status["more"]["level"]["now"] == Level::MAX_SUPPORTED.0
     };
     cluster
         .wait("the cluster level upgrade", 30_000, risen)
@@ -134,10 +137,19 @@ fn check(stage: &Stage<'_>, written: usize) {
         assert!(!lost.iter().any(|it| log.contains(it)), "{host}\n{log}");
     }
     let record = stage.prober.record();
-    let silence = record.silence(record.answers[0].at_us, boot_us());
+    let silence = record.longest_gap(record.answers[0].at_us, boot_us());
     println!("{written} writes, longest outage {:.0} ms", silence.ms());
-    assert!(silence.ms() < 500.0, "{silence:?}\n{}", record.turns());
+    assert!(
+        silence.ms() < 500.0,
+        "{silence:?}\n{}",
+        record.describe_host_changes()
+    );
     // Use the kernels' record of who held the address. To the client, an address that quickly moves
     // away and back looks the same as one that two hosts hold.
-    assert_eq!(stage.lab.held_twice_us(stage.vip), 0, "{}", record.turns());
+    assert_eq!(
+        stage.lab.overlap_us(stage.vip),
+        0,
+        "{}",
+        record.describe_host_changes()
+    );
 }

@@ -116,17 +116,17 @@ fn moves_in_milliseconds() {
     assert_eq!(code(&lab, "host1", "stop", vip), 0);
     assert_eq!(code(&lab, "host2", "start", vip), 0);
     let record = wait_for("host2");
-    let silence = record.silence(before, systole::clock::boot_us());
+    let silence = record.longest_gap(before, systole::clock::boot_us());
     println!("moved manually: outage of {:.1} ms", silence.ms());
     assert!(
         record
-            .taken_over(before, "host1")
+            .first_takeover(before, "host1")
             .is_some_and(|a| a.who == "host2")
     );
     assert!(silence.ms() < 500.0, "{silence:?}");
-    assert_eq!(record.seen_twice(), 0);
+    assert_eq!(record.count_conflicts(), 0);
     assert_eq!(lab.holders(VIP), ["host2"]);
-    assert_eq!(lab.held_twice_us(VIP), 0);
+    assert_eq!(lab.overlap_us(VIP), 0);
     assert!(!record.claims.is_empty(), "no host replied to ARP requests");
     assert_eq!(code(&lab, "host1", "stop", vip), 0, "stop again");
     lab.crash("host2").unwrap();
@@ -235,7 +235,7 @@ fn ipv6() {
 /// still disappears when its lease expires.
 fn address_expires_without_daemon_and_guard() {
     let lab = lab(3);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();
     let config = "property stonith-enabled=false\n\
         primitive vip ocf:systole:IPaddr2 params ip=10.77.0.100 lease=true op monitor interval=5s\n\
@@ -247,7 +247,7 @@ fn address_expires_without_daemon_and_guard() {
         .unwrap();
     std::thread::sleep(5 * SECOND);
     assert!(is_on("host1"), "the address lease must be renewed");
-    let held = lab.held("host1", VIP);
+    let held = lab.address_holds("host1", VIP);
     assert_eq!(
         held.len(),
         1,
@@ -270,5 +270,5 @@ fn address_expires_without_daemon_and_guard() {
     cluster
         .wait("the address to move", 30_000, is_elsewhere)
         .unwrap();
-    println!("on two hosts for {} ms", lab.held_twice_us(VIP) / 1000);
+    println!("on two hosts for {} ms", lab.overlap_us(VIP) / 1000);
 }

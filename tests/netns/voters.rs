@@ -30,7 +30,7 @@ fn learner_replaces_a_lost_voter() {
                 .unwrap();
         };
         vote(&[1, 2, 3, 4]);
-        let anywhere = |words: &[&str]| stage.cluster.anywhere(words).unwrap();
+        let anywhere = |words: &[&str]| stage.cluster.crm_on_any_host(words).unwrap();
         if stage.leader() == "host3" || stage.leader() == "host4" {
             anywhere(&["cluster", "step-down", "host1"]);
         }

@@ -147,7 +147,7 @@ fn answered_by(
         let answers = record().answers;
         answers.last().is_some_and(|a| a.who == host) && lab.holders(VIP) == [host]
     });
-    let silence = record().silence(since_us, systole::clock::boot_us());
+    let silence = record().longest_gap(since_us, systole::clock::boot_us());
     println!("{what}: outage of {:.0} ms", silence.ms());
     silence.ms()
 }
@@ -196,7 +196,7 @@ fn fails_over_to_and_from_keepalived() {
     answered_by(&lab, &record, "host1", before, "preemption by a reload");
 
     lab.signal(&partner, Signal::TERM).unwrap();
-    lab.ended(&partner, 5 * SECOND).unwrap();
+    lab.wait_for_exit(&partner, 5 * SECOND).unwrap();
     let partner = keepalived(&lab, "host2", &theirs(200, ""));
     let before = now();
     let silence = answered_by(&lab, &record, "host2", before, "keepalived preempts");
@@ -217,7 +217,7 @@ fn fails_over_to_and_from_keepalived() {
 
     // Both hosts briefly hold the address in each preemption, because VRRP takes it before the old
     // master releases it.
-    let twice = lab.held_twice(VIP);
+    let twice = lab.overlaps(VIP);
     println!("held twice: {twice:?}");
     assert!(twice.iter().all(|t| t.for_us < 200_000), "{twice:?}");
 }
@@ -351,7 +351,7 @@ fn silent_master_keeps_its_address() {
         "{}",
         said.out
     );
-    assert_eq!(lab.held_twice_us(VIP), 0);
+    assert_eq!(lab.overlap_us(VIP), 0);
     done(
         &lab,
         "host1",
@@ -372,7 +372,7 @@ fn silent_master_keeps_its_address() {
     until("we take over the released address", 5 * SECOND, || {
         lab.holders(VIP) == ["host1"]
     });
-    assert_eq!(lab.held_twice_us(VIP), 0);
+    assert_eq!(lab.overlap_us(VIP), 0);
 }
 
 fn recovers_from_a_link_failure() {
@@ -495,11 +495,11 @@ fn moves_within_the_cluster() {
     let silence = answered_by(&lab, &record, "host2", before, "moved");
     assert!(silence < 500.0, "{silence}");
     assert_eq!(
-        lab.held("host3", VIP),
+        lab.address_holds("host3", VIP),
         [],
         "the external router must not take over"
     );
-    assert_eq!(lab.held_twice_us(VIP), 0);
+    assert_eq!(lab.overlap_us(VIP), 0);
     assert!(
         !tools.join("vrrp-gw@host1").exists(),
         "the old node kept its attribute"
@@ -536,7 +536,7 @@ fn is_moved_by_a_cluster() {
         return;
     }
     let lab = lab(3);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     let speaker = format!(
         "property stonith-enabled=false\nprimitive gw ocf:systole:vrrp params interface=eth0 vrid=51 addresses={VIP}/24 priority=150 \
@@ -544,7 +544,7 @@ fn is_moved_by_a_cluster() {
     );
     cluster.load(&speaker).unwrap();
     let prober = Prober::start(&lab, VIP).unwrap();
-    let first = prober.await_answer(30_000).unwrap();
+    let first = prober.await_reply(30_000).unwrap();
     keepalived(&lab, CLIENT, &theirs(50, ""));
     let attribute = |host: &str| {
         cluster
@@ -558,20 +558,22 @@ fn is_moved_by_a_cluster() {
     let second = if first == "host1" { "host2" } else { "host1" };
     let before = systole::clock::boot_us();
     cluster
-        .anywhere(&["resource", "move", "gw", second])
+        .crm_on_any_host(&["resource", "move", "gw", second])
         .unwrap();
     until("the speaker has moved", 20 * SECOND, || {
         prober.active().as_deref() == Some(second) && lab.holders(VIP) == [second]
     });
-    let silence = prober.record().silence(before, systole::clock::boot_us());
+    let silence = prober
+        .record()
+        .longest_gap(before, systole::clock::boot_us());
     println!("moved by the cluster: outage of {:.0} ms", silence.ms());
     assert!(silence.ms() < 1000.0, "{silence:?}");
     assert_eq!(
-        lab.held(CLIENT, VIP),
+        lab.address_holds(CLIENT, VIP),
         [],
         "the external router must not take over"
     );
-    assert_eq!(lab.held_twice_us(VIP), 0);
+    assert_eq!(lab.overlap_us(VIP), 0);
     until("the attribute has moved, too", 10 * SECOND, || {
         attribute(second).contains("master") && !attribute(&first).contains("master")
     });

@@ -84,7 +84,10 @@ fn all_members_are_master_or_none() {
         "{said}"
     );
     assert_eq!(
-        (lab.held("host1", IN), lab.held("host1", OUT)),
+        (
+            lab.address_holds("host1", IN),
+            lab.address_holds("host1", OUT)
+        ),
         (vec![], vec![])
     );
     good(&leg(&lab, "start", "gw-out", "priority=150"));
@@ -111,7 +114,7 @@ fn all_members_are_master_or_none() {
     // If the peer has no sync group, one of our speakers loses its election, and so both step down.
     lab.signal(&outsider, rustix::process::Signal::TERM)
         .unwrap();
-    lab.ended(&outsider, 5 * SECOND).unwrap();
+    lab.wait_for_exit(&outsider, 5 * SECOND).unwrap();
     keepalived(&lab, "host2", &conf);
     both_at(&lab, "host2", "one election is lost");
     std::thread::sleep(6 * SECOND);
@@ -134,7 +137,7 @@ fn all_members_are_master_or_none() {
     for name in ["gw-out", "gw-in"] {
         good(&leg(&lab, "stop", name, "priority=150"));
     }
-    let twice = [lab.held_twice(IN), lab.held_twice(OUT)].concat();
+    let twice = [lab.overlaps(IN), lab.overlaps(OUT)].concat();
     println!("held twice: {twice:?}");
 }
 
@@ -145,7 +148,7 @@ fn cluster_moves_the_whole_group() {
         return;
     }
     let lab = lab_of(3, true);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     let leg = |name: &str, nic: &str, vrid: u8, ip: Ipv4Addr, priority: u8| {
         format!(
@@ -172,10 +175,12 @@ fn cluster_moves_the_whole_group() {
     let mut others = lab.names();
     others.retain(|host| *host != first);
     cluster
-        .anywhere(&["resource", "move", "G-vrrp", &others[0]])
+        .crm_on_any_host(&["resource", "move", "G-vrrp", &others[0]])
         .unwrap();
     both_at(&lab, &others[0], "it was moved");
-    cluster.anywhere(&["resource", "clear", "G-vrrp"]).unwrap();
+    cluster
+        .crm_on_any_host(&["resource", "clear", "G-vrrp"])
+        .unwrap();
 
     // An external router with a higher priority takes both addresses. When it stops, the cluster
     // takes them back.
@@ -192,7 +197,7 @@ fn cluster_moves_the_whole_group() {
             .iter()
             .any(|host| lab.holders(IN) == [host.as_str()] && lab.holders(OUT) == [host.as_str()])
     });
-    let twice = [lab.held_twice(IN), lab.held_twice(OUT)].concat();
+    let twice = [lab.overlaps(IN), lab.overlaps(OUT)].concat();
     assert!(twice.is_empty(), "two members had an address: {twice:?}");
 }
 
@@ -284,7 +289,7 @@ fn notify_scripts_run_on_the_affected_node() {
         return;
     }
     let lab = lab_of(3, false);
-    let cluster = Cluster::found(&lab, None).unwrap();
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(30_000).unwrap();
     let theirs = |priority: u8, more: &str| {
         format!(
@@ -322,7 +327,7 @@ fn notify_scripts_run_on_the_affected_node() {
     let second = if first == "host2" { "host3" } else { "host2" };
     hears(&first, "BACKUP came MASTER");
     cluster
-        .anywhere(&["resource", "move", "VI_1-vrrp", second])
+        .crm_on_any_host(&["resource", "move", "VI_1-vrrp", second])
         .unwrap();
     hears(second, "BACKUP came MASTER");
     hears(&first, "BACKUP came MASTER BACKUP");

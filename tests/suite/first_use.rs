@@ -156,7 +156,10 @@ fn newly_joined_node_is_not_fenced() {
 fn joining_learner_causes_no_lease_loss() {
     let mut cluster = Cluster::start();
     cluster.eventually("the voters grant the leases", |c| {
-        let raised = format!("the cluster's level is {}", systole::raft::Level::OURS);
+        let raised = format!(
+            "the cluster's level is {}",
+            systole::raft::Level::MAX_SUPPORTED
+        );
         c.file("log1").contains(&raised)
     });
     let address = free_addresses(1).remove(0);

@@ -24,7 +24,7 @@ use super::one_node::{SYSTOLE, guards_of};
 use super::released::{released, unpack_program};
 
 /// The level of a fully upgraded cluster.
-const OURS: u64 = Level::OURS.0 as u64;
+const OURS: u64 = Level::MAX_SUPPORTED.0 as u64;
 
 fn unpack(archive: &Path, into: &Path) {
     let unpacked = Command::new("tar")

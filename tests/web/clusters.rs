@@ -36,7 +36,7 @@ pub(crate) fn two() {
                 Vec::new()
             }
         };
-        let cluster = Cluster::found_at(&lab, Some("wan"), only).unwrap();
+        let cluster = Cluster::bootstrap_at(&lab, Some("wan"), only).unwrap();
         let settings = lab.disk(host).join("node.toml");
         let text = std::fs::read_to_string(&settings).unwrap();
         std::fs::write(&settings, text + "\n[web]\nfrom = [\"10.77.0.0/24\"]\n").unwrap();

@@ -54,7 +54,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     let address = ["address", "add", "10.77.0.254/24", "dev", "lan"];
     let done = std::process::Command::new("ip").args(address).status();
     assert!(done.unwrap().success(), "ip {}", address.join(" "));
-    let cluster = Cluster::found(&lab, Some(profile)).unwrap();
+    let cluster = Cluster::bootstrap(&lab, Some(profile)).unwrap();
     cluster.await_all_online(30_000).unwrap();
     cluster.load(CONFIGURATION).unwrap();
     let program = lab.program().display().to_string();
@@ -68,7 +68,7 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     }
     let vip = std::net::Ipv4Addr::new(10, 77, 0, 100);
     let prober = Prober::start(&lab, vip).unwrap();
-    prober.await_answer(30_000).unwrap();
+    prober.await_reply(30_000).unwrap();
     play(&Stage {
         lab: &lab,
         cluster: &cluster,
@@ -96,11 +96,11 @@ impl Stage<'_> {
 
     /// Returns the host that replies on the virtual IP.
     pub(crate) fn active(&self) -> String {
-        self.prober.await_answer(20_000).unwrap()
+        self.prober.await_reply(20_000).unwrap()
     }
 
     /// Runs the crm shell on any host.
     pub(crate) fn crm(&self, words: &[&str]) -> String {
-        self.cluster.anywhere(words).unwrap()
+        self.cluster.crm_on_any_host(words).unwrap()
     }
 }

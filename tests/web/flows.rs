@@ -192,12 +192,21 @@ fn power_cut(stage: &Stage<'_>, anna: &Browser, _: &Browser) {
     anna.reads("#services", &["vip", "host2"]);
     let cut_us = boot_us();
     stage.lab.crash("host2").unwrap();
-    let taken = || stage.prober.record().taken_over(cut_us, "host2").is_some();
+    let taken = || {
+        stage
+            .prober
+            .record()
+            .first_takeover(cut_us, "host2")
+            .is_some()
+    };
     stage.cluster.wait("the takeover", 60_000, taken).unwrap();
     let late = anna.loses("#services", "host2");
     assert!(late < Duration::from_secs(2), "the page is {late:?} behind");
     anna.reads("#needs", &["host2"]);
-    let silence = stage.prober.record().silence(cut_us - 100_000, boot_us());
+    let silence = stage
+        .prober
+        .record()
+        .longest_gap(cut_us - 100_000, boot_us());
     anna.open("/timeline");
     anna.reads(
         "section.tile",

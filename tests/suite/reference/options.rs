@@ -18,7 +18,7 @@ const SECTIONS: [&str; 6] = [
 
 fn section(option: &ClusterOption) -> &'static str {
     SECTIONS[match option.audience {
-        _ if option.instead().is_some() => 5,
+        _ if option.no_effect_reason().is_some() => 5,
         Audience::Everyone => 0,
         Audience::Systole => 1,
         Audience::Advanced => 2,
