@@ -57,7 +57,7 @@ pub mod balance {
         pub use systole_host::balance::machine::*;
     }
     pub mod status {
-        pub use self::ServerProblem as Trouble;
+        pub use self::{ServerProblem as Trouble, VirtualServerState as Picture};
         pub use systole_host::balance::status::*;
     }
     pub mod table {
@@ -213,7 +213,7 @@ pub mod cli {
             DisplayOptions as Wanted, FencingHistoryView as Fencing, PageEntry as Entry,
             StyledNode as NodeWords, TextPage as Page, styled_nodes as node_words,
         };
-        pub use systole_admin::ops::config_history::Wish;
+        pub use systole_admin::ops::config_history::MoveRecord as Wish;
         pub use systole_admin::reports::status::move_values;
         pub use systole_admin::show::*;
         pub mod changes {
@@ -542,7 +542,8 @@ pub mod raft {
         AffectedObject as Touched, ChangeStream as Changes, LevelUpgradeStatus as LevelPicture,
         ObjectChangeKind as How, ObservedMember as Seen, PeerLoss as Loss, TwoNodeRequest as Want,
         UnconfirmedChange as Trial, WriteBody as Body, WriteResponse as Answer,
-        next_voter_replacement as spare, validate_node_addresses as usable,
+        next_voter_replacement as spare, two_node::TwoNodeStatus as TwoNodePicture,
+        validate_node_addresses as usable,
     };
     pub use systole_cluster::raft::*;
     pub mod two_node {
@@ -634,7 +635,7 @@ pub mod vrrp {
         pub use systole_host::vrrp::packet::*;
     }
     pub mod status {
-        pub use self::RejectionDetails as Refused;
+        pub use self::{RejectionDetails as Refused, SpeakerState as Story};
         pub use systole_host::vrrp::status::*;
     }
     pub mod validate {

@@ -3,9 +3,9 @@
 
 use std::net::SocketAddr;
 
-use crate::balance::status::Picture;
+use crate::balance::status::VirtualServerState;
 use crate::counts::MetricFamily;
-use crate::vrrp::status::Story;
+use crate::vrrp::status::SpeakerState;
 use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 
 /// All states of a VRRP speaker.
@@ -69,7 +69,11 @@ impl BalancerFamilies {
         }
     }
 
-    fn add_virtual_server(&mut self, reports: &PerNodeStatus<Picture>, servers: &[SocketAddr]) {
+    fn add_virtual_server(
+        &mut self,
+        reports: &PerNodeStatus<VirtualServerState>,
+        servers: &[SocketAddr],
+    ) {
         for (node, status) in &reports.nodes {
             let labels = [("node", node.as_str()), ("resource", &reports.id)];
             let status = status.as_ref();
@@ -89,7 +93,7 @@ impl BalancerFamilies {
         }
     }
 
-    fn add_speaker(&mut self, reports: &PerNodeStatus<Story>) {
+    fn add_speaker(&mut self, reports: &PerNodeStatus<SpeakerState>) {
         for (node, status) in &reports.nodes {
             for state in SPEAKER_STATES {
                 let labels = [

@@ -124,7 +124,7 @@ pub fn format_author(entry: &HistoryEntry) -> String {
 
 /// A constraint created by move or ban, with its author if the configuration history has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wish {
+pub struct MoveRecord {
     /// The constraint.
     pub what: Move,
     /// The user who created it.
@@ -134,7 +134,7 @@ pub struct Wish {
 }
 
 /// Returns the move and ban constraints with their author and time, which are unknown offline.
-pub fn move_constraints(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
+pub fn move_constraints(access: &mut dyn Access, cib: &Cib) -> Vec<MoveRecord> {
     let moves = Move::all(cib.root(), clock::wall_s());
     let ids: Vec<String> = moves.iter().map(|it| it.id.clone()).collect();
     let entries = if ids.is_empty() || !access.live() {
@@ -151,7 +151,7 @@ pub fn move_constraints(access: &mut dyn Access, cib: &Cib) -> Vec<Wish> {
             .iter()
             .rev()
             .find(|entry| entry.objects.iter().any(|object| object.id == what.id));
-        Wish {
+        MoveRecord {
             by: entry.map(format_author),
             since_s: entry.map(|entry| entry.time_s),
             what,

@@ -3,12 +3,12 @@
 use serde::Serialize;
 
 use crate::{
-    balance::status::{Picture, Server},
+    balance::status::{Server, VirtualServerState},
     policy::{NodeIdx, RscIdx, facts::Facts},
     show::virtual_server::{
         is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses, weights,
     },
-    vrrp::status::Story,
+    vrrp::status::SpeakerState,
 };
 
 /// A virtual server's state on one node.
@@ -122,7 +122,7 @@ fn on_active_nodes<S, R>(
         .collect()
 }
 
-fn virtual_server(node: String, state: Picture) -> VirtualServerStatus {
+fn virtual_server(node: String, state: VirtualServerState) -> VirtualServerStatus {
     let (weight, configured_weight) = weights(&state);
     VirtualServerStatus {
         node,
@@ -154,7 +154,7 @@ fn real_server(server: &Server) -> RealServerStatus {
     }
 }
 
-fn speaker(node: String, state: Story) -> SpeakerStatus {
+fn speaker(node: String, state: SpeakerState) -> SpeakerStatus {
     SpeakerStatus {
         node,
         state: state.state,

@@ -13,7 +13,7 @@ use crate::{
     failure::Failure,
     ops::{
         cluster::{coordinator, quorate},
-        config_history::{Wish, move_constraints},
+        config_history::{MoveRecord, move_constraints},
         facts::facts_of,
     },
     policy::{
@@ -383,7 +383,7 @@ fn problem(problem: problems::ClusterProblem) -> ClusterProblem {
     }
 }
 
-fn move_constraint(constraint: &Wish, now_s: i64) -> MoveConstraint {
+fn move_constraint(constraint: &MoveRecord, now_s: i64) -> MoveConstraint {
     let it = &constraint.what;
     MoveConstraint {
         id: it.id.clone(),
@@ -399,7 +399,7 @@ fn move_constraint(constraint: &Wish, now_s: i64) -> MoveConstraint {
 }
 
 /// Returns move and ban constraints as JSON values.
-pub fn move_values(constraints: &[Wish], now_s: i64) -> Vec<Value> {
+pub fn move_values(constraints: &[MoveRecord], now_s: i64) -> Vec<Value> {
     let moves = constraints
         .iter()
         .map(|constraint| move_constraint(constraint, now_s));

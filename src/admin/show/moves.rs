@@ -1,10 +1,10 @@
 //! Formats `move` and `ban` constraints with their author, age and expiry.
 
 use super::page::PageEntry;
-use crate::{ops::config_history::Wish, terms::span};
+use crate::{ops::config_history::MoveRecord, terms::span};
 
 /// Builds the `Temporary Placement` section; `None` if there are no move or ban constraints.
-pub fn move_list(constraints: &[Wish], now_s: i64) -> Option<PageEntry> {
+pub fn move_list(constraints: &[MoveRecord], now_s: i64) -> Option<PageEntry> {
     let lines: Vec<PageEntry> = constraints
         .iter()
         .map(|constraint| PageEntry::Item(format_move(constraint, now_s)))
@@ -12,7 +12,7 @@ pub fn move_list(constraints: &[Wish], now_s: i64) -> Option<PageEntry> {
     (!lines.is_empty()).then(|| PageEntry::List("Temporary Placement".into(), lines))
 }
 
-fn format_move(constraint: &Wish, now_s: i64) -> String {
+fn format_move(constraint: &MoveRecord, now_s: i64) -> String {
     let it = &constraint.what;
     let how = if it.ban { "banned from" } else { "moved to" };
     let node = it.node.as_deref().unwrap_or("some nodes");
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn shows_age_author_and_remaining_time() {
-        let it = |until_s| Wish {
+        let it = |until_s| MoveRecord {
             what: Move {
                 id: "cli-ban-d-on-n1".into(),
                 rsc: "d".into(),

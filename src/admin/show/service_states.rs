@@ -7,12 +7,12 @@ use super::virtual_server::{
     is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
 };
 use crate::{
-    balance::{config, status::Picture},
+    balance::{config, status::VirtualServerState},
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, NodeKind},
     },
-    vrrp::status::Story,
+    vrrp::status::SpeakerState,
 };
 
 /// A resource and its status on each node where it can run.
@@ -25,8 +25,8 @@ pub struct PerNodeStatus<T> {
 #[derive(Default)]
 pub struct LoadBalancerStates {
     /// The virtual servers, each with the real servers that are configured or reported by a node.
-    pub virtual_servers: Vec<(PerNodeStatus<Picture>, Vec<SocketAddr>)>,
-    pub speakers: Vec<PerNodeStatus<Story>>,
+    pub virtual_servers: Vec<(PerNodeStatus<VirtualServerState>, Vec<SocketAddr>)>,
+    pub speakers: Vec<PerNodeStatus<SpeakerState>>,
     pub now_s: i64,
 }
 
@@ -101,7 +101,7 @@ fn status_on_active_nodes<T>(
     }
 }
 
-fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, Picture)]) -> Vec<SocketAddr> {
+fn servers(facts: &Facts, rsc: RscIdx, all: &[(NodeIdx, VirtualServerState)]) -> Vec<SocketAddr> {
     let params = facts.params(rsc, None);
     let text = |name: &str| params.get(name).unwrap_or_default();
     let service = config::read(text("address"), text("config")).ok();

@@ -2,13 +2,13 @@
 //! status of its own instances in node attributes. // spec keepalived §9.6
 
 use crate::{
-    balance::status::{Picture, Server},
+    balance::status::{Server, VirtualServerState},
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, Rsc},
     },
     terms::span,
-    vrrp::status::Story,
+    vrrp::status::SpeakerState,
 };
 
 /// Maximum number of servers listed by name; the rest are counted.
@@ -30,13 +30,20 @@ fn uses_builtin_agent(rsc: &Rsc, kind: &str) -> bool {
 }
 
 /// Returns the status of this virtual server on each online node.
-pub(crate) fn virtual_server_statuses(facts: &Facts, id: &str) -> Vec<(NodeIdx, Picture)> {
-    parse_node_statuses(facts, &Picture::attribute(id), Picture::read)
+pub(crate) fn virtual_server_statuses(
+    facts: &Facts,
+    id: &str,
+) -> Vec<(NodeIdx, VirtualServerState)> {
+    parse_node_statuses(
+        facts,
+        &VirtualServerState::attribute(id),
+        VirtualServerState::read,
+    )
 }
 
 /// Returns the status of this VRRP speaker on each online node.
-pub(crate) fn speaker_statuses(facts: &Facts, id: &str) -> Vec<(NodeIdx, Story)> {
-    parse_node_statuses(facts, &Story::attribute(id), Story::read)
+pub(crate) fn speaker_statuses(facts: &Facts, id: &str) -> Vec<(NodeIdx, SpeakerState)> {
+    parse_node_statuses(facts, &SpeakerState::attribute(id), SpeakerState::read)
 }
 
 fn parse_node_statuses<T>(
@@ -92,7 +99,7 @@ pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
 
 /// Formats a virtual server's status, for example: `2 of 3 servers, weight 4 of 5 (quorum 2), ipvs;
 /// 10.0.2.1:80 down for 4m (TCP_CHECK: refused)`.
-pub(crate) fn format_virtual_server_status(status: &Picture, now_s: i64) -> String {
+pub(crate) fn format_virtual_server_status(status: &VirtualServerState, now_s: i64) -> String {
     let servers = &status.servers;
     let mut unavailable = describe_down_servers(servers, now_s);
     unavailable.extend(describe_drained_servers(servers));
@@ -122,7 +129,7 @@ pub(crate) fn format_virtual_server_status(status: &Picture, now_s: i64) -> Stri
 }
 
 /// Returns the effective weight and the configured weight of all real servers.
-pub(crate) fn weights(status: &Picture) -> (u64, u64) {
+pub(crate) fn weights(status: &VirtualServerState) -> (u64, u64) {
     let sum = |weight: fn(&Server) -> u32| {
         let weights = status.servers.iter().map(|it| u64::from(weight(it)));
         weights.sum::<u64>()
@@ -215,7 +222,7 @@ pub fn format_age(seconds: i64) -> String {
 
 /// Formats a speaker's status, e.g. `backup of 192.0.2.7 (priority 110, ours 100)`, and any dropped
 /// adverts.
-pub(crate) fn format_speaker_status(status: &Story) -> String {
+pub(crate) fn format_speaker_status(status: &SpeakerState) -> String {
     match &status.refused {
         Some(refused) => format!(
             "{}; drops adverts of {}: {}",
@@ -248,7 +255,7 @@ mod tests {
     #[test]
     fn formats_server_states_on_one_line() {
         let refused = Some(("connection refused", 1000));
-        let mut status = Picture {
+        let mut status = VirtualServerState {
             plane: "ipvs".into(),
             quorum: true,
             needs: 2,
@@ -258,7 +265,7 @@ mod tests {
                 server("10.0.3.1:80", 1, refused),
             ],
             sorry: Some("10.0.9.1:80".parse().expect("an address")),
-            ..Picture::default()
+            ..VirtualServerState::default()
         };
         assert_eq!(
             format_virtual_server_status(&status, 1250),

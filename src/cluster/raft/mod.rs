@@ -55,7 +55,7 @@ pub use history::{History, HistoryEntry};
 pub use ownership::EXECUTOR_CLIENTS;
 pub use state::State;
 pub use store::{Identity, Store};
-pub use two_node::{Phase as TwoNodePhase, TwoNodeStatus as TwoNodePicture};
+pub use two_node::Phase as TwoNodePhase;
 pub use two_node_driver::{PeerLoss, TwoNodeRequest};
 pub use types::{
     AuthorityRecord, Change, ClientWrite, ClusterChange, Credential, Error, KeyChange, Leadership,

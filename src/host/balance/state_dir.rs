@@ -16,7 +16,7 @@ use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
 use super::machine::PersistedState;
-use super::status::Picture;
+use super::status::VirtualServerState;
 use crate::ocf::{self, Env, OcfError};
 
 /// Persisted state of a virtual server, read by the next process.
@@ -28,7 +28,7 @@ pub(super) struct StateRecord {
     pub(super) saved: PersistedState,
     /// Last status, which holds the failure start times.
     #[serde(default, rename = "picture")]
-    pub(super) status: Picture,
+    pub(super) status: VirtualServerState,
 }
 
 /// State directory and network namespace of one balancer process.

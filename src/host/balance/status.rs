@@ -12,7 +12,7 @@ const MAX_REASON_LEN: usize = 160;
 /// Status of a virtual server on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Picture {
+pub struct VirtualServerState {
     /// Data plane: `ipvs` or `nftables`.
     pub plane: String,
     /// Whether enough servers accept connections.
@@ -79,7 +79,7 @@ impl ServerProblem {
     }
 }
 
-impl Picture {
+impl VirtualServerState {
     /// Returns the attribute name.
     #[must_use]
     pub fn attribute(name: &str) -> String {
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn failure_keeps_its_start_time() {
-        let with = |reasons: [Option<&str>; 2]| Picture {
+        let with = |reasons: [Option<&str>; 2]| VirtualServerState {
             servers: reasons
                 .into_iter()
                 .zip(["10.0.0.1:80", "[fd00::1]:80"])
@@ -131,20 +131,20 @@ mod tests {
                     trouble: reason.map(|reason| ServerProblem::new("TCP_CHECK", reason)),
                 })
                 .collect(),
-            ..Picture::default()
+            ..VirtualServerState::default()
         };
-        let since = |status: &Picture| -> Vec<Option<i64>> {
+        let since = |status: &VirtualServerState| -> Vec<Option<i64>> {
             let servers = status.servers.iter();
             let since = servers.map(|it| it.trouble.as_ref().map(|it| it.since_s));
             since.collect()
         };
         let mut first = with([Some("refused"), None]);
-        first.set_failure_times(&Picture::default(), 100);
+        first.set_failure_times(&VirtualServerState::default(), 100);
         assert_eq!(since(&first), [Some(100), None]);
         let mut second = with([Some("timed out"), Some("a\u{1}b\n")]);
         second.set_failure_times(&first, 160);
         assert_eq!(since(&second), [Some(100), Some(160)]);
-        let read = Picture::read(&second.value()).unwrap();
+        let read = VirtualServerState::read(&second.value()).unwrap();
         assert_eq!(read, second);
         assert_eq!(read.servers[1].trouble.as_ref().unwrap().why, "a b ");
         let mut third = with([None, Some("refused")]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::control::resource_name;
-use super::status::Story;
+use super::status::SpeakerState;
 use crate::clock::Mono;
 use crate::ocf::Env;
 use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
@@ -27,9 +27,9 @@ const ATTRD_UPDATER: &str = "attrd_updater";
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<Story>> {
+pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerState>> {
     let env = env.clone();
-    let (sender, mut statuses) = watch::channel(Story::default());
+    let (sender, mut statuses) = watch::channel(SpeakerState::default());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

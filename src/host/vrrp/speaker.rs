@@ -17,7 +17,7 @@ use super::packet::{Advert, Checksum};
 use super::param::{self, VirtualAddress, VrrpParams};
 use super::probe::{self, AddressProbe};
 use super::socket::{self, AdvertSocket};
-use super::status::{SpeakerStatusTracker, Story};
+use super::status::{SpeakerState, SpeakerStatusTracker};
 use super::sync_group::{self, SyncGroupTracker, SyncMemberState};
 use super::timer::BootTimer;
 use super::validate::{AcceptedAdvert, AdvertValidator, RejectedAdvert};
@@ -113,7 +113,7 @@ struct Speaker {
     /// The last advert that was dropped.
     dropped: Option<(u64, String)>,
     dropped_count: u64,
-    attribute: watch::Sender<Story>,
+    attribute: watch::Sender<SpeakerState>,
     status_tracker: SpeakerStatusTracker,
     notifier: ScriptNotifier,
     /// Whether it is handing over to another speaker of the cluster.
@@ -145,7 +145,7 @@ impl Speaker {
     fn new(
         env: Env,
         param: VrrpParams,
-        attribute: watch::Sender<Story>,
+        attribute: watch::Sender<SpeakerState>,
         notifier: ScriptNotifier,
     ) -> io::Result<Self> {
         let unknown = if param.is_v4 {

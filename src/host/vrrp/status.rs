@@ -20,7 +20,7 @@ const REJECTION_EXPIRY_US: u64 = 180_000_000;
 /// Detailed status of a speaker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Story {
+pub struct SpeakerState {
     /// State, as in `vrrp-NAME`.
     pub state: String,
     /// Human-readable state.
@@ -76,7 +76,7 @@ impl RejectionDetails {
     }
 }
 
-impl Story {
+impl SpeakerState {
     /// Returns the attribute name.
     #[must_use]
     pub fn attribute(name: &str) -> String {
@@ -100,7 +100,7 @@ impl Story {
 /// wall-clock.
 #[derive(Debug, Default)]
 pub(super) struct SpeakerStatusTracker {
-    status: Story,
+    status: SpeakerState,
     last_advert_us: Option<u64>,
     last_rejection_us: u64,
     /// Time when the rejection reason was last updated.
@@ -135,7 +135,7 @@ impl SpeakerStatusTracker {
         now_s: i64,
         state: &State,
         priority: u8,
-    ) -> &Story {
+    ) -> &SpeakerState {
         let last = &self.status;
         let state_name = state.as_str();
         let (master, mac) = match state {
@@ -145,7 +145,7 @@ impl SpeakerStatusTracker {
         };
         let silent_us = now_us.saturating_sub(*self.last_advert_us.get_or_insert(now_us));
         let began_s = now_s - i64::try_from(silent_us / 1_000_000).unwrap_or(0);
-        self.status = Story {
+        self.status = SpeakerState {
             since_s: if last.state == state_name {
                 last.since_s
             } else {
@@ -195,7 +195,7 @@ mod tests {
         let refused = published.refused.clone().unwrap();
         let hint = Some(("advert_int".into(), "2".into()));
         assert_eq!(refused.cure, hint);
-        assert_eq!(Story::read(&published.value()), Some(published));
+        assert_eq!(SpeakerState::read(&published.value()), Some(published));
         let other_way = RejectedAdvert {
             from,
             why: RejectReason::Replayed(1, 2),

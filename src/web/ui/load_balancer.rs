@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use maud::{Markup, html};
 
 use super::components::{crm_message, node_link, tile};
-use crate::balance::status::Picture;
+use crate::balance::status::VirtualServerState;
 use crate::i18n::Locale;
-use crate::vrrp::status::Story;
+use crate::vrrp::status::SpeakerState;
 use systole_admin::show::service_states::{LoadBalancerStates, PerNodeStatus};
 use systole_admin::show::virtual_server::{format_age, format_real_server};
 
@@ -22,14 +22,14 @@ pub(super) fn render_tiles(locale: Locale, states: &LoadBalancerStates) -> Marku
 /// Renders a row per real server and a column per node.
 fn virtual_server_tile(
     locale: Locale,
-    reports: &PerNodeStatus<Picture>,
+    reports: &PerNodeStatus<VirtualServerState>,
     servers: &[SocketAddr],
     now_s: i64,
 ) -> Markup {
     let all = reports.nodes.iter();
     let reporting = all.filter_map(|(node, status)| Some((node, status.as_ref()?)));
-    let reporting: Vec<(&String, &Picture)> = reporting.collect();
-    let quorum = |status: &Picture| match (status.quorum, status.sorry) {
+    let reporting: Vec<(&String, &VirtualServerState)> = reporting.collect();
+    let quorum = |status: &VirtualServerState| match (status.quorum, status.sorry) {
         (true, _) => locale.has_quorum().to_string(),
         (false, Some(at)) => locale.using_sorry_server(&at.to_string()).to_string(),
         (false, None) => locale.no_quorum_of_servers().to_string(),
@@ -64,7 +64,7 @@ fn virtual_server_tile(
     html! { @if !reporting.is_empty() { (tile(&id, locale.real_servers(), &reports.id, &table)) } }
 }
 
-fn speaker_tile(locale: Locale, reports: &PerNodeStatus<Story>, now_s: i64) -> Markup {
+fn speaker_tile(locale: Locale, reports: &PerNodeStatus<SpeakerState>, now_s: i64) -> Markup {
     let all = reports.nodes.iter();
     let reporting = all.filter_map(|(on, status)| Some((on, status.as_ref()?)));
     html! {
@@ -100,7 +100,10 @@ mod tests {
             virtual_servers: vec![(
                 PerNodeStatus {
                     id: "lb".into(),
-                    nodes: vec![("n1".into(), Picture::read(status)), ("n2".into(), None)],
+                    nodes: vec![
+                        ("n1".into(), VirtualServerState::read(status)),
+                        ("n2".into(), None),
+                    ],
                 },
                 vec!["10.0.0.1:80".parse().expect("an address")],
             )],
@@ -108,7 +111,7 @@ mod tests {
                 id: "gw".into(),
                 nodes: vec![(
                     "n2".into(),
-                    Story::read(
+                    SpeakerState::read(
                         r#"{"state":"backup","since_s":70,"priority":100,"master":"192.0.2.7","master_priority":110}"#,
                     ),
                 )],

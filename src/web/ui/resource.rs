@@ -19,7 +19,7 @@ use systole_admin::analysis::events::{ClusterEventRecord, load_events};
 use systole_admin::analysis::explain::resource::{ScoreTableRow, explain_resource, score_tables};
 use systole_admin::analysis::explain::{ExplainContext, agent_output::fetch_failure_output};
 use systole_admin::failure::Failure;
-use systole_admin::ops::config_history::{Wish, move_constraints};
+use systole_admin::ops::config_history::{MoveRecord, move_constraints};
 use systole_admin::ops::resource::unknown_resource_error;
 use systole_admin::show::changes::text_about;
 use systole_admin::show::service_states::LoadBalancerStates;
@@ -89,11 +89,11 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     let health = row.map_or(DashboardHealth::Unsure, |row| row.mood);
     let moves = move_constraints(&mut context.access, &cib);
     let now_s = clock::wall_s();
-    let is_about = |constraint: &&Wish| {
+    let is_about = |constraint: &&MoveRecord| {
         let rsc = constraint.what.rsc.as_str();
         (rsc == id || parts.contains(&rsc)) && !constraint.what.is_expired(now_s)
     };
-    let moves: Vec<&Wish> = moves.iter().filter(is_about).collect();
+    let moves: Vec<&MoveRecord> = moves.iter().filter(is_about).collect();
     let moved = moves.iter().any(|constraint| constraint.what.rsc == id);
     let kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
     let (sentence, rest) = split_explanation(&explanation.head);
@@ -176,7 +176,7 @@ fn applicable_actions(
 }
 
 /// Renders the active moves and bans with their authors.
-fn render_moves(locale: Locale, moves: &[&Wish]) -> Markup {
+fn render_moves(locale: Locale, moves: &[&MoveRecord]) -> Markup {
     html! {
         @for constraint in moves {
             @let it = &constraint.what;

@@ -11,7 +11,7 @@ use crate::{
         format_age, is_speaker, is_virtual_server, speaker_statuses, virtual_server_statuses,
     },
     terms::span,
-    vrrp::status::Story,
+    vrrp::status::SpeakerState,
 };
 
 /// Seconds without VRRP advertisements after which the speaker is reported as possibly the only
@@ -137,7 +137,7 @@ fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
 
 /// Reports a VRRP speaker that drops advertisements, has the same priority as the master, or has
 /// received no advertisement for a long time.
-fn check_speaker(id: &str, status: &Story, now_s: i64) -> Vec<Finding> {
+fn check_speaker(id: &str, status: &SpeakerState, now_s: i64) -> Vec<Finding> {
     let finding = |severity, kind, what: String, why, command: String| Finding {
         severity,
         kind,

@@ -13,7 +13,7 @@ use crate::{
         virtual_server_statuses,
     },
     terms::{Score, text::boolean},
-    vrrp::status::Story,
+    vrrp::status::SpeakerState,
 };
 
 /// Returns sentences about the virtual servers and speakers in a resource, and about rules that
@@ -86,7 +86,7 @@ fn describe_real_servers(facts: &Facts, id: &str, nodes: &[NodeIdx]) -> Vec<Stri
 }
 
 /// Describes a speaker's state and its duration, why it is not master, and how to change that.
-fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &Story) -> Vec<String> {
+fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &SpeakerState) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
         |(name, value): &(String, String)| format!("`crm resource param {id} set {name} {value}`");

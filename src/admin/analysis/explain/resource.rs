@@ -29,7 +29,7 @@ use crate::{
 const MAX_LINES: usize = 15;
 
 /// Explanation of a resource, in display order.
-pub struct Story {
+pub struct ExplanationText {
     /// Planned outcome, root cause and fix.
     pub head: String,
     /// Further details, one sentence each.
@@ -53,10 +53,14 @@ pub struct ScoreTableRow {
 }
 
 /// Explains a resource, including its members.
-pub fn explain_resource(context: &ExplainContext, top: RscIdx, only: Option<NodeIdx>) -> Story {
+pub fn explain_resource(
+    context: &ExplainContext,
+    top: RscIdx,
+    only: Option<NodeIdx>,
+) -> ExplanationText {
     let explanation = summary::build_summary(context, &mut DryRunner::new(context), top, only);
     let changes = explanation.changes.iter();
-    Story {
+    ExplanationText {
         changes: changes
             .map(|change| (change.shell_commands(), change.effect.clone()))
             .collect(),

@@ -24,7 +24,7 @@ use check_state::CheckState;
 use pool::Pool;
 
 use super::config::{Check, Program, VirtualServerConfig};
-use super::status::Picture;
+use super::status::VirtualServerState;
 use super::table::{Frontend, Table};
 use crate::clock::Mono;
 
@@ -185,7 +185,7 @@ pub enum Effect {
         /// State to save for the next process.
         known: PersistedState,
         /// Detailed status for operators.
-        picture: Picture,
+        picture: VirtualServerState,
     },
     /// Log a message.
     Note(String),

@@ -12,7 +12,7 @@ use super::{
     CheckId, Effect, LocalAddress, PersistedState, standby_addresses, weight_adjustment_key,
 };
 use crate::balance::config::{RealServerConfig, VirtualServerConfig};
-use crate::balance::status::{self, Picture, ServerProblem};
+use crate::balance::status::{self, ServerProblem, VirtualServerState};
 use crate::balance::table::{ForwardingMethod, Frontend, Server, Table};
 
 /// Maximum weight supported by the kernel.
@@ -30,7 +30,7 @@ pub(super) struct Pool {
     /// Last emitted values, to suppress duplicates.
     table: Option<(Table, bool)>,
     standby: BTreeSet<IpAddr>,
-    last_status: Option<(bool, String, PersistedState, Picture)>,
+    last_status: Option<(bool, String, PersistedState, VirtualServerState)>,
 }
 
 /// One real server.
@@ -326,7 +326,7 @@ impl Pool {
     }
 
     /// Returns the detailed status for operators.
-    fn status(&self) -> Picture {
+    fn status(&self) -> VirtualServerState {
         let servers = self.service.servers.iter().zip(&self.states);
         let servers = servers.map(|(real, state)| {
             let drained = self.drained.contains(&real.address);
@@ -344,12 +344,12 @@ impl Pool {
                 trouble: failure.map(|(check, reason)| ServerProblem::new(check, reason)),
             }
         });
-        Picture {
+        VirtualServerState {
             quorum: self.quorum,
             needs: self.service.quorum,
             servers: servers.collect(),
             sorry: self.service.sorry.as_ref().map(|sorry| sorry.address),
-            ..Picture::default()
+            ..VirtualServerState::default()
         }
     }
 }

@@ -38,7 +38,7 @@ use super::machine::{CheckId, Effect, Event, Machine, PersistedState};
 use super::param::{self, BalancerParams};
 use super::protocol::{Action, HEARTBEAT, Reply, Request};
 use super::state_dir::{StateDir, StateRecord};
-use super::status::Picture;
+use super::status::VirtualServerState;
 use crate::clock::Mono;
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
@@ -192,7 +192,7 @@ impl ActiveService {
         Self {
             params: Env::new(),
             worker: WorkerHandle::new(Arc::clone(&plane), Arc::clone(busy)),
-            tracker: StatusTracker::new(Arc::clone(&plane), Picture::default()),
+            tracker: StatusTracker::new(Arc::clone(&plane), VirtualServerState::default()),
             plane,
             saved: PersistedState::default(),
             sync: None,
@@ -363,7 +363,7 @@ impl BalancerProcess {
         name: &str,
         config: &BalancerParams,
         params: Env,
-        last: Option<(PersistedState, Picture)>,
+        last: Option<(PersistedState, VirtualServerState)>,
     ) -> Result<(), OcfError> {
         let (saved, status) = last.unzip();
         let plane = match self.services.get(name) {
@@ -376,7 +376,7 @@ impl BalancerProcess {
             let record = StateRecord {
                 params: params.clone(),
                 saved: PersistedState::default(),
-                status: Picture::default(),
+                status: VirtualServerState::default(),
             };
             self.state_dir.save_record(name, &record).map_err(|error| {
                 let file = self.state_dir.record_path(name);
@@ -553,7 +553,7 @@ impl BalancerProcess {
                     quorum.map(|quorum| u8::from(quorum).to_string()),
                 );
                 all.insert(format!("lb-{name}-servers"), servers);
-                all.insert(Picture::attribute(name), None);
+                all.insert(VirtualServerState::attribute(name), None);
             });
         }
     }
@@ -564,7 +564,7 @@ impl BalancerProcess {
         if let (Some(attributes), Some(service)) = (&self.attributes, service) {
             let value = service.tracker.status().value();
             attributes.send_modify(|all| {
-                all.insert(Picture::attribute(name), Some(value));
+                all.insert(VirtualServerState::attribute(name), Some(value));
             });
         }
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::balance::dataplane::DataPlane;
-use crate::balance::status::Picture;
+use crate::balance::status::VirtualServerState;
 use crate::balance::table::{ForwardingMethod, Frontend, Table};
 use crate::clock::{self, Mono};
 use crate::net::garp;
@@ -23,7 +23,7 @@ pub(super) struct StatusQueryResult {
 #[derive(Debug)]
 pub(super) struct StatusTracker {
     plane: Arc<DataPlane>,
-    status: Picture,
+    status: VirtualServerState,
     /// The desired kernel table.
     table: Option<Table>,
     /// Time of the last duplicate address probe.
@@ -32,7 +32,7 @@ pub(super) struct StatusTracker {
 
 impl StatusTracker {
     /// Resumes from the previous process's status.
-    pub(super) fn new(plane: Arc<DataPlane>, last: Picture) -> Self {
+    pub(super) fn new(plane: Arc<DataPlane>, last: VirtualServerState) -> Self {
         Self {
             plane,
             status: last,
@@ -41,7 +41,7 @@ impl StatusTracker {
         }
     }
 
-    pub(super) fn status(&self) -> &Picture {
+    pub(super) fn status(&self) -> &VirtualServerState {
         &self.status
     }
 
@@ -58,7 +58,7 @@ impl StatusTracker {
     }
 
     /// Updates the status after server health has changed.
-    pub(super) fn update_health(&mut self, mut status: Picture) {
+    pub(super) fn update_health(&mut self, mut status: VirtualServerState) {
         status.set_failure_times(&self.status, clock::wall_s());
         status.plane = self.plane.name().to_owned();
         status.lacks = std::mem::take(&mut self.status.lacks);
