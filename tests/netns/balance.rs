@@ -111,11 +111,8 @@ pub(crate) fn nginx(lab: &Lab, host: &str) -> Job {
 /// Builds a lab with a director and two web servers, or returns `None` if a required program is
 /// missing.
 fn directed() -> Option<(Lab, Job, Job)> {
-    for program in ["/usr/sbin/nginx", "/usr/sbin/nft", "/usr/bin/curl"] {
-        if !std::path::Path::new(program).exists() {
-            crate::skip(&format!("{program} is not installed"));
-            return None;
-        }
+    if !crate::has_programs(&["nginx", "nft", "curl", "ip"]) {
+        return None;
     }
     let lab = lab(3);
     shell(
@@ -378,6 +375,9 @@ fn hanging_checks_do_not_delay_other_checks() {
 /// The cluster from the manual: the address moves to a node that can reach the servers, and the
 /// checker survives a daemon restart.
 fn address_moves_to_a_node_that_reaches_the_servers() {
+    if !crate::has_programs(&["nginx", "nft", "curl"]) {
+        return;
+    }
     let lab = lab(3);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();

@@ -49,6 +49,9 @@ fn prints(cluster: &Cluster<'_>, lab: &Lab, words: &[&str], expected: &[&str]) -
 }
 
 fn shows_server_health_per_node() {
+    if !crate::has_programs(&["nft"]) {
+        return;
+    }
     let lab = lab(3);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
     cluster.await_all_online(20_000).unwrap();

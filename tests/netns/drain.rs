@@ -156,6 +156,9 @@ fn connections_survive_repeated_moves() {
 
 /// The kernel's duplicate address detection runs during the moves and finds no duplicate.
 fn connections_survive_repeated_moves_ipv6() {
+    if !crate::has_programs(&["ip"]) {
+        return;
+    }
     let lab = lab(3);
     for (host, number) in [&HOSTS[..], &[CLIENT]].concat().iter().zip(1..) {
         let line = format!("ip addr add fd77::{number}/64 dev eth0 nodad");

@@ -27,7 +27,16 @@ const CLIENT: &str = "client";
 /// Accepted probe rate. The client sends 200 per second if it gets enough CPU.
 const ASKED: std::ops::RangeInclusive<usize> = 80..=220;
 
+/// Whether this user can create TAP devices. Reports a skip if not.
+fn has_tun() -> bool {
+    let tun = std::fs::File::options().write(true).open("/dev/net/tun");
+    crate::fixtures::require(tun.is_ok(), "/dev/net/tun is not writable")
+}
+
 fn impairments_take_effect() {
+    if !has_tun() {
+        return;
+    }
     on_stage_of(3, false, |stage| {
         let answers_in_2_s = |how: Option<Impairment>| {
             match how {
@@ -76,6 +85,9 @@ fn impairments_take_effect() {
 }
 
 fn cluster_tolerates_an_impaired_link() {
+    if !has_tun() {
+        return;
+    }
     on_stage_of(3, false, |stage| {
         let leader = stage.leader();
         let others = stage.lab.names().into_iter().filter(|name| *name != leader);

@@ -2,7 +2,8 @@
 //! namespaces. Each scenario runs in its own process and namespaces. Concurrency is limited,
 //! because the scenarios measure time.
 //!
-//! They are reported as skipped if namespaces are unavailable; with `CI=true`, that is a failure.
+//! A scenario is reported as ignored if namespaces or a program that it needs are unavailable; with
+//! `CI=true`, that is a failure.
 
 #![allow(
     clippy::print_stdout,
@@ -13,10 +14,11 @@
     reason = "a custom test harness: it prints its results and spawns the programs under test"
 )]
 
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::RwLock;
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
@@ -98,6 +100,15 @@ fn skip(why: &str) {
     fixtures::require(false, why);
 }
 
+/// Whether all these programs are installed. Reports a skip if not.
+fn has_programs(names: &[&str]) -> bool {
+    names.iter().all(|name| {
+        let dirs = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+        let is_installed = dirs.iter().any(|dir| Path::new(dir).join(name).exists());
+        fixtures::require(is_installed, &format!("{name} is not installed"))
+    })
+}
+
 fn main() -> ExitCode {
     match std::env::var(SCENARIO) {
         Ok(name) => inside(&name),
@@ -112,7 +123,9 @@ fn outside() -> ExitCode {
     let possible = arguments.list || namespaces_are_possible();
     let trials = scenarios()
         .into_iter()
-        .map(|(name, _)| Trial::test(name, move || in_turn(name)).with_ignored_flag(!possible))
+        .map(|(name, _)| {
+            Trial::ignorable_test(name, move || in_turn(name)).with_ignored_flag(!possible)
+        })
         .collect();
     let conclusion = libtest_mimic::run(&arguments, trials);
     if !possible && in_ci() {
@@ -124,7 +137,7 @@ fn outside() -> ExitCode {
 
 fn namespaces_are_possible() -> bool {
     match run_in_child("nothing") {
-        Ok(()) => true,
+        Ok(_) => true,
         Err(why) => {
             eprintln!(
                 "SKIPPED: end-to-end scenarios: {}",
@@ -137,7 +150,7 @@ fn namespaces_are_possible() -> bool {
 
 /// Runs a scenario. Upgrade scenarios must not lose a lease, so they run with no other scenario
 /// competing for CPU.
-fn in_turn(name: &str) -> Result<(), Failed> {
+fn in_turn(name: &str) -> Result<Completion, Failed> {
     static BUSY: RwLock<()> = RwLock::new(());
     if upgrade::SCENARIOS.iter().any(|(known, _)| *known == name) {
         let _alone = BUSY.write();
@@ -147,12 +160,14 @@ fn in_turn(name: &str) -> Result<(), Failed> {
     run_in_child(name)
 }
 
-fn run_in_child(name: &str) -> Result<(), Failed> {
+fn run_in_child(name: &str) -> Result<Completion, Failed> {
     let me = std::env::current_exe()?;
     let output = Command::new(me).env(SCENARIO, name).output()?;
     if output.status.success() {
         print!("{}", String::from_utf8_lossy(&output.stdout));
-        return Ok(());
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let skipped = errors.lines().find_map(|it| it.strip_prefix("SKIPPED: "));
+        return Ok(skipped.map_or(Completion::Completed, Completion::ignored_with));
     }
     let text = [output.stdout, output.stderr].concat();
     Err(String::from_utf8_lossy(&text).into_owned().into())

@@ -136,6 +136,9 @@ fn moves_in_milliseconds() {
 }
 
 fn monitor_detects_a_missing_link_label_or_address() {
+    if !crate::has_programs(&["ip"]) {
+        return;
+    }
     let lab = lab(1);
     let vip = "ip=10.77.0.100 iflabel=web";
     assert_eq!(code(&lab, "host1", "start", vip), 0);

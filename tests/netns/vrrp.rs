@@ -423,6 +423,9 @@ fn recovers_from_a_link_failure() {
 }
 
 fn address_of_a_frozen_speaker_expires() {
+    if !crate::has_programs(&["pgrep"]) {
+        return;
+    }
     let lab = lab(1);
     done(&lab, "host1", "start", &ours(150, ""));
     until("master", 5 * SECOND, || lab.holders(VIP) == ["host1"]);
@@ -507,6 +510,9 @@ fn moves_within_the_cluster() {
 }
 
 fn clients_keep_the_virtual_mac() {
+    if !crate::has_programs(&["ip"]) {
+        return;
+    }
     let lab = lab(2);
     let record = ask_always(&lab);
     let now = systole::clock::boot_us;

@@ -202,6 +202,9 @@ fn cluster_moves_the_whole_group() {
 }
 
 fn no_accept_addresses_still_route_traffic() {
+    if !crate::has_programs(&["ip", "nft"]) {
+        return;
+    }
     let lab = crate::vip::lab(1);
     let ours = |accept: bool| {
         format!("interface=eth0; vrid=51; addresses={IN}/24; priority=150; accept={accept}")
@@ -237,6 +240,9 @@ fn no_accept_addresses_still_route_traffic() {
 }
 
 fn two_interfaces_share_a_vrid() {
+    if !crate::has_programs(&["ip"]) {
+        return;
+    }
     let lab = lab_of(1, true);
     let start = |action: &str, name: &str| {
         let (nic, ip) = match name {
