@@ -369,8 +369,9 @@ fn commit_requires_the_previewed_plan_to_be_current() {
     assert_eq!(made.status, 200, "{}", made.body);
     fits(&all, "/commits", "post", &made.json());
     let log = node.ok("crm cib log -n 1");
+    let user = format!("({}) on ", rustix::process::getuid().as_raw());
     assert!(
-        log.contains("web by root") && log.contains("more of them"),
+        log.contains("web by ") && log.contains(&user) && log.contains("more of them"),
         "{log}"
     );
     let late = post(&web, "/commits", &change);
