@@ -80,7 +80,7 @@ pub trait Access {
     }
 
     /// Returns a warning if the status derived from the CIB may be incomplete, for example because
-    /// the CIB has a newer feature set; normally `None`.
+    /// the CIB has a newer feature set. Normally returns `None`.
     fn doubt(&self) -> Option<String> {
         None
     }
@@ -92,8 +92,8 @@ pub trait Access {
     #[doc(hidden)]
     fn set_timeout(&mut self, _: Duration) {}
 
-    /// Applies the difference between two locally computed CIB versions as a patch, which may
-    /// include status. Fails if the same part was modified concurrently.
+    /// Computes the difference between the CIB versions `old` and `new`, and applies it as a patch.
+    /// The patch may include the status section. Fails if a patched part was modified concurrently.
     fn apply_patch(&mut self, old: &Element, new: &Element) -> Result<bool, Failure> {
         let patch = cib::patch::diff(old, new).without_versions();
         if patch.changes.is_empty() {
@@ -178,7 +178,8 @@ impl FileAccess {
             fs::read(&self.path)
         };
         let bytes = read.map_err(|error| {
-            // Like Pacemaker's tools, treat a missing file as a cluster that cannot be found.
+            // Like Pacemaker's tools, use the same exit code for a missing file as for a cluster
+            // that cannot be found.
             let exit = match error.kind() {
                 std::io::ErrorKind::NotFound => CrmExit::NO_SUCH,
                 _ => Failure::from(std::io::Error::from(error.kind())).exit,
@@ -191,8 +192,8 @@ impl FileAccess {
         let mut root = Cib::parse(&bytes, &Limits::CIB)
             .map_err(|error| Failure::new(CrmExit::DATA, format!("{display_path}: {error}")))?
             .into_root();
-        // Like Pacemaker, treat a missing status section as empty: the schema requires one, so
-        // every write would be rejected.
+        // Like Pacemaker, treat a missing status section as empty. The schema requires the section,
+        // so without it every write would be rejected.
         if root.is("cib") && root.child("status").is_none() {
             root.push(Element::new("status"));
         }
@@ -226,8 +227,8 @@ impl Access for FileAccess {
             ));
         }
         let time_s = clock::wall_s();
-        // Pacemaker quirk: in a file, replacing a section with identical content still increments
-        // `num_updates`. Clients compare the version numbers.
+        // Pacemaker quirk: in a CIB file, replacing a section with identical content still
+        // increments `num_updates`. Do the same, because clients compare the version numbers.
         let is_section = matches!(command.target, cib::Target::Section(_));
         let counts_as_update =
             is_section && command.op == cib::Op::Replace && !command.flags.dry_run;
@@ -273,9 +274,9 @@ impl Access for FileAccess {
     }
 }
 
-/// Overwrites a file without changing its inode, because pcs passes the name of a file that it
-/// holds open and reads the result through that descriptor. The new content is first written to a
-/// sibling file, so a complete copy always exists.
+/// Overwrites a file without changing its inode. pcs needs this: it passes the name of a file that
+/// it holds open, and reads the result through the open descriptor. The new content is first
+/// written to a sibling file, so a complete copy always exists.
 fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
     let Ok(mut file) = fs::OpenOptions::new().write(true).open(path) else {
         return store_atomically(path, text);
@@ -287,7 +288,8 @@ fn store_in_place(path: &Path, text: &str) -> Result<(), Failure> {
         .and_then(|()| file.set_len(text.len() as u64))
         .and_then(|()| file.sync_all());
     match written {
-        // Ignore a failure to remove the sibling file: it is readable only by this user.
+        // Ignore a failure to remove the sibling file. A leftover file is harmless, because only
+        // this user can read it.
         Ok(()) => drop(fs::remove_file(&sibling)),
         Err(error) => {
             return Err(Failure::new(
@@ -379,7 +381,7 @@ struct DaemonAccess {
     comment: String,
     /// The impersonated user; `None` if the socket's peer credentials identify the caller.
     credential: Option<UserCredential>,
-    /// The caller's replacement for [`RESPONSE_TIMEOUT`].
+    /// Response timeout set by the caller. Overrides [`RESPONSE_TIMEOUT`].
     timeout: Option<Duration>,
 }
 
@@ -596,16 +598,16 @@ pub fn open_cluster(file: Option<&str>) -> Box<dyn Access> {
     }
 }
 
-/// Resolves a CIB argument to the shadow CIB of that name (`crm cib new`). `None` means it is a
-/// file name.
+/// Returns the path of the shadow CIB (`crm cib new`) called `name`. Returns `None` if no shadow
+/// CIB has that name, in which case `name` is a file name.
 #[doc(hidden)]
 pub fn resolve_shadow_cib(name: &str) -> Option<PathBuf> {
     let file = shadow_file(OsStr::new(name));
     (!name.contains('/') && !name.is_empty() && file.exists()).then_some(file)
 }
 
-/// Opens the CIB file named by the environment, or connects to the daemon, ignoring any active
-/// shadow CIB.
+/// Opens the CIB file named by `CIB_file`, or connects to the daemon if that variable is not set.
+/// Ignores any active shadow CIB.
 #[doc(hidden)]
 pub fn open_without_shadow() -> Box<dyn Access> {
     match std::env::var_os("CIB_file").filter(|file| !file.is_empty()) {
@@ -614,8 +616,8 @@ pub fn open_without_shadow() -> Box<dyn Access> {
     }
 }
 
-/// Opens a CIB file. No daemon identifies the caller, so the user is taken from the environment, if
-/// set.
+/// Opens a CIB file. No daemon is there to identify the caller, so the user name is taken from the
+/// environment variable `CIB_user`, if it is set.
 fn open_cib_file(file: PathBuf) -> Box<dyn Access> {
     let user = std::env::var("CIB_user").unwrap_or_default();
     Box::new(FileAccess::new(file).on_behalf_of(user))

@@ -1,9 +1,10 @@
 //! Selects the XML API version of the tools' output. Clients may validate the output against the
-//! installed schema, and pcs rejects a whole document for one unknown attribute. If the newest
-//! installed schema is old, attributes added in later versions are therefore omitted.
+//! installed schema, and pcs rejects a whole document for one unknown attribute. So if the newest
+//! installed schema is old, the output omits attributes that were added in later versions.
 //!
-//! The installed schemas matter only when a tool is called by its Pacemaker name, as those clients
-//! do. `systole TOOL` prints the current format, unless PCMK_schema_directory selects a schema.
+//! The installed schemas matter only when a tool is called by its Pacemaker name, which is how
+//! clients such as pcs call it. `systole TOOL` prints the current format, unless
+//! PCMK_schema_directory selects a schema.
 //!
 //! Only file names are examined: each `api-result-MAJOR.MINOR.rng` stands for a version that local
 //! clients understand.
@@ -15,9 +16,11 @@ use crate::xml::Element;
 /// An API version: major and minor.
 type ApiVersion = (u32, u32);
 
-/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes that its schema
-/// rejects in our output. Known limitation: clients whose schema is newer than this version but
-/// older than ours get our current format.
+/// The API version of Pacemaker 2.1.5. `NEWER_ATTRIBUTES` lists the attributes of our output that
+/// the schema of this version rejects.
+///
+/// Known limitation: a client whose schema is newer than this version but older than ours gets our
+/// current format.
 const LEGACY_API_VERSION: ApiVersion = (2, 25);
 
 const NEWER_ATTRIBUTES: &[(&str, &str)] = &[
@@ -44,10 +47,11 @@ pub fn adapt_to_local_clients(document: Element) -> Element {
     adapt_to_version(newest_schema_version(&dir.join("api")), document)
 }
 
-/// Whether the caller expects the behaviour of current Pacemaker tools rather than of 2.1.
+/// Whether the caller expects the behaviour of current Pacemaker tools rather than that of
+/// Pacemaker 2.1.
 ///
-/// The newest installed API schema decides. If there is none, a caller that uses a Pacemaker tool
-/// name is assumed to expect 2.1, unless it sets `PCMK_schema_directory`.
+/// The newest installed API schema decides. If no schema is installed, a caller that uses a
+/// Pacemaker tool name is assumed to expect 2.1, unless it sets `PCMK_schema_directory`.
 pub fn expects_current_tools() -> bool {
     let configured = std::env::var_os("PCMK_schema_directory").filter(|dir| !dir.is_empty());
     let is_configured = configured.is_some();
@@ -58,8 +62,8 @@ pub fn expects_current_tools() -> bool {
     })
 }
 
-/// Returns the schema directory: from the environment, or the default one if the tool was called by
-/// its Pacemaker name.
+/// Returns the schema directory set in the environment. If none is set and the tool was called by
+/// its Pacemaker name, returns the default directory.
 fn schema_dir(configured: Option<PathBuf>, program: &Path) -> Option<PathBuf> {
     let by_own_name = program.file_name().is_some_and(|name| name == "systole");
     let default_dir = || PathBuf::from(super::schemas::DEFAULT_DIR);

@@ -8,7 +8,7 @@ use crate::terms::CrmExit;
 
 use super::failure::Failure;
 
-/// Replaces this process with the command; returns only if that fails.
+/// Replaces this process with the command. Returns only if the `exec` call fails.
 pub fn run(args: &[String]) -> Result<(), Failure> {
     let program = std::env::current_exe()?;
     #[expect(

@@ -256,7 +256,7 @@ fn build_resource_row(
     }
 }
 
-/// Returns the health and state of a resource, which are those of its worst member.
+/// Returns the health and state of a resource. Both are taken from its least healthy member.
 fn health_and_state(
     facts: &Facts,
     rsc: RscIdx,

@@ -65,8 +65,8 @@ impl ClusterEventKind {
     }
 }
 
-/// Returns all events, oldest first, except transitions: each of those is stored only on the node
-/// that was DC at the time.
+/// Returns all events except transitions, oldest first. Transitions are left out because each
+/// transition is stored only on the node that was DC at the time.
 pub fn load_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRecord>, Failure> {
     let mut operations = OperationEvents::new();
     collect_operations(access.cib()?.root(), &mut operations);
@@ -94,8 +94,8 @@ pub fn load_daemon_events(access: &mut dyn Access) -> Result<Vec<ClusterEventRec
         .collect())
 }
 
-/// Operations keyed by node, time and call id. The key removes duplicates, since an operation can
-/// be recorded both as the last one and as the last failure.
+/// Operations keyed by node, time and call id. The key removes duplicates: the history can record
+/// the same operation twice, as the last operation and as the last failure.
 pub type OperationEvents = BTreeMap<(String, i64, i64), ClusterEventRecord>;
 
 /// Collects the operations of all nodes and resources from the status section.

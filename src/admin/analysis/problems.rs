@@ -100,7 +100,7 @@ pub fn find_problems(
     found
 }
 
-/// Whether a promotable clone is running with no promoted instance although one is wanted.
+/// Whether a running promotable clone should have a promoted instance but has none.
 fn lacks_promotion(facts: &Facts, top: RscIdx) -> bool {
     let leaves = facts.leaves(top).into_iter().map(|it| &facts.rscs[it]);
     let is_wanted = |it: &&Rsc| !matches!(it.target_role, Some(Role::Stopped | Role::Unpromoted));

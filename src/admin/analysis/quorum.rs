@@ -6,7 +6,8 @@ use crate::{policy::facts::Facts, rpc::ClusterStatus};
 pub struct VoterAvailability {
     /// Each voter's name and whether it is online.
     voters: Vec<(String, bool)>,
-    /// Whether fencing is available. One of two voters may continue alone after fencing the other.
+    /// Whether fencing is available. In a cluster with two voters, one voter may continue alone
+    /// after fencing the other.
     fencing: bool,
 }
 

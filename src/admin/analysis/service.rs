@@ -13,10 +13,11 @@ use super::problems::is_target_stopped;
 /// State of a primitive or bundle, identified by its configured id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceState {
-    /// Whether it should run: managed, not disabled, and not waiting for a ticket held by another
-    /// site.
+    /// Whether the resource should run: it is managed, not disabled, and not waiting for a ticket
+    /// held by another site.
     pub wanted: bool,
-    /// Whether it is in service on some node. A promotable clone needs a promoted instance.
+    /// Whether the resource is in service on some node. A promotable clone is in service only if it
+    /// has a promoted instance.
     pub runs: bool,
     /// Nodes on which it is in service.
     pub on: Vec<String>,
@@ -32,8 +33,8 @@ pub fn service_states(
     for top in facts.top.iter().copied() {
         let it = &facts.rscs[top];
         let parts = match &it.kind {
-            // A bundle's state is that of its containers, since all its other components depend on
-            // them.
+            // A bundle has the state of its containers, because all other components of the bundle
+            // depend on the containers.
             ResourceKind::Bundle(bundle) => {
                 bundle.replicas.iter().map(|one| one.container).collect()
             }
@@ -85,7 +86,8 @@ fn serving_nodes(facts: &Facts, rsc: RscIdx) -> Vec<String> {
     online.map(|node| node.name.to_string()).collect()
 }
 
-/// Returns the resources that need a ticket this site does not hold; another site runs them.
+/// Returns the resources that need a ticket that this site does not hold. Another site runs these
+/// resources.
 fn resources_without_ticket<'c>(cib: &'c Cib, facts: &Facts) -> BTreeSet<&'c str> {
     let constraints = cib.root().descend(&["configuration", "constraints"]);
     let constraints = constraints.into_iter();

@@ -21,7 +21,8 @@ pub enum TakeoverDelay {
     /// Milliseconds until the node's run lease has expired and the time allowed for stopping the
     /// resource (its stop budget) has passed.
     Budget(u64),
-    /// Milliseconds until fencing begins; less if the fence device reports the node as off.
+    /// Milliseconds until fencing begins. The wait is shorter if the fence device reports the node
+    /// as off.
     Fencing(u64),
     /// The node keeps running the resource, so recovery waits for proof that the node is off.
     Confirmation,

@@ -45,8 +45,8 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
     findings
 }
 
-/// Validates the whole CIB and includes the policy engine's warnings. Set `lines` to report line
-/// numbers when the user has seen the XML text.
+/// Validates the whole CIB and includes the policy engine's warnings. If `lines` is set, findings
+/// carry line numbers, which help only if the user has seen the XML text.
 pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
     let mut findings = schema_violations(root, None, lines);
     findings.extend(duplicate_node_ids(root, None));
@@ -66,13 +66,13 @@ pub fn validate_all(root: &Element, lines: bool) -> Vec<ValidationFinding> {
     findings
 }
 
-/// Returns the schema violations and policy engine warnings for a CIB, in the order found, without
-/// querying local agents. The flag is true for errors.
+/// Returns the schema violations and policy engine warnings for a CIB, in the order found. Does not
+/// query local agents. The flag in each entry is true for an error.
 pub fn validate_without_agents(root: &Element, lines: bool) -> Vec<(bool, String)> {
     validate_offline(root, lines, true)
 }
 
-/// Like [`validate_without_agents`], but reports unclean nodes only if `has_status` is set: a
+/// Like [`validate_without_agents`], but reports unclean nodes only if `has_status` is set. A
 /// document that came without a status section says nothing about the state of its nodes.
 #[doc(hidden)]
 pub fn validate_offline(root: &Element, lines: bool, has_status: bool) -> Vec<(bool, String)> {
@@ -145,8 +145,8 @@ fn schema_violations(root: &Element, old: Option<&Element>, lines: bool) -> Vec<
     found.into_iter().map(to_error).collect()
 }
 
-/// Returns an error for each duplicate node id, except those already duplicated in `old`. The
-/// schema does not catch such duplicates.
+/// Returns an error for each duplicate node id, unless the id was already duplicated in `old`. The
+/// schema does not catch duplicate node ids.
 fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFinding> {
     fn duplicates(root: &Element) -> BTreeSet<&str> {
         let nodes = root.descend(&["configuration", "nodes"]).into_iter();
@@ -164,8 +164,8 @@ fn duplicate_node_ids(root: &Element, old: Option<&Element>) -> Vec<ValidationFi
     duplicates(root).difference(&existing).map(error).collect()
 }
 
-/// Returns warnings for values that the schema accepts as text but that cannot be parsed as their
-/// type.
+/// Returns warnings for values that cannot be parsed as their type. The schema accepts these values
+/// because it treats them as text.
 pub fn unparsable_values(
     root: &Element,
     old: Option<&Element>,
@@ -333,8 +333,8 @@ fn collect_findings(
     found
 }
 
-/// Warns about references to nodes, fence devices and alert agents that do not exist. They are not
-/// errors, because the target may be added later.
+/// Warns about references to nodes, fence devices and alert agents that do not exist. These
+/// references are not errors, because the missing object may be added later.
 fn check_references(
     root: &Element,
     configuration: &Element,
@@ -510,8 +510,8 @@ fn check_primitive(
     }
 }
 
-/// Warns about typographic quotes pasted from a word processor or web page. They become part of the
-/// value, which agents do not expect.
+/// Warns about typographic quotes pasted from a word processor or web page. The quotes become part
+/// of the value, and agents do not expect them there.
 fn check_quotes(id: &str, sets: &[&Element], found: &mut Vec<ValidationFinding>) {
     let curly = |c: char| "“”„‟‘’‚«»".contains(c);
     for pair in sets.iter().flat_map(|set| set.children_named("nvpair")) {
@@ -527,7 +527,7 @@ fn check_quotes(id: &str, sets: &[&Element], found: &mut Vec<ValidationFinding>)
     }
 }
 
-/// Attributes of an operation; any other name is passed to the agent as a parameter.
+/// Attributes of an operation. Any other name is passed to the agent as a parameter.
 const OPERATION_ATTRIBUTES: &[&str] = &[
     "interval",
     "timeout",
@@ -614,8 +614,8 @@ impl AgentMetadataCache {
             return match builtin_metadata(agent) {
                 Some(cached) => cached,
                 // A host without an OCF agent directory is not a cluster node, so an agent that is
-                // missing here may still exist on the nodes. The `systole` provider is the
-                // exception, because all its agents are built in.
+                // missing here may still exist on the nodes. This does not apply to the `systole`
+                // provider: all its agents are built in, so they are the same on every host.
                 None if agent.provider.as_deref() != Some("systole")
                     && !search_paths.ocf_root.join("resource.d").exists() =>
                 {

@@ -25,7 +25,7 @@ const MAX_ATTEMPTS: usize = 30;
 /// Options for a commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommitOptions {
-    /// The previewed plan. Without it, the change is committed regardless of its effect.
+    /// Identifies the previewed plan. If `None`, the change is committed regardless of its effect.
     pub shown: Option<Mark>,
     /// Comment for the configuration history.
     pub comment: Option<String>,
@@ -47,7 +47,7 @@ pub struct CommitOutcome {
 pub enum CommitRejection {
     /// The change is invalid, not permitted, or based on another configuration.
     Failed(Failure),
-    /// The change now has a different effect than previewed; holds the new plan.
+    /// The change would now have a different effect from the previewed one. Holds the new plan.
     Otherwise(Box<Plan>),
 }
 
@@ -104,8 +104,9 @@ pub fn commit(
     })
 }
 
-/// Has the daemon perform an action, such as a restart or fencing. Unlike a configuration write,
-/// this is not atomic with the check against the preview: the status may change in between.
+/// Asks the daemon to perform an action, such as a restart or fencing. Unlike a configuration
+/// write, the action is not atomic with the check against the preview: the status may change
+/// between the check and the action.
 fn perform_action(
     access: &mut dyn Access,
     change: &ChangeRequest,
@@ -184,8 +185,8 @@ pub fn write_if_preview_matches(
     ))
 }
 
-/// Writes without a preview, as scripts expect, even if unrelated parts have changed in the
-/// meantime.
+/// Writes the change without a preview. As scripts expect, the write succeeds even if unrelated
+/// parts of the CIB have changed in the meantime.
 pub fn write_without_preview(
     access: &mut dyn Access,
     old: &Element,

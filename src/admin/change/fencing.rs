@@ -20,13 +20,13 @@ pub fn manual_confirmation_warning(name: &str) -> String {
     )
 }
 
-/// Whether the cluster is in two-node mode, without a witness. The local CIB may then be older than
-/// the peer's.
+/// Whether the cluster is in two-node mode, without a witness. In this mode, the local CIB may be
+/// older than the peer's CIB.
 pub fn is_two_node_mode(status: Option<&ClusterStatus>) -> bool {
     status.is_some_and(|status| status.more["two_node"]["on"] == true)
 }
 
-/// Returns why the node needs no manual confirmation, if so.
+/// If the node needs no manual confirmation, returns the reason.
 pub fn why_confirmation_unneeded(
     cib: &Cib,
     facts: &Facts,
@@ -47,7 +47,7 @@ pub fn why_confirmation_unneeded(
     known_off.then(|| format!("{name} is known to be off: no confirmation is needed"))
 }
 
-/// Returns why the node cannot be fenced, if so.
+/// If the node cannot be fenced, returns the reason.
 pub(super) fn why_unfenceable(cib: &Cib, name: &str) -> Option<String> {
     let facts = facts_of(cib);
     let why = match (facts.options.fencing_enabled, facts.fence_device_known) {

@@ -74,9 +74,10 @@ pub struct Interrupted {
     pub expected_ms: Option<u64>,
     /// Whether every step has a recorded duration.
     pub all_times_known: bool,
-    /// Downtime in milliseconds if every step takes its full timeout, if the service is restored.
+    /// Downtime in milliseconds if every step takes its full timeout. `None` if the service is not
+    /// restored.
     pub worst_ms: Option<u64>,
-    /// Whether a node is fenced during the downtime, which adds to it.
+    /// Whether a node is fenced during the downtime. Fencing makes the downtime longer.
     pub fencing: bool,
 }
 

@@ -81,14 +81,15 @@ pub enum ResourceOperation {
         /// Whether to enable maintenance.
         on: bool,
     },
-    /// Move the resource to a node or, without one, away from its current node.
+    /// Move the resource to the given node. If no node is given, move it away from its current
+    /// node.
     Move {
         /// Target node.
         node: Option<String>,
         /// Lifetime of the constraint.
         lasting: MoveLifetime,
     },
-    /// Ban the resource from a node or, without one, from its current node.
+    /// Ban the resource from the given node. If no node is given, ban it from its current node.
     Ban {
         /// Node to ban it from.
         node: Option<String>,
@@ -309,7 +310,8 @@ impl NodeOperation {
         }
     }
 
-    /// Applies the action to the cluster or, except for fencing, to a copy.
+    /// Applies the action to the cluster or to a copy of the CIB. Fencing and its manual
+    /// confirmation cannot be applied to a copy, because they need the daemon.
     pub(super) fn apply(self, access: &mut dyn Access, name: &str) -> Result<(), Failure> {
         ensure_node_exists(access, name)?;
         match self {

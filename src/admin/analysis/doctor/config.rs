@@ -118,8 +118,8 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
         });
     }
     let unmanaged = input.facts.rscs.iter().filter(|rsc| {
-        // Skip resources that are unmanaged because their node is in maintenance or a failure
-        // blocks them: other checks report those.
+        // Skip a resource that is unmanaged only because its node is in maintenance or because a
+        // failure blocks it. Other checks report both cases.
         let mut on = rsc.active.iter();
         let node_in_maintenance = on.any(|node| input.facts.nodes[*node].maintenance);
         let is_unmanaged = !rsc.flags.managed && !rsc.flags.blocked && !node_in_maintenance;
@@ -158,9 +158,9 @@ fn check_safety(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Reports resources that cannot be stopped by killing their processes. An isolated node relies on
-/// killing when a stop takes too long, so such a resource could keep running there while another
-/// node recovers it.
+/// Reports resources that cannot be stopped by killing their processes. When a stop takes too long,
+/// an isolated node falls back to killing the processes. If that does not stop the resource, it
+/// could keep running on the isolated node while another node recovers it.
 fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
     let primitives = input.facts.rscs.iter().filter(|rsc| rsc.is_primitive());
     let unkillable = primitives.filter(|rsc| {
@@ -181,7 +181,7 @@ fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Reports expired constraints and permanent ones left by `move` or `ban`.
+/// Reports expired constraints, and permanent constraints left behind by `move` or `ban`.
 fn check_leftover_constraints(input: &DoctorInput<'_>) -> Vec<Finding> {
     let root = input.cib.root();
     let moves = Move::all(root, input.now_s);
@@ -225,8 +225,8 @@ fn check_leftover_constraints(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Whether the rule has expired permanently. A `date_spec` recurs, so it never expires; an `or`
-/// rule expires only when all of its conditions have.
+/// Whether the rule has expired permanently. A `date_spec` recurs, so it never expires. An `or`
+/// rule expires only when all of its conditions have expired.
 fn is_rule_expired(part: &Element, now: DateTime) -> bool {
     const PARTS: [&str; 5] = [
         "rule",

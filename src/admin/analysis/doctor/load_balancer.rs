@@ -14,8 +14,8 @@ use crate::{
     vrrp::status::SpeakerState,
 };
 
-/// Seconds without VRRP advertisements after which the speaker is reported as possibly the only
-/// router left.
+/// If a speaker receives no VRRP advertisement for this many seconds, a finding says that it may be
+/// the only router left.
 const NO_ADVERTS_THRESHOLD_S: i64 = 86_400;
 
 /// Returns all findings of this module.

@@ -109,8 +109,8 @@ fn check_paths(input: &DoctorInput<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let (mut single, mut addresses) = (Vec::new(), Vec::new());
     for member in &cluster.members {
-        // Skip nodes that were asked for a health report: `check_node_report` already reports those
-        // that did not respond, with the reason.
+        // Skip nodes that were asked for a health report. If one of them did not respond,
+        // `check_node_report` already reports the node and the reason.
         let was_queried = input.nodes.iter().any(|it| member.name == *it.name);
         let path = cluster.paths.iter().find(|(id, _)| *id == member.id);
         let name = &member.name;

@@ -9,8 +9,8 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
     found
 }
 
-/// Returns the SBD fence device for `node` if the node does not monitor its slot. Fencing with that
-/// device would be rejected.
+/// Returns the SBD fence device for `node`, but only if the node does not monitor its SBD slot. In
+/// that case, a request to fence the node with the device would be rejected.
 pub(super) fn unmonitored_sbd_device(input: &DoctorInput<'_>, node: &str) -> Option<String> {
     let states = input.cib.status().into_iter();
     let mut states = states.flat_map(|status| status.children_named("node_state"));

@@ -1,5 +1,5 @@
-//! Reports services whose failover is delayed by a long stop budget: the time that a lost node is
-//! given to stop a resource.
+//! Reports services whose failover is delayed by a long stop budget. The stop budget is the time
+//! that a lost node is given to stop a resource.
 
 use super::{DoctorInput, Finding, Severity};
 use crate::analysis::takeover::{self, TakeoverDelay};

@@ -12,8 +12,8 @@ use crate::{
 /// Maximum number of lines shown per run; the node's log has more.
 const MAX_LINES_PER_RUN: usize = 10;
 
-/// Returns the agent output for the current failures of a resource and its members. Empty for
-/// unauthorized users and for CIB files.
+/// Returns the agent output for the current failures of a resource and its members. The result is
+/// empty if the user is not authorized or the command works on a CIB file.
 pub fn fetch_failure_output(
     access: &mut dyn Access,
     context: &ExplainContext,

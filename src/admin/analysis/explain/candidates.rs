@@ -16,7 +16,8 @@ use crate::{
     xml::Element,
 };
 
-/// Score of a suggested `role=Promoted` location if no other instance has to be outscored.
+/// Score for a suggested `role=Promoted` location constraint. Used when the instance to promote
+/// does not have to beat the score of another instance.
 const DEFAULT_PROMOTION_SCORE: i64 = 100;
 
 /// Returns the id to use in commands. Constraints apply to the whole group or clone.
@@ -26,8 +27,8 @@ pub(super) fn command_target_id(outcome: &Outcome, rsc: RscIdx) -> &str {
     outcome.facts.rscs[top].xml_id.as_str()
 }
 
-/// Returns the resource that a move or ban constraint was created for: a member or the top-level
-/// resource.
+/// Returns the resource that a move or ban constraint was created for. It is either a member or the
+/// top-level resource.
 pub(super) fn move_constraint_resource(outcome: &Outcome, rsc: RscIdx, constraint: &str) -> String {
     let lineage = node_scores::self_and_ancestors(outcome, rsc);
     let mut ids = lineage
@@ -147,8 +148,8 @@ pub(super) fn candidate_actions(
         && clone.max < u32::try_from(facts.node_order.len()).unwrap_or(u32::MAX)
         && facts.nodes[node].available()
     {
-        // Count every node that has an active instance: instances that are about to be stopped
-        // would be the first to use a higher `clone-max`.
+        // Count every node that has an active instance, even if the instance is about to be
+        // stopped. If `clone-max` were raised, those instances would take the new places first.
         let mut occupied: Vec<NodeIdx> = vec![node];
         for leaf in facts.leaves(facts.top_of(rsc)) {
             occupied.extend(&facts.rscs[leaf].active);
@@ -271,7 +272,7 @@ pub(super) fn candidate_actions(
             _ => {}
         }
     }
-    // A `cli-prefer-` constraint may be the only reason another node scores higher.
+    // Another node may score higher only because of a `cli-prefer-` constraint.
     let scores = outcome.causes.scores.iter();
     for found in scores.filter(|found| lineage.contains(&found.rsc)) {
         if let Cause::Location { constraint, .. } = &found.cause
@@ -303,8 +304,8 @@ fn colocation_partner_nodes(outcome: &Outcome, rsc: RscIdx) -> Vec<NodeIdx> {
     found
 }
 
-/// Returns commands that would get an instance promoted on the node `only`. If `only` is `None`,
-/// any node qualifies, but commands are returned only if the plan promotes no instance.
+/// Returns commands that would get an instance promoted on the node given in `only`, or on any node
+/// if `only` is `None`. Returns no commands if the plan already promotes an instance there.
 fn promotion_actions(
     outcome: &Outcome,
     rsc: RscIdx,

@@ -12,8 +12,8 @@ use crate::{
     terms::{AgentName, DateTime, ExecStatus, OcfExit, OpKey, Role, Score, Verb, span},
 };
 
-/// Phrase that identifies, in a cause's text, a failure that recurs until the operator installs the
-/// missing software on the node.
+/// Phrase in a cause's text that marks a failure due to missing software. The failure recurs until
+/// the operator installs the software on the node.
 pub(super) const NOT_INSTALLED_MARKER: &str = "is not installed there";
 
 /// Marker stored in the `rule` field of a `Cause::Location` whose constraint applies only to the
@@ -65,8 +65,8 @@ pub(super) fn join_with_and(names: &[&str]) -> String {
     }
 }
 
-/// Returns `, which runs nowhere` if no part of the dependency `with` is placed, or else an empty
-/// string.
+/// Returns the suffix `, which runs nowhere` if no part of the resource given in `with` is placed.
+/// Otherwise returns an empty string.
 pub(super) fn unplaced_suffix(outcome: &Outcome, with: RscIdx) -> &'static str {
     let mut stack = vec![with];
     while let Some(rsc) = stack.pop() {
@@ -273,8 +273,9 @@ pub(super) fn describe_cause(outcome: &Outcome, cause: &Cause) -> String {
     }
 }
 
-/// Returns the resource that actually failed: `rsc`, or one that it launches. A failure of a guest
-/// node's connection counts against the guest resource, which may itself be healthy.
+/// Returns the resource that actually failed: either `rsc` or a resource that `rsc` launches. The
+/// two can differ because a failure of a guest node's connection counts against the guest resource,
+/// even if the guest resource is healthy.
 fn failed_resource(outcome: &Outcome, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let query = FailQuery {

@@ -1,5 +1,6 @@
-//! Maps causes back to constraints as configured. Resource set ids never appear in crm syntax, and
-//! a rule's expressions are more informative than its id.
+//! Maps causes back to the constraints as the operator configured them. Resource set ids are
+//! replaced because they never appear in crm syntax. Rules are shown by their expressions, which
+//! are more informative than their ids.
 
 use std::{collections::BTreeMap, sync::Arc};
 

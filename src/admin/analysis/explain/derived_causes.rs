@@ -34,9 +34,10 @@ fn is_replicated(outcome: &Outcome, rsc: RscIdx) -> bool {
     matches!(kind, ResourceKind::Clone(_) | ResourceKind::Bundle(_))
 }
 
-/// Explains unplaced instances of a clone that is colocated with another clone. Adds a ban for each
-/// node on which the other clone has no instance. On these nodes, it also drops misleading
-/// colocation bans: those that name an instance of a clone that does run on the node.
+/// Explains unplaced instances of a clone that is colocated with another clone, its partner. Adds a
+/// ban for each node on which the partner has no instance. On those nodes, also drops misleading
+/// colocation bans. A ban is misleading if it blames an instance of a clone that does run on the
+/// node.
 fn add_missing_partners(outcome: &mut Outcome, constraints: &Constraints) {
     let facts = &outcome.facts;
     let placed: BTreeMap<RscIdx, Option<NodeIdx>> = outcome.placed.iter().copied().collect();
@@ -91,8 +92,8 @@ fn add_missing_partners(outcome: &mut Outcome, constraints: &Constraints) {
     outcome.causes.scores.extend(found);
 }
 
-/// Returns the node whose location constraints apply to an instance on `node`: the container's host
-/// for a bundled resource, otherwise `node` itself.
+/// Returns the node whose location constraints apply to an instance on `node`. For a bundled
+/// resource, this is the container's host. For any other resource, it is `node` itself.
 fn host_of(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> NodeIdx {
     let facts = &outcome.facts;
     let container = facts
@@ -128,8 +129,9 @@ fn promotion_locations(outcome: &Outcome, constraints: &Constraints) -> Vec<Cont
     found
 }
 
-/// Returns a score contribution for each instance that cannot be promoted because its node is
-/// banned for a resource that must run with the promoted instance.
+/// Returns a score contribution for each instance that a dependent resource keeps from being
+/// promoted. This happens when the dependent must run with the promoted instance but is banned from
+/// the instance's node.
 fn banned_dependents(outcome: &Outcome, constraints: &Constraints) -> Vec<Contribution> {
     let mut found = Vec::new();
     for colocation in constraints.colocations.iter() {

@@ -41,8 +41,8 @@ pub(super) fn describe_reasons(outcome: &Outcome, action: &ActionCause) -> Strin
 }
 
 /// Returns the commands that would cancel the planned fencing. Returns `None` for an unreachable
-/// node: a cleanup would erase its history, so its resources would be started elsewhere while they
-/// may still be active.
+/// node, because a cleanup would erase the node's history. Its resources would then be started
+/// elsewhere while they may still be active on the node.
 pub(super) fn find_fix(context: &ExplainContext, node: NodeIdx) -> Option<SuggestedChange> {
     let outcome = &context.outcome;
     let facts = &outcome.facts;
@@ -69,8 +69,8 @@ pub(super) fn find_fix(context: &ExplainContext, node: NodeIdx) -> Option<Sugges
     suggestions::avoid_fencing(&mut DryRunner::new(context), node, candidates)
 }
 
-/// Describes how to avoid the fencing, or why it is unavoidable, and how to prevent it from
-/// recurring.
+/// Describes how to avoid the fencing, or why it is unavoidable. Also describes how to prevent the
+/// fencing from recurring.
 pub(super) fn describe_remedies(
     context: &ExplainContext,
     node: NodeIdx,

@@ -85,7 +85,8 @@ fn describe_real_servers(facts: &Facts, id: &str, nodes: &[NodeIdx]) -> Vec<Stri
     sentences
 }
 
-/// Describes a speaker's state and its duration, why it is not master, and how to change that.
+/// Describes a speaker's state and how long it has been in that state. If the speaker is not
+/// master, also says why and how to change that.
 fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &SpeakerState) -> Vec<String> {
     let id = facts.rscs[rsc].xml_id.as_str();
     let set =
@@ -113,8 +114,8 @@ fn describe_speaker(facts: &Facts, rsc: RscIdx, status: &SpeakerState) -> Vec<St
     sentences
 }
 
-/// Returns why a master with this priority is not preempted, and the parameter that would change
-/// that.
+/// Returns why the speaker does not preempt a master with the given priority, and the parameter
+/// that would let it preempt.
 fn why_not_preempted(
     facts: &Facts,
     rsc: RscIdx,

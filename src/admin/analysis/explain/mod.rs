@@ -119,14 +119,15 @@ impl ExplainContext {
     }
 }
 
-/// Returns the opening sentences that explain the primitives `parts` of the resource `top`, most
-/// severe first. Each sentence gives the state, the planned action and the cause. `crm explain`,
-/// the problem list of `crm status` and the log all use these sentences.
+/// Returns the opening sentences of an explanation, most severe first. They cover the primitives in
+/// `parts`, which belong to the resource `top`. Each sentence gives the state, the planned action
+/// and the cause. `crm explain`, the problem list of `crm status` and the log all use these
+/// sentences.
 pub(crate) fn summarize_resource(outcome: &Outcome, top: RscIdx, parts: &[RscIdx]) -> Vec<String> {
     summary::opening_sentences(outcome, top, parts)
 }
 
-/// Says why a promotable clone will have no promoted instance, if that is so.
+/// If a promotable clone will have no promoted instance, returns the reason.
 pub(crate) fn summarize_missing_promotion(outcome: &Outcome, top: RscIdx) -> Option<String> {
     promotion::describe_missing_promotion(outcome, top).map(|(sentence, _)| sentence)
 }

@@ -25,7 +25,8 @@ struct ResourceLine {
     planned: bool,
     score: Option<String>,
     why: String,
-    /// Whether another instance of the same clone is on the node, so this one is not needed.
+    /// Whether this instance is not needed on the node, because another instance of the same clone
+    /// is already there.
     is_spare: bool,
 }
 

@@ -26,8 +26,9 @@ pub(super) struct NodeEvaluation {
 }
 
 impl NodeEvaluation {
-    /// Sets `obstacle` from the node's score if no ban has set it. Called for a resource that is
-    /// not placed on any node, where every node needs a reason.
+    /// Sets `obstacle` from the node's score, unless a ban has already set it. Called when the
+    /// resource is not placed on any node, because the explanation must then give a reason for
+    /// every node.
     pub(super) fn ensure_obstacle(&mut self) {
         if self.obstacle.is_some() {
             return;
@@ -138,7 +139,7 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
     counted
 }
 
-/// Returns the resource's bans on a node, with those caused by other resources last.
+/// Returns the resource's bans on a node. Bans caused by other resources come last.
 pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
     let mut found = contributions(outcome, rsc, node);
     found.retain(|it| it.score.is_minus_infinite());
@@ -176,7 +177,8 @@ fn ban_remedy(outcome: &Outcome, rsc: RscIdx, cause: &Cause) -> Option<String> {
             let owner = candidates::move_constraint_resource(outcome, rsc, constraint);
             Some(format!("resource clear {owner}"))
         }
-        // Suggest no cleanup for an unsupported cluster-glue plugin: it would fail again.
+        // Suggest no cleanup for an unsupported cluster-glue plugin: the plugin would just fail
+        // again.
         Cause::Failure { rsc, .. } if is_plugin(&cause_text::agent(outcome, *rsc)) => None,
         Cause::Threshold { rsc, .. } | Cause::Failure { rsc, .. } => {
             Some(format!("resource cleanup {}", facts.rscs[*rsc].xml_id))
@@ -199,8 +201,8 @@ pub(super) fn evaluate_node(
     let name = cause_text::name(outcome, node).to_owned();
     let hindrance = node_obstacle(outcome, node);
     let fenced = hindrance.and_then(|_| why_fenced(outcome, node));
-    // Ignore a ban that is not reflected in the final score. Capacity is the exception: it is
-    // checked after scores are final.
+    // Ignore a ban that is not reflected in the final score. A ban for lack of capacity is the
+    // exception, because capacity is checked after the scores are final.
     let is_banned = score.is_none_or(Score::is_minus_infinite);
     let banned = bans(outcome, rsc, node)
         .into_iter()

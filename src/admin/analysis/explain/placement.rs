@@ -1,5 +1,5 @@
-//! Explains from scores and colocations why a resource cannot run anywhere, leaves a node or is
-//! placed on one.
+//! Uses scores and colocations to explain why a resource cannot run anywhere, why it leaves a node,
+//! or why it is placed on a node.
 
 use super::{
     cause_text,
@@ -138,8 +138,8 @@ impl RootCauseSearch<'_> {
         )
     }
 
-    /// If only colocations keep the resource off a node, explains why the other resource is not
-    /// there.
+    /// If only colocations keep the resource off a node, explains why the resource that it is
+    /// colocated with is not on that node.
     fn trace_colocation_ban(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         if node_scores::own_ban(outcome, rsc, node).is_some() {
@@ -190,8 +190,8 @@ impl RootCauseSearch<'_> {
         })
     }
 
-    /// Explains a ban caused by an anti-colocation with a resource that is placed on the node, and
-    /// why that resource is placed there.
+    /// Explains a ban caused by an anti-colocation with another resource that is placed on the
+    /// node. Also explains why the other resource is placed there.
     fn why_displaced(&mut self, found: &Contribution, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let Cause::Colocation {
@@ -222,8 +222,9 @@ impl RootCauseSearch<'_> {
         Some(format!("{colocation}, which {verb} {name}{why}"))
     }
 
-    /// Explains why an instance of an interleaved clone has no partner on its node: why no instance
-    /// of `with`, the clone that it depends on, will run there.
+    /// Explains why an instance of an interleaved clone has no partner on its node. The clone
+    /// depends on the clone given in `with`, so the explanation says why no instance of that clone
+    /// will run on the node.
     fn why_partner_missing(
         &mut self,
         rsc: RscIdx,
@@ -521,9 +522,9 @@ impl RootCauseSearch<'_> {
         Some(cause_text::describe_with_score(&cause, best.score))
     }
 
-    /// Explains a placement that is caused by a colocation with `with`. If `with` already runs on
-    /// the node, that is the root cause; otherwise the search continues with why `with` is placed
-    /// there.
+    /// Explains a placement that is caused by a colocation with another resource, given in `with`.
+    /// If the other resource already runs on the node, that is the root cause. Otherwise, the
+    /// search goes on to find out why the other resource is placed there.
     fn explain_colocation(
         &mut self,
         with: RscIdx,
@@ -585,8 +586,8 @@ impl RootCauseSearch<'_> {
     }
 }
 
-/// Whether a node is considered in explanations. Guest nodes are not, because they run only the
-/// resources meant for them.
+/// Whether a node is considered in explanations. Guest nodes are left out, because they run only
+/// the resources meant for them.
 fn is_relevant_node(outcome: &Outcome, node: NodeIdx) -> bool {
     !outcome.facts.is_guest(node)
 }

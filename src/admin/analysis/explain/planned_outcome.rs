@@ -142,7 +142,7 @@ impl PlannedOutcome {
         }
     }
 
-    /// Whether the resource will not run, or its start or promotion is blocked.
+    /// Whether the resource will not run or has a blocked start or promotion.
     pub(super) fn is_missing(&self, active: bool) -> bool {
         self.action == PlannedActionKind::Stop
             || (self.action == PlannedActionKind::Nothing && !active)
@@ -322,8 +322,9 @@ pub(super) fn describe_outcome(
     out
 }
 
-/// Returns ` on NODE` for a promotion on the node `to`. `here` lists the nodes that the sentence
-/// already mentions; if `to` is the only one, returns an empty string.
+/// Returns the suffix ` on NODE` for a promotion on the node named in `to`. Returns an empty string
+/// if the sentence already mentions that node and no other. `here` lists the nodes that the
+/// sentence mentions.
 fn promotion_node_suffix(to: &str, here: &[&str]) -> String {
     match here {
         // A label may continue after the name, as in "n1 (promoted)".

@@ -37,8 +37,9 @@ pub(super) fn placed_instances(outcome: &Outcome, rsc: RscIdx) -> Vec<(RscIdx, N
         .collect()
 }
 
-/// Returns a sentence saying that no instance will be promoted, and the cause. Applies only if
-/// `rsc` belongs to a promotable clone that has placed instances but will have no promoted one.
+/// Returns a sentence saying that no instance will be promoted, and the cause. Returns `None`
+/// unless `rsc` belongs to a promotable clone that has placed instances, none of which will be
+/// promoted.
 pub(super) fn describe_missing_promotion(
     outcome: &Outcome,
     rsc: RscIdx,
@@ -134,7 +135,7 @@ impl RootCauseSearch<'_> {
         Some(describe_contribution(outcome, strongest))
     }
 
-    /// Returns the setting, failure or ticket that rules out the promotion whatever the scores are.
+    /// Returns the setting, failure or ticket that rules out the promotion regardless of scores.
     fn why_promotion_forbidden(&self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
         let outcome = self.outcome;
         let facts = &outcome.facts;

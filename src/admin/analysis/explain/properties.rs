@@ -56,8 +56,8 @@ fn names_every_node(outcome: &Outcome, reasons: &str) -> bool {
             .all(|it| outcome.facts.is_guest(it) || words.contains(&cause_text::name(outcome, it)))
 }
 
-/// Whether applying a suggestion reaches its goal. If the suggestion reports a further obstacle,
-/// the first suggestion for that obstacle is applied too, and so on.
+/// Whether applying a suggestion achieves the suggestion's goal. If the suggestion reports a
+/// further obstacle, also applies the first suggestion for that obstacle, and so on.
 fn reaches_goal(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange) -> bool {
     let id = goal_id(&context.outcome, rsc);
     let mut next = apply(context, change);
@@ -140,8 +140,8 @@ fn check_input(context: &ExplainContext) -> Vec<Check> {
         }
         let summary = explain(context, *top);
         let text = full_text(&summary);
-        // If the clone runs nowhere, the explanation only has to say why; it need not mention
-        // promotion.
+        // If the clone runs nowhere, the explanation only has to say why it does not run. The
+        // explanation need not mention promotion.
         let holds = match instances.first() {
             Some(_) => text.contains("No instance of ") && text.contains(" promoted: "),
             None => summary.root.is_some(),
@@ -172,7 +172,8 @@ fn check_input(context: &ExplainContext) -> Vec<Check> {
     checks
 }
 
-/// Hashes a name with FNV-1a, so that adding an input does not change the rest of the sample.
+/// Whether the input with this name is in the sample. The decision depends only on an FNV-1a hash
+/// of the name, so adding an input does not change the rest of the sample.
 fn is_sampled(name: &str) -> bool {
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     (name.bytes().fold(SEED, step) >> 16).is_multiple_of(SAMPLE_RATE)

@@ -106,7 +106,8 @@ pub fn format_text(
     out
 }
 
-/// Explains each primitive of a resource, and attaches its own part of `agent_output`.
+/// Explains each primitive of a resource. Each explanation gets the part of `agent_output` that
+/// belongs to its primitive.
 pub fn explain_primitives(
     context: &ExplainContext,
     top: RscIdx,
@@ -216,7 +217,7 @@ fn evaluate_nodes(outcome: &Outcome, rsc: RscIdx, only: Option<NodeIdx>) -> Vec<
         .collect()
 }
 
-/// Explains why the resource is not running, without naming it.
+/// Explains why the resource is not running. The text does not name the resource.
 pub(super) fn why_not_running(outcome: &Outcome, rsc: RscIdx) -> String {
     if let Some(why) = stopping_setting(outcome, rsc) {
         return format!("it is disabled ({why})");

@@ -1,6 +1,6 @@
-//! Root cause search. A resource is often blocked or moved by another one, so the search follows
-//! colocations, orderings and groups until it reaches a failure, an option, a node state or an
-//! operator's setting.
+//! Root cause search. A resource is often blocked or moved because of another resource, so the
+//! search follows colocations, orderings and groups. It stops at a failure, an option, a node state
+//! or an operator's setting.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,8 @@ const MAX_CHAIN_LENGTH: usize = 12;
 pub(super) struct RootCause {
     /// Description of the cause.
     pub(super) why: String,
-    /// Each resource on the path with the constraint that leads to it, nearest first.
+    /// The resources on the path, nearest first. Each entry also names the constraint that leads to
+    /// the resource.
     pub(super) path: Vec<String>,
     /// The resources on the path, starting with the resource itself. Used to search for fixes.
     pub(super) chain: Vec<RscIdx>,
@@ -72,7 +73,7 @@ fn run_search(
     })
 }
 
-/// Returns the outermost ancestor, or the resource itself, that has `target-role=Stopped`.
+/// Returns the outermost resource that has `target-role=Stopped`, among `rsc` and its ancestors.
 pub(super) fn outermost_disabled(outcome: &Outcome, rsc: RscIdx) -> Option<RscIdx> {
     // A member's own `target-role` overrides its group's.
     let own = outcome.facts.rscs[rsc].target_role;
@@ -352,7 +353,8 @@ impl<'a> RootCauseSearch<'a> {
     }
 
     /// Explains an action that is blocked because too few of its predecessors are runnable
-    /// (`clone-min`, `require-all=false`), by tracing an unrunnable one.
+    /// (`clone-min`, `require-all=false`). The cause is found by tracing one unrunnable
+    /// predecessor.
     fn why_too_few_runnable(&mut self, action: ActionId, owner: Option<RscIdx>) -> Option<String> {
         let plan = &self.outcome.plan;
         let at = ActIdx(action.0.checked_sub(1)?);
@@ -397,7 +399,7 @@ impl<'a> RootCauseSearch<'a> {
             .any(|leaf| planned_outcome::reaches_planned_node(self.outcome, *leaf))
     }
 
-    /// Like `why_absent`, but also accepts a group, clone or bundle, and then explains the first
+    /// Like `why_absent`, but also accepts a group, clone or bundle. For those, explains the first
     /// member that will not run.
     pub(super) fn why_collective_absent(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
@@ -416,7 +418,7 @@ impl<'a> RootCauseSearch<'a> {
         None
     }
 
-    /// Explains why no instance of a promotable clone will be promoted, if so.
+    /// If no instance of a promotable clone will be promoted, returns the reason.
     pub(super) fn why_not_promoted(&mut self, rsc: RscIdx) -> Option<String> {
         let facts = &self.outcome.facts;
         let leaves = facts.leaves(rsc);

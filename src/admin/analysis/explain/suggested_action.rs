@@ -149,7 +149,7 @@ impl SuggestedAction {
         }
     }
 
-    /// Returns a precondition that the operator must verify because the cluster cannot.
+    /// Returns a precondition that the cluster cannot check, so the operator must verify it.
     pub(super) fn precondition(&self) -> Option<&'static str> {
         match self {
             SuggestedAction::Grant(_) => Some("only if no other site holds the ticket"),

@@ -1,5 +1,5 @@
 //! Suggested changes. Each suggestion is applied to a copy of the CIB and evaluated by the policy
-//! engine; those without the desired effect are dropped.
+//! engine. Suggestions that do not have the desired effect are dropped.
 
 use std::mem::discriminant;
 
@@ -167,8 +167,8 @@ impl<'a> DryRunner<'a> {
         Some(ExplainContext::with_input(cib, self.context.input.clone()))
     }
 
-    /// Returns the explanation and root cause of a primitive after these commands, if it still has
-    /// a problem.
+    /// If a primitive still has a problem after these commands, returns the problem's explanation
+    /// and root cause.
     fn remaining_problem(
         &mut self,
         commands: &[SuggestedAction],
@@ -280,7 +280,7 @@ impl Goal {
     }
 }
 
-/// Returns alternative fixes, starting with the one for the root cause. `chain` is the resource
+/// Returns alternative fixes. The fix for the root cause comes first. `chain` lists the resource
 /// followed by its dependencies.
 pub(super) fn find_fixes(
     runner: &mut DryRunner<'_>,
@@ -330,8 +330,9 @@ pub(super) fn find_fixes(
     let mut found: Vec<SuggestedChange> = fixes
         .map(|commands| build_suggestion(outcome, rsc, goal, commands, why))
         .collect();
-    // A resource that is managed again does not necessarily run. After a cleanup or refresh it is
-    // probed first, so the result cannot be predicted.
+    // A resource that becomes managed or unblocked may still not run, so report any remaining
+    // problem. Skip this after a cleanup or refresh: the resource is then probed first, and the
+    // result cannot be predicted.
     let is_predictable = !found[0]
         .actions
         .iter()
@@ -354,8 +355,8 @@ fn chain_candidates(
     let is_undo = node.is_some_and(|node| active.contains(&node));
     for member in chain.iter().rev() {
         let mut actions = candidate_actions(context, *member, node);
-        // `member` may be displacing the queried resource because `member` cannot run elsewhere, so
-        // also consider its obstacles on other nodes.
+        // The resource in `member` may be displacing the queried resource only because it cannot
+        // run anywhere else. So also consider what keeps it off the other nodes.
         if is_undo && *member != chain[0] {
             actions.extend(candidate_actions(context, *member, None));
         }
@@ -411,8 +412,8 @@ pub(super) fn avoid_fencing(
     Some(change)
 }
 
-/// Returns the fixes that reach the goal with one command each. After the first fix, only commands
-/// of the lowest invasiveness are added as alternatives.
+/// Returns the fixes that reach the goal with a single command. Once one fix is found, further
+/// fixes are added only if they have the lowest invasiveness rank.
 fn single_fixes(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,
@@ -443,8 +444,8 @@ fn single_fixes(
     fixes
 }
 
-/// Returns a command that removes the current cause, although the resource then hits another
-/// obstacle that no command removes.
+/// Returns a command that fixes the problem only in part: it removes the current cause, but the
+/// resource then hits another obstacle that no command removes.
 fn find_partial_fix(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,
@@ -474,8 +475,8 @@ fn find_partial_fix(
     None
 }
 
-/// Handles causes that mask each other: fixes the first on a copy, then looks for the next obstacle
-/// there.
+/// Handles causes that mask each other. Fixes the first cause on a copy of the CIB, then looks for
+/// the next obstacle in that copy.
 fn fix_masked_causes(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,
@@ -511,8 +512,8 @@ fn fix_masked_causes(
     None
 }
 
-/// Returns changes that would move a primitive to another node, or to `only`. `chain` is the
-/// resource followed by those that move with it.
+/// Returns changes that would move a primitive to another node. If `only` is set, only that node is
+/// considered. `chain` lists the resource followed by the resources that move with it.
 pub(super) fn suggest_moves(
     runner: &mut DryRunner<'_>,
     chain: &[RscIdx],
@@ -669,8 +670,8 @@ fn build_suggestion(
     }
 }
 
-/// Returns a location constraint with the lowest sufficient score, if only the score difference
-/// keeps the resource off the node.
+/// If only a score difference keeps the resource off the node, returns a location constraint with
+/// the lowest score that moves it there.
 fn suggest_location_score(
     runner: &mut DryRunner<'_>,
     rsc: RscIdx,

@@ -110,8 +110,8 @@ pub(super) fn build_summary(
         true => None,
         false => explain_missing_promotion(outcome, runner, top, only),
     };
-    // Open with the missing promotion if the user asked about a specific node, or if the clone has
-    // no other problem and is not just starting.
+    // Start the explanation with the missing promotion in two cases: the user asked about a
+    // specific node, or the clone has no other problem and is not just starting.
     let leading = promotion.take_if(|_| only.is_some() || first.severity == 0);
     let is_about_promotion = leading.is_some();
     if let Some(answer) = promotion {
@@ -260,8 +260,9 @@ fn lacks_fence_device(outcome: &Outcome) -> bool {
     outcome.facts.options.fencing_enabled && !outcome.facts.fence_device_known
 }
 
-/// Explains the problem that the resource would still have if the missing fence device no longer
-/// blocked all actions. Simulates this by disabling fencing.
+/// Applies when a missing fence device blocks all actions. Explains the problem that the resource
+/// would still have once the actions are unblocked. Simulates the unblocked state by disabling
+/// fencing.
 fn describe_obstacle_after_fencing(runner: &mut DryRunner<'_>, id: &str) -> Option<String> {
     let disable = SuggestedAction::Configure("property fencing-enabled=false".to_owned());
     let next = runner.outcome_with_causes(&[disable])?;
@@ -294,8 +295,8 @@ impl PromotionAnswer {
     }
 }
 
-/// Explains why the instance on the node `only` is not promoted. If `only` is `None`, explains why
-/// no instance is promoted.
+/// Explains why the instance on the node given in `only` is not promoted. If `only` is `None`,
+/// explains why no instance is promoted.
 fn explain_missing_promotion(
     outcome: &Outcome,
     runner: &mut DryRunner<'_>,
@@ -362,9 +363,9 @@ fn describe_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> String {
     }
 }
 
-/// Names the nodes that must rejoin to resolve a problem that no `crm` command fixes. Changing
-/// `no-quorum-policy` is deliberately not suggested: nothing can be written without quorum, and if
-/// both partitions continued, they would run every resource twice.
+/// For a problem that no `crm` command fixes, names the nodes that must rejoin. Changing
+/// `no-quorum-policy` is deliberately not suggested, for two reasons. Nothing can be written
+/// without quorum. And if both partitions continued, they would run every resource twice.
 fn describe_awaited_nodes(outcome: &Outcome, group: &OutcomeGroup) -> Option<String> {
     let why = &group.root.as_ref()?.why;
     let facts = &outcome.facts;
@@ -559,8 +560,8 @@ fn goal_for(outcome: &Outcome, rsc: RscIdx, planned: &PlannedOutcome) -> Goal {
         _ if planned.is_missing(active)
             && !(planned.blocked && planned.action == PlannedActionKind::Stop) =>
         {
-            // If other instances of the clone run, `Goal::Anywhere` is already met, so require the
-            // resource to run on this instance's node.
+            // If other instances of the clone run, `Goal::Anywhere` is already met. In that case,
+            // require the resource to run on this instance's node.
             let own = planned.from.or(planned.to);
             match own.filter(|_| !planned_node_names(outcome, rsc).is_empty()) {
                 Some(own) => Goal::On(cause_text::name(outcome, own).to_owned()),
@@ -571,8 +572,8 @@ fn goal_for(outcome: &Outcome, rsc: RscIdx, planned: &PlannedOutcome) -> Goal {
     }
 }
 
-/// Picks the instance used to explain why a clone does not run on more nodes: an unplaced one, if
-/// any.
+/// Picks the instance that is used to explain why a clone does not run on more nodes. Prefers an
+/// unplaced instance.
 fn representative_instance(outcome: &Outcome, top: RscIdx, rsc: RscIdx) -> RscIdx {
     let facts = &outcome.facts;
     let mut all = facts.leaves(top).into_iter();
@@ -604,7 +605,8 @@ fn planned_node_names(outcome: &Outcome, rsc: RscIdx) -> Vec<&str> {
         .collect()
 }
 
-/// Explains why the resource does not run on the queried node; `None` if it will run there.
+/// Explains why the resource does not run on the queried node. Returns `None` if the resource will
+/// run there.
 fn why_not_on_node(outcome: &Outcome, rsc: RscIdx, node: &NodeEvaluation) -> Option<String> {
     let taken = planned_node_names(outcome, rsc);
     if taken.contains(&node.name.as_str()) {
@@ -620,7 +622,8 @@ fn why_not_on_node(outcome: &Outcome, rsc: RscIdx, node: &NodeEvaluation) -> Opt
     })
 }
 
-/// Returns whether a node is ruled out entirely, and why it was not chosen.
+/// Returns whether a node is ruled out entirely, together with the reason why the node was not
+/// chosen.
 fn why_node_rejected(
     outcome: &Outcome,
     rsc: RscIdx,
@@ -663,7 +666,8 @@ fn why_not_other_nodes(outcome: &Outcome, rsc: RscIdx, known_cause: &str) -> Vec
         .collect();
     let mut groups: Vec<(bool, String, Vec<String>)> = Vec::new();
     for node in evaluate_nodes(outcome, rsc, None) {
-        // Skip the chosen nodes, and the nodes that the resource leaves for a reason already given.
+        // Skip the chosen nodes. Also skip the nodes that the resource leaves, if the reason for
+        // leaving was already given.
         if taken.contains(&node.name.as_str())
             || (!known_cause.is_empty() && left.contains(&node.name.as_str()))
         {

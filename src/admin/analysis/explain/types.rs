@@ -83,7 +83,7 @@ pub struct ScoreContribution {
 pub struct CauseDescription {
     /// Machine-readable kind, such as `location`.
     pub kind: &'static str,
-    /// Id of the constraint, resource, node or option that it comes from.
+    /// Id of the constraint, resource, node or option that the cause comes from.
     pub from: Option<String>,
     /// Description of the cause.
     pub cause: String,

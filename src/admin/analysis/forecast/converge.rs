@@ -100,8 +100,8 @@ pub fn current_placement(facts: &Facts) -> PlacementMap {
 pub(crate) fn is_orphan(facts: &Facts, rsc: &str) -> bool {
     let all = facts.rscs.iter();
     let mut instances = all.filter(|it| it.xml_id.as_str() == rsc);
-    // All instances must be marked as removed: a clone that is still configured also marks its
-    // instances beyond `clone-max` that way.
+    // Require all instances to be marked as removed. One is not enough, because a clone that is
+    // still configured also marks its instances beyond `clone-max` as removed.
     instances.all(|it| it.flags.removed)
 }
 
@@ -114,7 +114,8 @@ pub fn simulate_until_stable(
     let mut rounds: Vec<SimulatedTransition> = Vec::new();
     let (last, converged) = loop {
         let outcome = schedule(&cib, input);
-        // Ignore pseudo actions: they change nothing, and with utilization every graph has some.
+        // Ignore pseudo actions. They change nothing, and when utilization is in use, every graph
+        // contains some.
         let idle = outcome
             .graph
             .actions()

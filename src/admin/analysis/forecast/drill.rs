@@ -93,7 +93,7 @@ pub struct DrillResult {
     pub fenced: Vec<String>,
     /// Remaining capacities, if the placement strategy uses them.
     pub capacity: Vec<RemainingCapacity>,
-    /// When the recovery of each primitive on the failed nodes begins.
+    /// For each primitive on the failed nodes, the delay before its recovery begins.
     pub waits: std::collections::BTreeMap<String, crate::analysis::takeover::TakeoverDelay>,
 }
 
@@ -126,8 +126,8 @@ pub fn simulate_failure(
         return Ok(total_loss_result(failure, &placement));
     };
     // If fencing is enabled but there is neither a fence device nor quorum, the policy engine
-    // schedules nothing, yet each node stops its resources when its run lease expires. Model that
-    // by simulating with fencing disabled.
+    // schedules nothing. Each node nevertheless stops its resources when its run lease expires.
+    // Model these stops by simulating with fencing disabled.
     let fences = before.options.fencing_enabled
         && (before.fence_device_known || failure.quorate != Some(false));
     let unfenced = before.options.fencing_enabled && !fences;
@@ -139,8 +139,8 @@ pub fn simulate_failure(
         if fences {
             working_cib.set_membership(node, false, true)?;
         } else {
-            // Without fencing, the coordinator records the loss only once it is proven, and then
-            // discards the node's state.
+            // Without fencing, the coordinator records the loss only after the loss is proven. It
+            // then discards the node's state.
             working_cib.take_down(node, None)?;
         }
     }
@@ -173,8 +173,8 @@ fn without_fencing(cib: &Element) -> Element {
         let matching = pairs.filter(|pair| pair.get("name").is_some_and(|it| NAMES.contains(&it)));
         matching.for_each(|pair| pair.set("value", "false"));
     }
-    // Fencing is enabled by default, so also add the option in case no set has it. The last set has
-    // the lowest precedence.
+    // Fencing is enabled by default, so also add the option in case no property set contains it.
+    // The new set goes last, where it has the lowest precedence.
     let pair = Element::new("nvpair")
         .with("id", "drill-fencing")
         .with("name", NAMES[0])

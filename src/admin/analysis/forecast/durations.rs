@@ -1,6 +1,9 @@
-//! Operation durations from the operation history, which records the last start, stop and so on of
-//! each resource on each node. Without a record for a node, the duration on another node is used,
-//! then that of another resource with the same agent. Otherwise it is unknown.
+//! Operation durations, taken from the operation history. For each resource and node, the history
+//! records the last run of each operation, such as start or stop.
+//!
+//! If a node has no record, the resource's duration on another node is used. The next fallback is
+//! the duration of another resource with the same agent. If there is no such record either, the
+//! duration is unknown.
 
 use std::collections::BTreeMap;
 

@@ -37,7 +37,7 @@ pub enum ChangeWarning {
         rsc: String,
         /// Nodes on which it runs.
         nodes: Vec<String>,
-        /// Whether it is stopped; otherwise it keeps running unmanaged.
+        /// Whether the deletion stops the resource. If not, the resource keeps running unmanaged.
         stopped: bool,
     },
     /// A node is fenced.

@@ -1,5 +1,5 @@
-//! The objects affected by a change, from the user's point of view: a resource moved into a group
-//! is changed rather than deleted, and new members of a new group are listed as added.
+//! The objects affected by a change, from the user's point of view. A resource that is moved into a
+//! group is listed as changed, not as deleted. New members of a new group are listed as added.
 
 use std::fmt;
 

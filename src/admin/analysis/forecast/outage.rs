@@ -33,7 +33,7 @@ pub struct Interruption {
     pub known: bool,
     /// Downtime if every step takes its full timeout.
     pub worst_ms: u64,
-    /// Whether a node is fenced during the downtime, which adds to it.
+    /// Whether a node is fenced during the downtime. Fencing makes the downtime longer.
     pub(crate) fencing: bool,
 }
 
@@ -234,8 +234,8 @@ fn topological_order(graph: &Graph) -> Vec<&Action> {
     }
 }
 
-/// Returns each action's start and end time. Actions that depend on one outside the graph never
-/// start and are omitted.
+/// Returns each action's start and end time. An action that depends on an action outside the graph
+/// never starts, so it is omitted.
 fn timeline(graph: &Graph, ms: impl Fn(&Action) -> u64) -> BTreeMap<ActionId, (u64, u64)> {
     let inputs: BTreeMap<ActionId, &[ActionId]> = graph
         .synapses

@@ -1,5 +1,5 @@
-//! Detects misspelt meta attributes, operation names and fencer parameters. Only names close to a
-//! known one are reported, because users, rules and agents may define their own.
+//! Detects misspelt meta attributes, operation names and fencer parameters. Users, rules and agents
+//! may define their own names, so an unknown name is reported only if it is close to a known name.
 
 use crate::{cib::config::device, language::closest_match, ops::object::is_resource, xml::Element};
 
