@@ -360,7 +360,7 @@ fn check_references(
         });
         if !joined && !node.has("type") && !remotes.contains(name) {
             found.push(ValidationFinding::warning(format!(
-                "no node {name:?} has joined yet: it is shown as offline until it does"
+                "no node {name:?} has joined yet: the node is shown as offline until it joins"
             )));
         }
     }

@@ -174,8 +174,8 @@ fn check_unkillable_resources(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "outlives-its-node",
             object: rsc.id.to_string(),
             what: format!("{} can't be stopped by killing its processes, and fencing is disabled", rsc.id),
-            why: "If an isolated node cannot stop it in time, it keeps running while another node \
-                 uses the same data.",
+            why: "If an isolated node cannot stop the resource in time, the resource keeps running \
+             while another node uses the same data.",
             command: "crm configure primitive fence1 stonith:AGENT params ... ; crm configure property stonith-enabled=true".into(),
         })
         .collect()
@@ -311,8 +311,8 @@ fn check_failures(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "failure-left",
             object: rsc.to_string(),
             what: format!("a failure of {rsc} on {node} has not been cleaned up"),
-            why: "It counts towards migration-threshold, and a failed start bans the resource from \
-                 that node.",
+            why: "The failure counts towards migration-threshold. A failed start also bans the \
+             resource from that node.",
             command,
         });
     }

@@ -99,8 +99,8 @@ fn check_unsupported_nodes(facts: &Facts, id: &str) -> Vec<Finding> {
             kind: "answers-arp",
             object: id.to_owned(),
             what: format!("{mac} answers ARP requests for the address of {id}, which is active on {name}"),
-            why: "With lvs_method DR the real servers also hold the address and must not answer \
-                 ARP for it, or clients bypass the director.",
+            why: "With lvs_method DR, the real servers also hold the address. They must not answer \
+             ARP requests for it, or clients bypass the director.",
             command: "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2      (on the real server with that MAC)".into(),
         }));
         for limitation in status.lacks {

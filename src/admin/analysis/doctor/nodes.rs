@@ -81,14 +81,14 @@ fn check_votes(input: &DoctorInput<'_>) -> Vec<Finding> {
         2 => (
             Severity::Warning,
             "the cluster has only two voters".to_owned(),
-            "Losing either one loses the majority: the survivor continues only after fencing its \
-             peer.",
+            "If either voter is lost, the majority is lost. The survivor continues only after \
+             fencing its peer.",
         ),
         n if n > 2 && n % 2 == 0 => (
             Severity::Note,
             format!("the cluster has an even number of voters ({n})"),
-            "An even split leaves neither side with quorum, and the cluster tolerates no more \
-             failures than with one voter fewer.",
+            "An even split leaves neither side with quorum. A cluster with one voter fewer would \
+             tolerate the same number of failures.",
         ),
         _ => return Vec::new(),
     };
@@ -169,7 +169,8 @@ fn check_lost_paths(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fin
                 path.remote,
                 span::readable(path.for_ms)
             ),
-            why: "Another path still works; if that fails too, a node is considered lost.",
+            why: "Another path still works. If that path fails too, one of the nodes is considered \
+             lost.",
             command: "check the network between them; `crm cluster status` shows all paths".into(),
         });
     }
@@ -213,7 +214,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
             "clock",
             format!("the clock of {name} is {degree}{direction}: {by}"),
             "Date rules, lifetimes, failure-timeout and unconfirmed changes follow the leader's \
-             clock, so they expire early or late if this node becomes leader.",
+             clock. If this node becomes leader, they expire early or late.",
             "timedatectl set-ntp true      (on that node)".into(),
         ));
     }
@@ -222,7 +223,8 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
             Severity::Danger,
             "no-guard",
             format!("the guard process that monitors the daemon is not running on {name}"),
-            "Its resources would not be stopped if the daemon hangs, so none are started there.",
+            "Without the guard, nothing would stop the node's resources if the daemon hangs. No \
+             resources are therefore started on the node.",
             "systemctl restart systole      (on that node)".into(),
         ));
     }
@@ -232,8 +234,8 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
             Severity::Danger,
             "disk",
             format!("the disk of {name} is stalled: a write has been pending for {busy}"),
-            "The node cannot acknowledge writes; if it is the leader, it stops sending heartbeats \
-             and another node takes over.",
+            "The node cannot acknowledge writes. If it is the leader, it stops sending \
+             heartbeats and another node takes over.",
             "dmesg | tail -50      (on that node)".into(),
         ));
     }

@@ -39,8 +39,8 @@ fn check_node_slot(input: &DoctorInput<'_>, node: String) -> Option<Finding> {
             kind: "disk-not-read",
             what: format!("{node} does not monitor its SBD slot: {why}"),
             object: node,
-            why: "Its systole.toml lists shared disks, but a poison pill written there would not \
-                 fence it.",
+            why: "The node's systole.toml lists shared disks, but a poison pill written to them \
+             would not fence the node.",
             command: String::new(),
         });
     };

@@ -20,7 +20,9 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             kind: "slow-failover",
             what: format!("failover of {resource} is delayed by {}", readable(ms)),
             object: resource,
-            why: "It cannot be stopped by killing its processes, so recovery waits for its stop timeouts and those of its dependents. A watchdog or a fence device would shorten that.",
+            why: "The resource cannot be stopped by killing its processes, so recovery waits for \
+             the stop timeouts of the resource and its dependents. A watchdog or a fence device \
+             would shorten the wait.",
             command: "crm drill --all-single-failures      (shows each service's failover time)"
                 .into(),
         }),

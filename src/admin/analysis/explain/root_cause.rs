@@ -487,8 +487,8 @@ impl<'a> RootCauseSearch<'a> {
         if let Some(cause) = own.first() {
             if **cause == Cause::DefinitionChanged {
                 return Some(format!(
-                    "the parameters or the agent of {} changed since its start (`crm cib log` lists \
-                     the changes)",
+                    "the parameters or the agent of {} changed after it was started (`crm cib \
+                     log` lists the changes)",
                     outcome.facts.rscs[rsc].xml_id
                 ));
             }
