@@ -1,6 +1,6 @@
-//! Renders the membership as a `corosync.conf`. Clients read the cluster name and nodes from it,
-//! and some require it. The daemon keeps it in its data directory, and `crm_report` reads it when
-//! no daemon is running.
+//! Renders the membership as a `corosync.conf` file. Clients read the cluster name and the nodes
+//! from this file, and some clients require it. The daemon keeps the file in its data directory.
+//! `crm_report` reads the file when no daemon is running.
 
 use crate::raft::Member;
 
@@ -33,7 +33,7 @@ pub fn text<'m>(
     )
 }
 
-/// Parses the name and first address of each node from such a file.
+/// Parses the name and first address of each node from a generated `corosync.conf`.
 #[must_use]
 pub fn parse_nodes(text: &str) -> Vec<(String, String)> {
     let (mut nodes, mut address) = (Vec::new(), String::new());

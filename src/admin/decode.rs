@@ -28,8 +28,8 @@ pub fn decode_with_warning(name: &str, bytes: &[u8]) -> Result<(String, Option<S
     Ok((convert_cr_line_ends(&decoded.text), guessed))
 }
 
-/// Converts CR-only line endings to LF. Without this, the whole file would parse as one line, and
-/// would be ignored entirely if it starts with a comment.
+/// Converts CR-only line endings to LF. Otherwise the whole file would parse as one line, and a
+/// file that starts with a comment would be ignored entirely.
 #[doc(hidden)]
 pub fn convert_cr_line_ends(text: &str) -> String {
     let body = text.trim_end();

@@ -83,8 +83,8 @@ impl Failure {
         let _ = errors.write_styled(text.trim_start_matches('\n'));
     }
 
-    /// Returns a copy with control characters escaped for a terminal, since it may contain user
-    /// input.
+    /// Returns a copy of the error with control characters escaped for a terminal. Escaping is
+    /// needed because the error may contain user input.
     fn escaped(&self) -> Self {
         let source = self.source.as_ref();
         Self {

@@ -54,10 +54,11 @@ pub struct LinkReport {
     pub kept: Vec<PathBuf>,
 }
 
-/// Creates all links in `dir`, creating it if needed. Correct links are kept, and links to an old
-/// location of this binary are updated. Any other file with one of the names is left alone, unless
-/// `force` is set, which saves it as NAME.saved (NAME.saved.2, ... if that exists). Each link is
-/// replaced atomically, so the tool is always available.
+/// Creates all links in `dir`, and creates the directory if needed. Correct links are kept, and
+/// links to an old location of this binary are updated. Any other file that has the name of a link
+/// is left alone unless `force` is set. With `force`, the file is saved as NAME.saved and then
+/// replaced. If NAME.saved exists, NAME.saved.2 is used, and so on. Each link is replaced
+/// atomically, so the tool is always available.
 ///
 /// # Errors
 /// The error names the link that could not be created.

@@ -1,9 +1,10 @@
 //! Command output, protected against terminal escape injection.
 //!
 //! User-supplied text (names, values, comments, agent output) must not move the cursor, hide text
-//! or reverse its direction, so on a terminal every control character is printed as its code point.
-//! Pipes and files get the bytes unchanged: nothing interprets them there, and scripts must read
-//! back what was written. Our own colours and cursor movements go through [`OutputWriter::write_styled`].
+//! or reverse its direction. On a terminal, therefore, every control character is printed as its
+//! code point. Pipes and files get the bytes unchanged: nothing interprets them there, and scripts
+//! must read back what was written. Our own colours and cursor movements go through
+//! [`OutputWriter::write_styled`].
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};

@@ -1,5 +1,5 @@
-//! The methods that releases exported and that have been renamed since. Each forwards to its
-//! replacement. New code uses the current names.
+//! Methods that earlier releases exported under names that have since changed. Each method forwards
+//! to its replacement. New code uses the current names.
 
 use std::io::{IsTerminal, Write};
 

@@ -1,10 +1,9 @@
-//! Scheduler inputs saved by the DC, one file per transition, so that decisions can be explained
-//! later: their names, format and lookup.
+//! Names, format and lookup of saved scheduler inputs. The DC saves one file per transition, so
+//! that its decisions can be explained later.
 //!
-//! Each file is a CIB with the decision time (`execution-date`), which is everything that a
-//! decision depends on. A leading comment gives the transition number. Other programs can read them
-//! as ordinary CIB files.
-//! // rules/cluster §9.1
+//! Each file holds a CIB and the decision time (`execution-date`). A decision depends on nothing
+//! else. A leading comment gives the transition number. Other programs can read the files as
+//! ordinary CIB files. // rules/cluster §9.1
 
 use std::fmt;
 use std::io::{Read, Write};
@@ -76,8 +75,9 @@ impl InputName {
     }
 }
 
-/// Resolves an input by name, by number, or counting back from the newest as the crm shell does
-/// (`-1` is the previous one). Returns `None` if the text is invalid or too few inputs are stored.
+/// Resolves an input by name, by number, or by counting back from the newest. As in the crm shell,
+/// `-1` is the second newest input. Returns `None` if the text is invalid or too few inputs are
+/// stored.
 #[must_use]
 pub fn resolve_name(data: &Path, text: &str) -> Option<InputName> {
     let Some(back) = text.strip_prefix('-') else {
@@ -117,8 +117,8 @@ pub fn pack(cib: &Element, transition: i64, now_s: i64) -> std::io::Result<Vec<u
     out.finish()
 }
 
-/// Decompresses a saved input. Oversized content is truncated just above the size limit, so that
-/// the parser rejects it as too large.
+/// Decompresses a saved input. Oversized content is truncated to just above the size limit. It is
+/// then still too large, so the parser rejects it.
 pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
     bzip2::read::MultiBzDecoder::new(bytes)
@@ -127,8 +127,9 @@ pub fn unpack(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Returns the transition number from the leading comment that the DC writes. An input with this
-/// comment has not been sanitized, because masking sensitive values also removes the comment.
+/// Returns the transition number from the leading comment that the DC writes. If the comment is
+/// present, the input has not been sanitized: sanitizing masks sensitive values and also removes
+/// the comment.
 #[must_use]
 pub fn transition_of(text: &[u8]) -> Option<i64> {
     let line = text.strip_prefix(COMPLETE_INPUT_MARKER.as_bytes())?;

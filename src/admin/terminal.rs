@@ -33,7 +33,8 @@ pub(crate) fn size(fd: impl AsFd) -> (usize, usize) {
     )
 }
 
-/// Truncates a line before the last column, where some terminals wrap.
+/// Truncates a line so that it ends before the last column. Some terminals wrap when that column is
+/// written.
 pub(crate) fn truncate_line(line: &str, columns: usize) -> String {
     let available = columns.saturating_sub(1);
     if line.chars().count() <= available {
@@ -88,9 +89,9 @@ fn wrap_line(out: &mut String, line: &str, columns: usize) {
 /// Returns the escape sequence that redraws the screen with `text`, to be written with
 /// [`super::out::OutputWriter::write_styled`].
 ///
-/// To avoid flicker, it moves the cursor home, erases the remainder of each line and then erases
-/// everything below. Lines that do not fit are replaced by their count, so that the top stays
-/// visible.
+/// To avoid flicker, the sequence moves the cursor home, erases the remainder of each line and then
+/// erases everything below. Lines that do not fit are replaced by their count, so that the top
+/// stays visible.
 pub fn redraw_sequence(text: &str) -> String {
     let (columns, rows) = size(stdout());
     let text = wrap_text(&escape_controls(text), columns);

@@ -1,5 +1,5 @@
-//! Interactive waiting: progress is shown on one terminal line that is redrawn, and Ctrl-C only
-//! stops the wait. Committed changes stay committed, and temporary changes are reverted.
+//! Interactive waiting. Progress is shown on one terminal line that is redrawn. Ctrl-C only stops
+//! the wait: committed changes stay committed, and temporary changes are reverted.
 
 use std::{
     io::{IsTerminal, Write, stderr},
@@ -139,8 +139,8 @@ impl Drop for DeferredTermination {
     }
 }
 
-/// Ignores Ctrl-C while this value exists, because a child process owns the terminal and handles
-/// it.
+/// While this value exists, this process ignores Ctrl-C. A child process owns the terminal and
+/// handles Ctrl-C itself.
 pub struct ForegroundChildGuard;
 
 impl ForegroundChildGuard {
@@ -204,8 +204,8 @@ mod ctrl_c {
         SIGNAL_COUNT.load(Ordering::SeqCst) > 0
     }
 
-    /// Whether the parent process set the signal to be ignored, as for background jobs. It then
-    /// stays ignored.
+    /// Whether the parent process set the signal to be ignored, as shells do for background jobs.
+    /// An ignored signal stays ignored.
     fn is_ignored(kind: SignalKind) -> bool {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -249,7 +249,7 @@ mod ctrl_c {
         });
     }
 
-    /// Whether this signal terminates the process, given the number of earlier ones.
+    /// Whether this signal terminates the process, given the number of signals received before it.
     fn should_exit(kind: SignalKind, earlier_signals: u8) -> bool {
         if DEFERRALS.load(Ordering::SeqCst) > 0 {
             if earlier_signals == 1 {

@@ -99,8 +99,8 @@ pub fn plain_candidates(names: &[String]) -> Vec<Candidate> {
     names.iter().map(Candidate::bare).collect()
 }
 
-/// Returns the candidates for the next word of a statement; `None` if the names of configured
-/// objects should be offered instead.
+/// Returns the candidates for the next word of a statement. Returns `None` if the names of
+/// configured objects should be offered instead.
 fn candidates_at(statement: &str, given: &[&str], prefix: &str) -> Option<Vec<Candidate>> {
     let parts = || {
         let parts = SECTION_KEYWORDS.iter().zip(SECTION_HELP);
@@ -191,8 +191,8 @@ fn agents(prefix: &str) -> Vec<Candidate> {
 /// Returns the parameters of an agent.
 fn params(agent: &str) -> Vec<Candidate> {
     let standard = Standard::from_class(agent.split(':').next().unwrap_or_default());
-    // Init scripts and units take no parameters, and init scripts may do anything when asked for
-    // metadata.
+    // Init scripts and systemd units take no parameters. Do not ask them for metadata, because an
+    // init script may do anything when it is run.
     if !matches!(standard, Standard::Ocf | Standard::Stonith) {
         return Vec::new();
     }

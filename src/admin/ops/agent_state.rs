@@ -1,13 +1,15 @@
 //! State that resource agents and fence handlers keep in the configuration section.
 //!
-//! It records which replica has current data. Dropping it, or restoring an older version, can
-//! promote stale data, so commands that replace the whole configuration carry it over.
+//! This state records which replica has current data. If the state is dropped or an older version
+//! is restored, a replica with stale data can be promoted. Commands that replace the whole
+//! configuration therefore carry the state over.
 
 use std::collections::BTreeSet;
 
 use crate::xml::{Element, Node};
 
-/// Name patterns, with `*` at one end, of cluster properties and node attributes that agents write.
+/// Name patterns of the cluster properties and node attributes that agents write. Each pattern has
+/// a `*` at one end.
 const AGENT_ATTRIBUTE_PATTERNS: [&str; 7] = [
     "*_REPL_INFO",     // mysql, mariadb, redis
     "*-data-status",   // pgsql
@@ -66,7 +68,8 @@ pub fn is_only_difference(before: &Element, after: &Element) -> bool {
     before != after && rest(before) == rest(after)
 }
 
-/// Removes matching agent state from a configuration, and the sets that this leaves empty.
+/// Removes matching agent state from a configuration. Also removes any set that becomes empty as a
+/// result.
 fn remove(parent: &mut Element, should_remove: &dyn Fn(&Element) -> bool) {
     let is_emptied = |it: &Element| {
         is_attribute_set(it) && it.has_children() && it.children().all(should_remove)
@@ -81,8 +84,9 @@ fn remove(parent: &mut Element, should_remove: &dyn Fn(&Element) -> bool) {
     }
 }
 
-/// Replaces the agent state in `earlier` with that of `live`, except for the keys in `except`.
-/// Keeps the fence handler constraints of resources that exist only in `earlier`.
+/// Replaces the agent state in the configuration `earlier` with the agent state in `live`. Does not
+/// touch the keys listed in `except`. Keeps the fence handler constraints of resources that exist
+/// only in `earlier`.
 pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<String>) {
     remove(earlier, &|it| {
         let is_current = it.get("rsc").is_none_or(|rsc| has_resource(live, rsc));
@@ -91,9 +95,9 @@ pub fn synchronize(earlier: &mut Element, live: &Element, except: &BTreeSet<Stri
     carry_over(earlier, live, except);
 }
 
-/// Copies agent state from `live` into the configuration `new`. Skips the keys in `except`, and
-/// state whose resource or node does not exist in `new`. Elements keep their positions, so that a
-/// diff shows no change.
+/// Copies agent state from the configuration `live` into the configuration `new`. Skips the keys
+/// listed in `except`. Also skips state whose resource or node does not exist in `new`. Elements
+/// keep their positions, so that a diff shows no change.
 pub(crate) fn carry_over(new: &mut Element, live: &Element, except: &BTreeSet<String>) {
     let is_kept = |it: &Element| state_key(it).is_some_and(|key| !except.contains(key));
     let constraints = live.child("constraints").into_iter();

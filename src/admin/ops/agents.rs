@@ -33,8 +33,9 @@ pub fn alternatives(kind: &str) -> Result<BTreeSet<String>, Failure> {
     Ok(names)
 }
 
-/// Omits built-in agents that another provider also offers under the same name. Clients accept an
-/// agent name without a provider only if exactly one provider has it.
+/// Omits a built-in agent if another provider offers an agent of the same name. Listing both would
+/// break clients, which accept an agent name without a provider only if exactly one provider has
+/// the agent.
 pub fn without_duplicate_builtins(provider: &str, mut names: BTreeSet<String>) -> BTreeSet<String> {
     if provider == BUILTIN_PROVIDER {
         let mut others = ocf_providers();
@@ -91,8 +92,8 @@ pub fn metadata(agent: &str) -> Result<(AgentName, String), Failure> {
         )
         .with_hint("use the format CLASS[:PROVIDER]:TYPE")
     })?;
-    // Fence agents share a directory with other system binaries, which would run normally instead
-    // of printing metadata.
+    // Fence agents share a directory with other system binaries. If one of those binaries were
+    // asked for metadata, it would run normally instead of printing any.
     if name.is_fencing() && !name.kind.starts_with("fence_") {
         let why = format!("{agent} is not a fence agent: fence agent names begin with fence_");
         return Err(Failure::new(CrmExit::NO_SUCH, why).with_hint("crm ra list stonith"));
@@ -155,8 +156,8 @@ pub fn fence_agents() -> BTreeSet<String> {
         .collect()
 }
 
-/// Validates parameters with a fence agent. Returns its exit status (or why there is none) and its
-/// output.
+/// Validates parameters with a fence agent. Returns the agent's exit status, or the reason why
+/// there is no exit status, together with the agent's output.
 pub fn validate_fence_agent(
     agent: &str,
     params: &BTreeMap<String, String>,

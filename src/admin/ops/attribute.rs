@@ -1,8 +1,9 @@
 //! Attribute locations: transient and permanent node attributes, cluster options, defaults and
 //! tickets. Each location can find its name/value pairs and build the command that changes one.
 //!
-//! A change merges or removes a single pair, so writers of different attributes never conflict, and
-//! `value++` increments the value present when the command is applied. // rules/cluster §2.2
+//! A change merges or removes a single pair, so writers of different attributes never conflict. For
+//! the same reason, `value++` increments the value that is present when the command is applied.
+//! // rules/cluster §2.2
 
 use crate::{
     access::Access,
@@ -19,7 +20,7 @@ use crate::{
     xml::{Element, id_of},
 };
 
-/// An attribute location, with the attribute set if the caller named one.
+/// An attribute location. Includes the attribute set if the caller named one.
 pub struct AttributeLocation {
     section: &'static str,
     /// Node name and id, for node attributes.
@@ -75,7 +76,8 @@ impl AttributeLocation {
         })
     }
 
-    /// Sets whether a node entry that has to be created is that of a remote node.
+    /// Sets whether the node is a remote node. This matters only if its node entry has to be
+    /// created.
     pub fn with_remote(self, new_remote: bool) -> AttributeLocation {
         AttributeLocation { new_remote, ..self }
     }
@@ -230,8 +232,8 @@ impl AttributeLocation {
     }
 }
 
-/// Returns output lines listing all matches of an ambiguous attribute name; empty if it is
-/// unambiguous.
+/// If an attribute name is ambiguous, returns output lines that list all matches. Otherwise returns
+/// no lines.
 pub fn ambiguous_match_lines(name: &str, found: &[AttributeMatch]) -> Vec<String> {
     if found.len() < 2 {
         return Vec::new();
@@ -290,8 +292,8 @@ pub fn resolve_node(root: &Element, name: &str) -> Result<(String, String), Fail
     ))
 }
 
-/// Whether `name` is a remote or guest node. These have a node entry only once a permanent
-/// attribute is set. // rules/input §14.1
+/// Whether `name` is a remote or guest node. These nodes get a node entry only when a permanent
+/// attribute is set for them. // rules/input §14.1
 pub(crate) fn is_remote(root: &Element, name: &str) -> bool {
     let configured = root.descend(&["configuration", "resources"]).into_iter();
     let connection = |e: &Element| match e.tag() {

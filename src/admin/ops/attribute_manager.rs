@@ -1,5 +1,5 @@
-//! Client of the attribute manager, which holds transient attributes until they are written to the
-//! CIB, and private attributes, which never are.
+//! Client of the attribute manager. The manager holds transient attributes until they are written
+//! to the CIB. It also holds private attributes, which are never written to the CIB.
 
 use crate::{
     access::{Access, send_request},

@@ -72,8 +72,8 @@ pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
         .map_err(|error| Failure::new(CrmExit::PROTOCOL, format!("change {number}: {error}")))
 }
 
-/// Gives an earlier configuration the current node list. A rollback must not change membership, so
-/// it restores node attributes but neither adds nor removes nodes.
+/// Replaces the node list of an earlier configuration with the current node list. A rollback must
+/// not change membership, so it restores node attributes but neither adds nor removes nodes.
 pub fn with_nodes_of(mut earlier: Element, current: &Element) -> Element {
     let old = earlier.child("nodes").cloned();
     let mut nodes = current
@@ -94,8 +94,8 @@ pub fn with_nodes_of(mut earlier: Element, current: &Element) -> Element {
     earlier
 }
 
-/// Replaces the session's configuration with an earlier one, keeping the current nodes and the
-/// current agent state, except for the keys in `reverted`.
+/// Replaces the session's configuration with an earlier one. Keeps the current nodes. Also keeps
+/// the current agent state, except that the keys listed in `reverted` get their earlier values.
 pub fn restore_configuration(
     session: &mut ConfigSession,
     earlier: Element,
@@ -133,7 +133,8 @@ pub struct MoveRecord {
     pub since_s: Option<i64>,
 }
 
-/// Returns the move and ban constraints with their author and time, which are unknown offline.
+/// Returns the move and ban constraints with their author and creation time. Offline, the author
+/// and time are unknown.
 pub fn move_constraints(access: &mut dyn Access, cib: &Cib) -> Vec<MoveRecord> {
     let moves = Move::all(cib.root(), clock::wall_s());
     let ids: Vec<String> = moves.iter().map(|it| it.id.clone()).collect();

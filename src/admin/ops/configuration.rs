@@ -62,8 +62,8 @@ impl ConfigSession {
     }
 }
 
-/// Parses statements and normalizes parameter names to the agent's spelling, since users also write
-/// `cidr-netmask`.
+/// Parses statements and normalizes parameter names to the agent's spelling. For example, users
+/// often write `cidr-netmask` for `cidr_netmask`.
 pub(crate) fn parse_statements(source: &str) -> Result<Vec<Object>, SyntaxError> {
     let mut objects = parse_all(source)?;
     let mut parameter_cache = BTreeMap::new();
@@ -125,8 +125,9 @@ pub fn add_statements(document: &mut Document, source: &str, mode: Mode) -> Resu
     Ok(())
 }
 
-/// Replaces the objects in `ids` (all objects if empty) with the edited text; objects missing from
-/// the text are deleted. Returns the dependent objects that were also removed.
+/// Replaces the objects in `ids` with the edited text. An empty `ids` selects all objects. Selected
+/// objects that are missing from the text are deleted. Returns the dependent objects that were also
+/// removed.
 pub fn replace_objects(
     document: &mut Document,
     ids: &[String],

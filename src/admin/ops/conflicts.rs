@@ -1,6 +1,7 @@
-//! Finds attributes that conflict with one being set. `is-managed` and `maintenance` interact
-//! across the resource, node and cluster levels, and a member's value can contradict its group's.
-//! An operator who sets one attribute often overlooks the others, which stay in effect.
+//! Finds attributes that conflict with the attribute being set. `is-managed` and `maintenance`
+//! interact across the resource, node and cluster levels. A group member's value can also
+//! contradict the group's value. An operator who sets one attribute often overlooks the others,
+//! which stay in effect.
 
 use std::fmt;
 
@@ -128,7 +129,8 @@ fn describe_blockers(cib: &Cib, requested: RequestedAttribute<'_>) -> Vec<String
     };
     let root = cib.root();
     let mut found = find_conflicts(root, requested);
-    // Other attributes can block only a change that lets the resource run or be managed.
+    // Other attributes can block a change only if the change allows the resource to run or to be
+    // managed.
     let is_permissive = match name {
         "target-role" => Role::parse(value) != Some(Role::Stopped),
         _ => allows_management(name, value),

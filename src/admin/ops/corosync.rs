@@ -1,5 +1,5 @@
-//! Detects resources that require Corosync, which Systole does not provide: the distributed lock
-//! manager and its users.
+//! Detects resources that require Corosync, namely the distributed lock manager and its users.
+//! Systole does not provide Corosync.
 
 use crate::xml::Element;
 

@@ -32,8 +32,8 @@ pub fn running_on(facts: &Facts, id: &str) -> Option<String> {
     None
 }
 
-/// Finds a resource by id. Accepts a numbered instance; the id of a cloned resource gives its first
-/// instance.
+/// Finds a resource by id. The id may include an instance number. For a cloned resource, an id
+/// without a number selects the first instance.
 pub fn find_resource(facts: &Facts, id: &str) -> Option<RscIdx> {
     facts.rsc_by_id(id).or_else(|| {
         let mut all = facts.top.iter().flat_map(|top| facts.descend(*top));
@@ -63,7 +63,7 @@ pub fn require_node(facts: &Facts, name: &str) -> Result<crate::policy::NodeIdx,
         })
 }
 
-/// Rejects a clone instance id: instances are dynamic, so configuration applies to all of them.
+/// Rejects the id of a clone instance. Instances are dynamic and cannot be configured individually.
 pub fn reject_instance_id(facts: &Facts, rsc: RscIdx, id: &str) -> Result<(), Failure> {
     let it = &facts.rscs[rsc];
     let in_clone = facts.rscs[facts.top_of(rsc)].clone_facts().is_some();
@@ -86,8 +86,8 @@ pub fn active_locations(facts: &Facts, id: &str) -> Vec<(NodeIdx, bool)> {
         return Vec::new();
     };
     let it = &facts.rscs[rsc];
-    // A cloned group has the instance number in its own id; its configured id matches all
-    // instances.
+    // In a cloned group, each instance has the instance number in its id. The group's configured id
+    // matches all instances.
     let shared = it.id != id && it.xml_id == id && is_recorded_as(facts, rsc, id);
     let instances = if shared || it.clone_facts().is_some() {
         let clone = if shared { facts.top_of(rsc) } else { rsc };
@@ -141,15 +141,15 @@ pub fn leaf_primitives(facts: &Facts, rsc: RscIdx) -> Vec<RscIdx> {
     outside.chain(inside).collect()
 }
 
-/// Finds the resource with this configured id in a clone instance: the instance itself or a member
-/// of its group.
+/// Finds the resource with this configured id in a clone instance. The result is the instance
+/// itself or, if the instance is a group, one of its members.
 fn member_named(facts: &Facts, instance: RscIdx, id: &str) -> Option<RscIdx> {
     let mut all = facts.descend(instance).into_iter();
     all.find(|rsc| facts.rscs[*rsc].xml_id == id)
 }
 
 /// Whether the operation history records this clone instance as `id`, without an instance number.
-/// Old histories include the number, in which case `id` refers to the first instance only.
+/// Old histories do include the number. With those, `id` refers only to the first instance.
 fn is_recorded_as(facts: &Facts, rsc: RscIdx, id: &str) -> bool {
     let mut entries = facts.history.iter().filter(|entry| entry.rsc == Some(rsc));
     entries.all(|entry| entry.recorded.id() == id)

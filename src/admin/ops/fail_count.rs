@@ -110,8 +110,8 @@ impl FailCountSelector {
         Ok(())
     }
 
-    /// Removes the last failure from the history of node `id` if it belongs to the selected
-    /// operation.
+    /// Removes the last failure from the history of the node with this `id`, if the failure belongs
+    /// to the selected operation.
     fn clear_last_failure(&self, root: &mut Element, id: &str) {
         let Some((name, ms)) = &self.operation else {
             return;

@@ -1,5 +1,5 @@
 //! Implements `--force-*` for a fence device by calling its agent directly. A device has no real
-//! start or stop; it works if its agent's `monitor` succeeds.
+//! start or stop. It counts as working if its agent's `monitor` action succeeds.
 
 use crate::{
     executor::{Invocation, Outcome, agent::AgentEnvironment},

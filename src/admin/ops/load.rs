@@ -41,7 +41,8 @@ impl InputFormat {
 pub enum LoadMode {
     /// They are kept.
     Update,
-    /// They are deleted, except for nodes and the state written by agents and fence handlers.
+    /// Objects that are not in the input are deleted. Nodes are kept, and so is the state written
+    /// by agents and fence handlers.
     Replace,
 }
 
@@ -115,7 +116,8 @@ pub fn load(
     Ok(notes)
 }
 
-/// Carries agent state over from `old`. Returns a note if the input had different values.
+/// Carries agent state over from `old`. Returns a note if the loaded text had different values for
+/// that state.
 fn keep_agent_state(session: &mut ConfigSession, old: &Element) -> Option<String> {
     let mut new = session.document.configuration().clone();
     agent_state::carry_over(&mut new, old, &BTreeSet::new());
@@ -211,8 +213,8 @@ fn nodes_of(document: &Document) -> impl Iterator<Item = &Element> {
     nodes.flat_map(Element::children)
 }
 
-/// Whether the object is a node that is not a cluster member. Remote nodes are part of the
-/// configuration.
+/// Whether the object is a node that is not a cluster member. Returns false for remote nodes,
+/// because they are defined by the configuration.
 fn is_non_member_node(object: &Object, known: &[String]) -> bool {
     let name = object.id();
     object.place == ObjectSection::Node

@@ -72,8 +72,9 @@ impl MembershipView {
         self.is_local(member) || self.active_address(member.id).is_some()
     }
 
-    /// Whether a local link is healthy: it connects to every peer in this partition, and there is
-    /// at least one such peer. In a single-node cluster, every link counts as healthy.
+    /// Whether a local link is healthy. A healthy link connects to every peer in this partition,
+    /// and the partition must have at least one peer. The exception is a single-node cluster, where
+    /// every link counts as healthy.
     pub fn is_link_healthy(&self, number: usize) -> bool {
         let others = || {
             self.members()

@@ -98,7 +98,7 @@ pub fn relocate(
     })
 }
 
-/// Returns why nothing can start on a node, if that is the case.
+/// If nothing can start on a node, returns the reason.
 fn why_node_unusable(facts: &Facts, node: &str) -> Option<&'static str> {
     let node = &facts.nodes[require_node(facts, node).ok()?];
     match node {
@@ -120,8 +120,9 @@ pub fn node_named(cib: &Cib, name: &str) -> Option<String> {
     names.find(|known| *known == name).map(str::to_owned)
 }
 
-/// Adds a constraint that moves a resource to a node (`prefer`) or bans it, until a given time or
-/// permanently. Removes earlier conflicting move and ban constraints.
+/// Adds a constraint that moves a resource to a node (if `prefer` is set) or bans it from the node.
+/// The constraint lasts until a given time or permanently. Removes earlier move and ban constraints
+/// that conflict with it.
 pub(crate) fn add_move_constraint(
     access: &mut dyn Access,
     id: &str,
@@ -205,8 +206,8 @@ pub fn build_move_constraint(id: &str, node: &str, prefer: bool, until: Option<&
     }
 }
 
-/// Whether a constraint was created by moving or banning this resource and, if `node` is given,
-/// refers to that node.
+/// Whether a constraint was created by moving or banning this resource. If `node` is given, the
+/// constraint must also refer to that node.
 pub fn is_move_constraint(constraint: &Element, rsc: &str, node: Option<&str>) -> bool {
     let Some(id) = constraint.id() else {
         return false;

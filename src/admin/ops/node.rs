@@ -49,8 +49,9 @@ pub fn set(
     })
 }
 
-/// Sets or removes a transient node attribute. Returns whether this call changed the CIB. That is
-/// false if the attribute manager took the request, because it writes to the CIB later.
+/// Sets or removes a transient node attribute. Returns whether this call changed the CIB. If the
+/// attribute manager took the request, the result is false, because the manager writes to the CIB
+/// later.
 pub fn set_transient(
     access: &mut dyn Access,
     node: &str,
@@ -171,8 +172,8 @@ pub fn attribute_node(access: &mut dyn Access) -> Result<String, Failure> {
     }
 }
 
-/// Returns the local node's name: from the environment set by the executor for agents, otherwise
-/// from the daemon.
+/// Returns the local node's name. Uses the environment that the executor sets for agents, if
+/// present. Otherwise asks the daemon.
 pub fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
     if let Ok(node) = std::env::var("OCF_RESKEY_CRM_meta_on_node")
         && !node.is_empty()
@@ -193,8 +194,8 @@ pub fn local_node(access: &mut dyn Access) -> Result<String, Failure> {
         .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, "this node is not a member of the cluster"))
 }
 
-/// Returns the local node's name for interactive commands. With a CIB file, the user must specify
-/// it.
+/// Returns the local node's name for interactive commands. With a CIB file there is no local node,
+/// so the user must name the node.
 pub fn local_name(access: &mut dyn Access) -> Result<String, Failure> {
     if !access.live() {
         return Err(

@@ -17,7 +17,8 @@ pub fn describe_remaining_actions(cib: &Cib) -> Option<String> {
     let mut input = clock::input_at(clock::wall_s());
     input.causes = false;
     let outcome = schedule(cib.root(), &input);
-    // Ignore pseudo actions: they change nothing, and with utilization every graph has some.
+    // Ignore pseudo actions. They change nothing, and when utilization is in use, every graph
+    // contains some.
     let actions = outcome.graph.actions();
     let actions = actions
         .filter(|action| action.kind != ActionKind::Pseudo)

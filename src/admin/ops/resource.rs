@@ -56,9 +56,9 @@ pub(crate) fn meta_attribute_owner(root: &Element, id: &str) -> Result<String, F
     .to_owned())
 }
 
-/// Sets or removes a meta attribute, on the clone for a cloned resource. Members' own values are
-/// removed unless they are more restrictive: a stopped or unmanaged member remains stopped or
-/// unmanaged.
+/// Sets or removes a meta attribute. For a cloned resource, the attribute is changed on the clone.
+/// Members' own values are removed unless they are more restrictive, so a stopped or unmanaged
+/// member remains stopped or unmanaged.
 pub(crate) fn put_meta(
     root: &mut Element,
     id: &str,
@@ -77,7 +77,7 @@ pub(crate) fn put_meta(
 }
 
 fn remove_member_overrides(element: &mut Element, name: &str, requested: &str) {
-    // A clone and its child are treated as one resource, whichever is named.
+    // A clone and its child are treated as one resource, no matter which of the two the user named.
     let is_clone = !element.is("group");
     for member in element
         .children_mut()
@@ -106,8 +106,8 @@ pub(crate) fn is_more_restrictive(name: &str, own: &str, requested: &str) -> boo
     }
 }
 
-/// Whether a member's own value is more permissive than the value requested for its group, so that
-/// the request would not take effect for that member.
+/// Whether a member's own value is more permissive than the value requested for its group. If it
+/// is, the request would not take effect for that member.
 fn is_more_permissive(name: &str, own: &str, requested: &str) -> bool {
     match name {
         "target-role" | "is-managed" | "maintenance" => is_more_restrictive(name, requested, own),
@@ -246,7 +246,7 @@ pub struct CleanupOutcome {
     pub changed: bool,
 }
 
-/// Clears failures so that the cluster probes again; with `refresh`, also clears successful
+/// Clears failures so that the cluster probes again. With `refresh`, also clears successful
 /// results.
 pub fn clean_up(
     access: &mut dyn Access,
@@ -283,12 +283,14 @@ pub fn clean_up(
 }
 
 /// Clears the fail count of one operation. On nodes where that operation has failed, the resource's
-/// whole history is deleted so that the cluster probes again; other fail counts remain.
+/// whole history is deleted so that the cluster probes again. The fail counts of other operations
+/// remain.
 ///
-/// A lost node's history must not be deleted, because it delays recovery until the loss is proven.
-/// In a live cluster, this function therefore cleans up only online nodes. If a node is lost during
-/// the cleanup, the ownership record (`<ownership>` in the status section) still delays recovery.
-/// If the CIB has no such record, the daemons do a full [`clean_up`] instead.
+/// A lost node's history must not be deleted, because that history is what delays recovery until
+/// the loss is proven. In a live cluster, this function therefore cleans up only online nodes. If a
+/// node is lost during the cleanup, the ownership record (`<ownership>` in the status section)
+/// still delays recovery. If the CIB has no such record, the daemons do a full [`clean_up`]
+/// instead.
 #[doc(hidden)]
 pub fn clean_up_operation(
     access: &mut dyn Access,
@@ -364,8 +366,8 @@ fn check_cleanup_target(
     Ok(())
 }
 
-/// Sets a meta attribute on several resources atomically, on the clone for a cloned resource.
-/// Returns whether anything changed.
+/// Sets a meta attribute on several resources atomically. For a cloned resource, the attribute is
+/// set on the clone. Returns whether anything changed.
 pub(crate) fn set_meta(
     access: &mut dyn Access,
     ids: &[String],

@@ -26,8 +26,8 @@ pub fn restart(access: &mut dyn Access, ids: &[String]) -> Result<(), Failure> {
     restart_before(access, ids, None)
 }
 
-/// Restarts a resource, optionally on one node only. `timeout_ms` limits the stop and the start
-/// together; without it, each may take ten minutes.
+/// Restarts a resource, optionally on one node only. `timeout_ms` limits the total time for the
+/// stop and the start. Without a timeout, the stop and the start may each take ten minutes.
 pub fn restart_within(
     access: &mut dyn Access,
     id: &str,
@@ -226,8 +226,8 @@ fn wait_until(
     }
 }
 
-/// Number of consecutive polls that must find the cluster idle before the wait fails. One is not
-/// enough, because the DC may not have seen the write yet.
+/// Number of consecutive polls that must find the cluster idle before the wait fails. A single poll
+/// is not enough, because the DC may not have seen the preceding CIB write yet.
 const MAX_IDLE_POLLS: u32 = 10;
 
 fn is_in_progress(facts: &Facts, id: &str) -> bool {

@@ -127,7 +127,8 @@ pub fn run(
                 }
             }
         };
-        // The agent's own timeout fires first; this one covers an agent that cannot be killed.
+        // The agent's own timeout fires first. This outer timeout covers an agent that cannot be
+        // killed.
         tokio::time::timeout(limit + Duration::from_secs(5), run).await
     });
     let (outcome, output) = outcome

@@ -95,7 +95,8 @@ pub fn create_empty(name: &str, schema: Option<&str>, force: bool) -> Result<Str
     Ok(schema.to_owned())
 }
 
-/// Commits a shadow CIB's configuration to the cluster; with `all`, the whole document.
+/// Commits a shadow CIB's configuration to the cluster. If `all` is set, commits the whole
+/// document.
 pub fn commit(access: &mut dyn Access, name: &str, all: bool) -> Result<(), Failure> {
     let mut root = read(OsStr::new(name))?.into_root();
     let now = active_cib(access)?.into_root();

@@ -39,8 +39,8 @@ pub fn missing_attribute_error(id: &str, name: &str) -> Failure {
     )
 }
 
-/// Returns the error for a grant without `--force`, which is required because another site may hold
-/// the ticket.
+/// Returns the error for a grant without `--force`. The flag is required because another site may
+/// hold the ticket.
 fn grant_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,
@@ -49,8 +49,8 @@ fn grant_needs_force(id: &str) -> Failure {
     .with_hint("use --force if it is not granted anywhere else")
 }
 
-/// Returns the error for a revocation without `--force`, which is required because it can cause
-/// fencing.
+/// Returns the error for a revocation without `--force`. The flag is required because revoking a
+/// ticket can cause fencing.
 pub fn revoke_needs_force(id: &str) -> Failure {
     Failure::new(
         CrmExit::INSUFFICIENT_PRIV,

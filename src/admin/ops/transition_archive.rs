@@ -1,5 +1,6 @@
-//! Transitions archived by current and former DCs. Each node stores its own, and the daemon fetches
-//! the rest from its peers. Without a daemon, only local ones are available.
+//! Transitions archived by current and former DCs. Each node stores the transitions that it ran as
+//! DC. The daemon fetches the other transitions from its peers. Without a daemon, only the local
+//! node's transitions are available.
 
 use std::fmt;
 use std::path::Path;

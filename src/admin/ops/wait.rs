@@ -18,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between checks for actions that repeat without effect, in milliseconds.
 const REPEAT_CHECK_INTERVAL_MS: u64 = 5_000;
 
-/// Waits until the daemon, which may just have started, responds, and then until the cluster is
-/// idle.
+/// Waits until the daemon responds, and then until the cluster is idle. The daemon may have only
+/// just started.
 pub fn until_ready(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> {
     let deadline = Mono::now().plus(seconds * 1000);
     let mut waiting = InterruptibleWait::begin();
@@ -74,8 +74,8 @@ pub fn until_idle(access: &mut dyn Access, seconds: u64) -> Result<(), Failure> 
     }
 }
 
-/// Fails if actions repeat without effect. An unchanged transition is retried with a backoff of up
-/// to 15 minutes, which is too long to wait for.
+/// Fails if actions repeat without effect. Waiting would take too long in that case, because the DC
+/// retries an unchanged transition with a backoff of up to 15 minutes.
 fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
     // If the node reports are unavailable, e.g. to an unauthorized user, keep waiting.
     let Ok(nodes) = cluster::fetch_node_reports(access, HealthReportRequest::default()) else {

@@ -47,7 +47,8 @@ pub struct ResourceOutcome {
     pub verdict: &'static str,
     /// Whether the resource or its promoted role is lost.
     pub lost: bool,
-    /// The nodes on which it runs or is promoted afterwards, unless it is unaffected or stopped.
+    /// The nodes on which the resource runs or is promoted after the failure. Not set if the
+    /// resource is unaffected or stopped.
     pub nodes: Option<Vec<String>>,
     /// Description of the outcome.
     pub text: String,
@@ -61,7 +62,7 @@ pub struct ResourceOutcome {
     pub worst_ms: Option<u64>,
     /// Delay from the failure to the start of recovery, excluding the fence device's own time.
     pub wait_ms: Option<u64>,
-    /// What ends that wait: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
+    /// What ends the delay in `wait_ms`: `fencing`, `watchdog`, `stop-budget` or `confirmation`.
     pub wait_for: Option<&'static str>,
 }
 

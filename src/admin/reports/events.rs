@@ -1,9 +1,10 @@
 //! The event timeline of `crm history log`, built from the cluster's own records of configuration
 //! changes, transitions, resource operations and fencing. It does not need the systemd journal.
 //!
-//! Changes are stored on every node, fencing by the fencers, and operations in the CIB status. The
-//! status holds only the latest run of each operation, but each saved scheduler input contains the
-//! status of its time.
+//! Configuration changes are stored on every node. The fencers store the fencing history.
+//! Operations are recorded in the CIB status, which holds only the latest run of each operation.
+//! Earlier runs come from the saved scheduler inputs, each of which contains a snapshot of the
+//! status.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -58,8 +59,8 @@ impl From<&ClusterEventRecord> for EventReport {
     }
 }
 
-/// Returns the `last` newest events since `since_s` for these nodes and resources, or for all if
-/// none are given. The oldest comes first.
+/// Returns the newest events since `since_s`, oldest first. `last` limits their number. If nodes or
+/// resources are given, only their events are returned.
 pub fn list(
     access: &mut dyn Access,
     data: &Path,
@@ -115,8 +116,8 @@ fn names_in(root: &Element) -> BTreeSet<&str> {
     .collect()
 }
 
-/// Returns all events, unsorted, with the `last` newest transitions. Their summaries are reduced to
-/// the lines that `include` accepts.
+/// Returns all events, unsorted. Only the newest transitions are included, and `last` limits their
+/// number. Each transition's summary is reduced to the lines that `include` accepts.
 pub fn collect(
     access: &mut dyn Access,
     data: &Path,

@@ -17,7 +17,8 @@ use crate::{
     xml::Limits,
 };
 
-/// Explains the placement of each primitive of a resource, or why it is not on the node `only`.
+/// Explains the placement of each primitive of a resource. If `only` names a node, explains why the
+/// primitive is not on that node.
 pub fn explain_resource(
     access: &mut dyn Access,
     id: &str,

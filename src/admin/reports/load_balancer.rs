@@ -57,7 +57,7 @@ pub struct RealServerStatus {
     pub check: Option<String>,
     /// Why that check fails.
     pub reason: Option<String>,
-    /// Unix time at which it went down, in seconds.
+    /// Unix time at which the real server went down, in seconds.
     #[serde(rename = "down_since")]
     pub down_since_s: Option<i64>,
 }

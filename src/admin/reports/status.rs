@@ -74,7 +74,7 @@ pub struct NodeStatus {
     pub name: String,
     /// Whether it is online.
     pub online: bool,
-    /// Whether its state is unknown, so that it must be fenced.
+    /// Whether the node's state is unknown. If it is, the node must be fenced.
     pub unclean: bool,
     /// Whether it is joining.
     pub pending: bool,
@@ -88,7 +88,7 @@ pub struct NodeStatus {
     pub attributes: BTreeMap<String, String>,
     /// Number of resources that run on it.
     pub resources_running: u64,
-    /// How it is stopped before its resources are recovered.
+    /// How the node is stopped before its resources are recovered.
     pub protection: Option<NodeProtection>,
 }
 
@@ -124,12 +124,14 @@ pub enum ProofLevel {
     Fenced,
     /// The node was reset by its watchdog.
     Watchdog,
-    /// The node's run lease expired, and the time for it to stop its resources has passed.
+    /// The node's run lease has expired, and the time allowed for stopping its resources has
+    /// passed.
     Lease,
 }
 
 impl LossProof {
-    /// Parses a recorded proof. Any value but `lease` and `watchdog` names the fencing node.
+    /// Parses a recorded proof. Any value other than `lease` and `watchdog` is the name of the node
+    /// that did the fencing.
     fn parse(proof: &str) -> Self {
         let (level, by) = match proof {
             "watchdog" => (ProofLevel::Watchdog, None),

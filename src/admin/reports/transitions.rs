@@ -1,5 +1,5 @@
-//! Summaries of saved transitions, as listed by `crm history`. Their actions are not stored but
-//! recomputed from the saved scheduler inputs.
+//! Summaries of saved transitions, as listed by `crm history`. A transition's actions are not
+//! stored. They are recomputed from its saved scheduler input.
 
 use std::path::Path;
 
@@ -83,8 +83,8 @@ impl TransitionReport {
     }
 }
 
-/// Returns the latest transitions of all nodes, oldest first, and the nodes whose transitions are
-/// unavailable.
+/// Returns the latest transitions of all nodes, oldest first. Also returns the nodes whose
+/// transitions are unavailable.
 pub fn list(
     access: &mut dyn Access,
     data: &Path,

@@ -2,7 +2,7 @@
 
 use crate::{ops::run_agent::AgentRunResult, terms::ExecStatus};
 
-/// Formats the agent's exit status, or why it could not be run.
+/// Formats the agent's exit status, or the reason why the agent could not be run.
 #[doc(hidden)]
 pub fn format_agent_result(run: &AgentRunResult) -> String {
     let (agent, command) = (&run.subject.agent, run.task.option_name());

@@ -36,7 +36,7 @@ pub(super) fn lines(facts: &Facts, rscs: &[RscIdx], with_totals: bool) -> Vec<Pa
 /// Formats the counts under a node, omitting the node name.
 ///
 /// As in Pacemaker's output, a resource that is also active on other nodes gets a line for each of
-/// them.
+/// those nodes.
 pub(super) fn lines_under_node(facts: &Facts, rscs: &[RscIdx]) -> Vec<PageEntry> {
     let mut lines = Vec::new();
     for (agent, members) in group_by_agent(facts, rscs) {

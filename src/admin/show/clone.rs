@@ -119,7 +119,8 @@ pub(super) fn configured_role(facts: &Facts, rsc: RscIdx) -> Option<Role> {
     Role::parse(text)
 }
 
-/// Whether an instance gets its own line; if not, adds its node to `collapsed`.
+/// Whether an instance gets its own line. If it does not, this function adds the instance's node to
+/// `collapsed`.
 fn needs_own_line<'f>(
     facts: &'f Facts,
     clone: RscIdx,
@@ -171,7 +172,7 @@ fn needs_own_line<'f>(
     false
 }
 
-/// Lists the nodes where an instance could run but none does.
+/// Lists the nodes that could run an instance but do not run one.
 fn stopped_entries(
     facts: &Facts,
     rsc: RscIdx,

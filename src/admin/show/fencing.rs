@@ -70,7 +70,7 @@ impl FencingHistoryView {
         }
     }
 
-    /// Drops failures after which the node was fenced successfully, since they need no attention.
+    /// Drops a failure if the node was later fenced successfully. These failures need no attention.
     #[must_use]
     pub fn without_resolved_failures(&self) -> Self {
         let is_superseded = |failed: &Record| {
@@ -100,7 +100,8 @@ impl FencingHistoryView {
         self.list("Pending Fencing Actions", options, is_pending)
     }
 
-    /// Builds the `Fencing History` section, which omits failures; `None` if it is empty.
+    /// Builds the `Fencing History` section, which omits failures. Returns `None` if the section is
+    /// empty.
     pub fn history(&self, options: &DisplayOptions) -> Option<PageEntry> {
         let others = |record: &Record| record.state != State::Failed;
         self.list("Fencing History", options, others)

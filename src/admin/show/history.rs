@@ -58,7 +58,8 @@ fn histories_by_node<'f>(
         .collect()
 }
 
-/// Whether an operation is shown. Notifications and probes that found the resource stopped are not.
+/// Whether an operation is shown. Notifications are hidden, and so are probes that found the
+/// resource stopped.
 fn is_shown_operation(op: &HistoryOp) -> bool {
     let found_stopped = op.is_probe() && op.rc == Some(OcfExit::NOT_RUNNING.0);
     op.task != Verb::Notify && !found_stopped
@@ -72,8 +73,8 @@ fn task_name(op: &HistoryOp) -> &str {
     }
 }
 
-/// Builds the `Operations` section, or `Migration Summary` with fail counts only; `None` if no node
-/// is shown.
+/// Builds the `Operations` section. If only fail counts are shown, builds the `Migration Summary`
+/// section instead. Returns `None` if no node is shown.
 pub fn operations(facts: &Facts, options: &DisplayOptions, operations: bool) -> Option<PageEntry> {
     let mut lists = Vec::new();
     let nodes = histories_by_node(facts, options);
@@ -186,8 +187,8 @@ fn rsc_element(
 ) -> Option<Element> {
     let it = &facts.rscs[line.rsc];
     let failed = line.fail_count > 0;
-    // `orphan` is always false. Pacemaker sets it only for a history entry that matches no
-    // resource, not even a removed one, and such entries are not listed here.
+    // `orphan` is always false. Pacemaker sets it only for a history entry that matches no resource
+    // at all, not even a removed resource. Those entries are not listed here.
     let mut element = Element::new("resource_history")
         .with("id", it.printable_id().as_str())
         .with("orphan", "false")

@@ -25,7 +25,8 @@ pub fn format_rfc3339(ms: i64) -> String {
     at.unwrap_or_default().to_string()
 }
 
-/// Converts a report to JSON. Going through `Value` sorts the keys, as all released output does.
+/// Converts a report to JSON. Going through `Value` sorts the keys, which matches the output of all
+/// earlier releases.
 pub fn to_json(report: &impl Serialize) -> Value {
     serde_json::to_value(report).expect("reports have only string keys")
 }
@@ -39,7 +40,7 @@ pub enum TimeFormat {
     Rfc3339,
 }
 
-/// The time fields of a report, to be flattened into it.
+/// The time fields of a report. They are flattened into the report when it is serialized.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TimeFields {
     time: String,

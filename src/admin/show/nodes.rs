@@ -170,7 +170,8 @@ fn has_notable_state(facts: &Facts, node: NodeIdx) -> bool {
         || health(facts, node) != Health::Green
 }
 
-/// Formats `Node a: standby (with active resources)`, with guest hosts and ids only in detail mode.
+/// Formats a line such as `Node a: standby (with active resources)`. Only detail mode adds a
+/// guest's host and the node id.
 pub(super) fn node_line(facts: &Facts, node: NodeIdx, options: &DisplayOptions) -> String {
     let kind = match facts.node_kind(node) {
         NodeKind::Cluster => "Node",

@@ -9,8 +9,8 @@ use crate::{
 
 use super::state_line;
 
-/// Returns the recorded operations, optionally limited to resources that are not stopped
-/// (`active`), one resource or one node. Each is returned as a text line and an XML element.
+/// Returns the recorded operations, each as a text line and an XML element. The list can be limited
+/// to one resource or one node. If `active` is set, stopped resources are left out.
 #[doc(hidden)]
 pub fn recorded_operations(
     cib: &Cib,
@@ -46,7 +46,7 @@ pub fn recorded_operations(
     operations
 }
 
-/// Returns the display name; anonymous clone instances share one.
+/// Returns the resource's display name. All instances of an anonymous clone share the same name.
 fn rsc_name<'f>(facts: &'f Facts, entry: &HistoryEntry<'f>) -> &'f str {
     let printable = entry.rsc.map(|rsc| facts.rscs[rsc].printable_id().as_str());
     printable.unwrap_or_else(|| entry.recorded.id())

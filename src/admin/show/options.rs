@@ -105,8 +105,8 @@ impl DisplayOptions {
         self.shows_rsc(facts, rsc) || parts.any(|part| self.selects_by_name(facts, part))
     }
 
-    /// Whether a failure is shown. The resource must be selected by its own name, not by its group
-    /// or clone.
+    /// Whether a failure is shown. The filter must select the resource by its own name. Selecting
+    /// its group or clone is not enough.
     pub(super) fn shows_failure_of(&self, facts: &Facts, rsc: RscIdx) -> bool {
         self.rscs.is_none() || self.selects_by_name(facts, rsc)
     }
@@ -153,7 +153,8 @@ impl DisplayOptions {
     }
 }
 
-/// Whether all of the resource's parts (`all`), or any of them, are active. (rules/simulation §5.1)
+/// Whether any part of the resource is active. If `all` is set, every part must be active.
+/// (rules/simulation §5.1)
 pub(super) fn is_active(facts: &Facts, rsc: RscIdx, all: bool) -> bool {
     let it = &facts.rscs[rsc];
     match &it.kind {

@@ -5,7 +5,8 @@
 pub enum PageEntry {
     /// A line.
     Item(String),
-    /// A title and its entries; an empty title only indents.
+    /// A title and its entries. If the title is empty, no title line is printed, but the entries
+    /// are still indented.
     List(String, Vec<PageEntry>),
 }
 
@@ -49,8 +50,8 @@ impl TextPage {
         }
     }
 
-    /// Appends an entry at this depth, with two spaces per level and a bullet except at the top
-    /// level.
+    /// Appends an entry at this depth, indented by two spaces per level. Entries below the top
+    /// level get a bullet.
     pub fn entry(&mut self, depth: usize, entry: &PageEntry) {
         match entry {
             PageEntry::Item(text) => self.bullet(depth, text),

@@ -29,7 +29,7 @@ fn format_milliseconds(us: u64) -> String {
     format!("{}.{}", us / 1000, us % 1000 / 100)
 }
 
-/// Returns a line for each path that is down while its node is reachable over another one.
+/// Returns a line for each path that is down while its node is reachable over another path.
 /// Unreachable nodes are reported separately.
 #[doc(hidden)]
 pub fn lost_paths(status: &ClusterStatus) -> Vec<String> {

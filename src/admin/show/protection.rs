@@ -15,8 +15,8 @@ use crate::xml::Element;
 pub struct Protection {
     /// The node.
     pub node: String,
-    /// `fencing`, `watchdog`, `lease` or `nothing`; `unknown` if the user cannot read the cluster
-    /// options.
+    /// `fencing`, `watchdog`, `lease` or `nothing`. The value is `unknown` if the user cannot read
+    /// the cluster options.
     pub by: &'static str,
     /// A human-readable description, with names and times.
     pub text: String,
@@ -141,7 +141,7 @@ pub struct FenceDevice {
     pub id: String,
     /// Its agent.
     pub agent: String,
-    /// The nodes that it can fence; empty if the device determines them dynamically.
+    /// The nodes that the device can fence. Empty if the device determines its targets dynamically.
     targets: Vec<String>,
 }
 
@@ -186,7 +186,8 @@ pub fn fence_devices(facts: &Facts) -> Vec<FenceDevice> {
     found
 }
 
-/// Returns each fence device and whether it is running and its last monitor succeeded.
+/// Returns each fence device with a flag. The flag is true if the device is running and its last
+/// monitor succeeded.
 pub fn fence_device_states(facts: &Facts) -> Vec<(String, bool)> {
     let devices = fence_devices(facts).into_iter();
     let states = devices.map(|device| {

@@ -113,7 +113,7 @@ pub fn shown_role(facts: &Facts, rsc: RscIdx) -> Role {
     }
 }
 
-/// Whether its topmost ancestor (excluding bundles) is promotable.
+/// Whether the resource's topmost ancestor, not counting bundles, is promotable.
 fn is_promotable(facts: &Facts, rsc: RscIdx) -> bool {
     facts.rscs[facts.top_of(rsc)].flags.promotable
 }
@@ -245,7 +245,7 @@ fn flags(
     flags
 }
 
-/// Whether its own target-role keeps it stopped or unpromoted. (rules/simulation §2.2)
+/// Whether the resource's own target-role keeps it stopped or unpromoted. (rules/simulation §2.2)
 pub(super) fn is_disabled(facts: &Facts, rsc: RscIdx) -> bool {
     match facts.rscs[rsc]
         .meta
@@ -352,8 +352,8 @@ fn description_suffix(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> S
     text.map_or_else(String::new, |text| format!(" ({text})"))
 }
 
-/// Returns the description if it was requested or the resource is active on several nodes.
-/// (rules/simulation §5.2)
+/// Returns the resource's description if descriptions were requested or if the resource is active
+/// on several nodes. (rules/simulation §5.2)
 pub(super) fn description<'f>(
     facts: &'f Facts,
     rsc: RscIdx,
@@ -399,8 +399,8 @@ fn bundle_entry(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Option<
     (!replicas.is_empty()).then_some(PageEntry::List(title, replicas))
 }
 
-/// Formats one replica of a bundle. `whole` is whether the whole bundle is selected rather than
-/// parts of it.
+/// Formats one replica of a bundle. `whole` is true if the entire bundle is selected, and false if
+/// only parts of it are.
 fn replica_entries(
     facts: &Facts,
     (replica_count, whole): (usize, bool),

@@ -26,8 +26,8 @@ pub fn node_attributes(facts: &Facts, options: &DisplayOptions) -> Option<PageEn
     (!lists.is_empty()).then(|| PageEntry::List("Node Attributes".into(), lists))
 }
 
-/// A node with its attributes: name, value and, for a ping attribute, the value expected if all
-/// hosts respond.
+/// A node with its attributes. Each attribute has a name and a value. A ping attribute also has the
+/// value that is expected if all hosts respond.
 type Attributes<'f> = (NodeIdx, Vec<(&'f str, &'f str, Option<i64>)>);
 
 pub(super) fn shown_attributes<'f>(
@@ -54,7 +54,7 @@ pub(super) fn shown_attributes<'f>(
         .collect()
 }
 
-/// Whether an attribute is shown; internal bookkeeping attributes are not.
+/// Whether an attribute is shown. Internal bookkeeping attributes are hidden.
 fn is_shown(name: &str) -> bool {
     const OWN: [&str; 6] = [
         "fail-count",
@@ -82,7 +82,7 @@ fn attribute_line(name: &str, value: &str, expected: Option<i64>) -> String {
     line
 }
 
-/// Returns the value that a ping resource on this node would give the attribute if all its hosts
+/// Returns the attribute value that a ping resource on this node would set if all its hosts
 /// responded.
 fn expected_connectivity(facts: &Facts, node: NodeIdx, name: &str) -> Option<i64> {
     facts.nodes[node].running.iter().find_map(|rsc| {
@@ -162,7 +162,7 @@ fn failed_line(facts: &Facts, failed: &FailedOp, options: &DisplayOptions) -> St
         }
         return line;
     }
-    // Take the action and the instance from the operation key, which stays correct even if the
+    // Take the action and the instance from the operation key. The key stays correct even if the
     // resource's kind (e.g. primitive or clone) has changed since the failure.
     let (rsc, task) = failed.key.parse::<OpKey>().map_or_else(
         |_| {

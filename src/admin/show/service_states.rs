@@ -74,8 +74,9 @@ impl LoadBalancerStates {
     }
 }
 
-/// Returns the status on each cluster and remote node. It is `None` where no instance runs, because
-/// the status attribute can remain after the instance has stopped.
+/// Returns the status on each cluster node and remote node. The status is `None` on nodes where no
+/// instance runs. The status attribute is ignored there, because it can remain after the instance
+/// has stopped.
 fn status_on_active_nodes<T>(
     facts: &Facts,
     id: &str,

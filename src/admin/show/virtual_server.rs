@@ -77,7 +77,7 @@ pub(crate) fn state_on(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<Stri
     None
 }
 
-/// Returns the status lines under a clone: one per node and virtual server or speaker.
+/// Returns the status lines under a clone. Each virtual server or speaker gets one line per node.
 pub(super) fn clone_status_lines(facts: &Facts, clone: RscIdx) -> Vec<String> {
     let leaves = facts.leaves(clone);
     let is_single_primitive = leaves

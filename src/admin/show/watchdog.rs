@@ -36,7 +36,7 @@ impl LocalWatchdog {
         })
     }
 
-    /// Returns why the watchdog would not reset the node; `None` if it would.
+    /// If the watchdog would not reset the node, returns the reason.
     pub fn problem(&self) -> Option<String> {
         let Self { node, device, .. } = self;
         let why = match &self.why {
@@ -49,7 +49,7 @@ impl LocalWatchdog {
         ))
     }
 
-    /// The longest `msgwait` of the node's shared disks; 0 without any.
+    /// The longest `msgwait` of the node's shared disks, or 0 if the node has no shared disks.
     pub(crate) fn msgwait_ms(&self) -> u64 {
         let all = self.disks.iter().map(|disk| disk.msgwait_ms);
         all.max().unwrap_or(0)

@@ -107,8 +107,9 @@ fn node_element(facts: &Facts, node: NodeIdx, options: &DisplayOptions) -> Eleme
     element
 }
 
-/// Builds `resources` with all resources except inactive removed ones; `None` if there are none.
-/// The element is empty if the filter matches nothing.
+/// Builds the `resources` element. It lists all resources except those that are both removed and
+/// inactive. Returns `None` if there are no resources to list. If there are some but the filter
+/// matches none of them, returns an empty element.
 pub fn resources(facts: &Facts, options: &DisplayOptions) -> Option<Element> {
     let shown = facts.top.iter().copied().filter(|rsc| {
         let is_removed = facts.rscs[*rsc].flags.removed && !is_active(facts, *rsc, false);
@@ -185,8 +186,8 @@ fn group_element(facts: &Facts, rsc: RscIdx, options: &DisplayOptions) -> Elemen
     let before = it.children.iter().take_while(|child| !shown(child)).count();
     let members = it.children.iter().filter(|child| shown(child));
     let members = members.map(|child| resource_element(facts, *child, options));
-    // As in Pacemaker's output, members before the first one that is shown are not counted.
-    // (rules/simulation §15.4)
+    // As in Pacemaker's output, the count leaves out members that come before the first shown
+    // member. (rules/simulation §15.4)
     let number = it.children.len() - before;
     Element::new("group")
         .with("id", it.id.as_str())

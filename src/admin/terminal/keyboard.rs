@@ -28,7 +28,7 @@ impl Keyboard {
             modes
                 .local_modes
                 .remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::ISIG);
-            // If this fails, keys need Enter, but the view keeps updating.
+            // If this fails, the user must press Enter after each key, but the view keeps updating.
             let _ = tcsetattr(&input, OptionalActions::Now, &modes);
         }
         Self { saved_mode }

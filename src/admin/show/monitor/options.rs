@@ -146,8 +146,8 @@ impl MonitorOptions {
     }
 }
 
-/// Returns the cluster state, including tickets that constraints reference but that were never
-/// granted.
+/// Returns the cluster state. It includes tickets that constraints reference, even if those tickets
+/// were never granted.
 fn facts_with_tickets(cib: &Cib) -> Facts {
     let mut facts = facts_of(cib);
     let constraints = cib.root().descend(&["configuration", "constraints"]);
