@@ -355,7 +355,7 @@ pub enum ResourceCommand {
     #[command(
         alias = "migrate",
         after_help = "Creates the constraint cli-prefer-RESOURCE (without NODE: \
-             cli-ban-RESOURCE-on-NODE).\nIt is removed by crm resource clear, or automatically \
+             cli-ban-RESOURCE-on-NODE).\nIt is removed by `crm resource clear`, or automatically \
              when it expires.\nThe cluster option move-lifetime sets the default \
              lifetime.\n\nExamples:\n  crm resource move vip node2\n  crm resource move vip node2 \
              for 30m\n  crm resource move vip node2 PT1H\n  crm resource move vip node2 forever"

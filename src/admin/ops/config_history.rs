@@ -64,8 +64,8 @@ pub fn configuration_after(entry: &HistoryEntry) -> Result<Element, Failure> {
             format!("the configuration after change {number} is no longer stored"),
         )
         .with_hint(
-            "only the latest 50 configurations are stored (at most 4 MiB in total); crm cib show \
-             describes a change",
+            "only the latest 50 configurations are stored (at most 4 MiB in total); `crm cib \
+             show` describes a change",
         ));
     };
     parse(text.as_bytes(), &Limits::STORED)

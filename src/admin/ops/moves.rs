@@ -79,12 +79,14 @@ pub fn relocate(
         .with_hint("name another node, or use --force to keep it there"));
     }
     let changed = add_move_constraint(access, id, &node, prefer, request.until.as_deref())?;
-    let pending_note = why_node_unusable(&facts, &node).filter(|_| prefer).map(|state| {
-        format!(
-            "{node} {state}: {id} will move there when the node is available, unless you run crm \
-             resource clear {id} first"
-        )
-    });
+    let pending_note = why_node_unusable(&facts, &node)
+        .filter(|_| prefer)
+        .map(|state| {
+            format!(
+                "{node} {state}: {id} will move there when the node is available, unless you run \
+             `crm resource clear {id}` first"
+            )
+        });
     let until = request
         .until
         .as_ref()

@@ -135,8 +135,8 @@ fn list_local(data: &Path) -> Result<TransitionListing, Failure> {
         let failure = Failure::from(error);
         let text = format!("{}: {failure}", dir.display());
         Failure::new(failure.exit, text).with_hint(
-            "while the daemon is stopped, only root can list transitions; while it runs, read \
-                 access to the configuration is enough",
+            "while the daemon is stopped, only root can list transitions; while the daemon runs, \
+             any user who can read the configuration can list them",
         )
     })?;
     let found = names.into_iter().map(|(at, name)| {

@@ -90,8 +90,8 @@ fn ensure_converging(access: &mut dyn Access) -> Result<(), Failure> {
         actions.join(", ")
     );
     Err(Failure::new(CrmExit::ERROR, text).with_hint(
-        "run crm explain RESOURCE to see why they are scheduled, or crm resource refresh RESOURCE \
-         to probe again",
+        "run `crm explain RESOURCE` to see why the actions are scheduled, or `crm resource \
+         refresh RESOURCE` to probe again",
     ))
 }
 

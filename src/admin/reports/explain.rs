@@ -68,8 +68,12 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
         return Ok((evaluate(saved), format!("{node}:{name}")));
     }
     let Some(name) = scheduler_inputs::resolve_name(data, which) else {
-        return Err(Failure::usage(format!("{which:?} is not a transition"))
-            .with_hint("specify a number from crm history, -1 for the second newest, NODE:NUMBER for a transition on another node, or a file"));
+        return Err(
+            Failure::usage(format!("{which:?} is not a transition")).with_hint(
+                "specify a number from `crm history`, -1 for the second newest, NODE:NUMBER for a \
+             transition on another node, or a file",
+            ),
+        );
     };
     let saved =
         scheduler_inputs::read(data, name).map_err(|error| unreadable(data, name, error))?;
@@ -105,8 +109,13 @@ fn unreadable(
     }
     let message = format!("there is no {name} in {}", dir.display());
     let hint = match scheduler_inputs::list(data).unwrap_or_default().last() {
-        Some(last) => format!("the newest is {last}; crm history lists all transitions, with those of other nodes as NODE:NUMBER"),
-        None => "a transition is saved on the node that was the coordinator at the time; run crm history to list all transitions, or specify a file".to_owned(),
+        Some(last) => format!(
+            "the newest is {last}; crm history lists all transitions, with those of other nodes \
+             as NODE:NUMBER"
+        ),
+        None => "a transition is saved on the node that was the coordinator at the time; run `crm \
+         history` to list all transitions, or specify a file"
+            .to_owned(),
     };
     Failure::new(CrmExit::NO_SUCH, message).with_hint(hint)
 }

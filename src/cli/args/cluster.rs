@@ -14,10 +14,10 @@ pub enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Create a cluster on this host; systole init --help lists the options
+    /// Create a cluster on this host; `systole init --help` lists the options
     #[command(after_help = "Example:\n  crm cluster init --name host1 --address 192.0.2.11")]
     Init(ForwardedArgs),
-    /// Join this host to a cluster; systole join --help lists the options
+    /// Join this host to a cluster; `systole join --help` lists the options
     #[command(
         alias = "add",
         after_help = "Example:\n  crm cluster join --name host2 --address 192.0.2.12 TOKEN"
@@ -150,7 +150,7 @@ pub enum ClusterCommand {
     /// Check the cluster for latent problems; same as crm doctor
     #[command(after_help = "Example:\n  crm cluster health")]
     Health,
-    /// With --all: start resources after crm cluster stop --all, once every daemon is running
+    /// With --all: start resources after `crm cluster stop --all`, once every daemon is running
     #[command(after_help = "Example:\n  crm cluster start --all")]
     Start(ForwardedArgs),
     /// Unsupported crmsh command; run it to see the alternative

@@ -209,7 +209,7 @@ pub enum ConfigureCommand {
     /// Delete the whole configuration, except the nodes
     #[command(
         after_help = "On a terminal, first shows the planned actions and asks for \
-             confirmation.\nerase nodes deletes only the entries of nodes that are not \
+             confirmation.\n`erase nodes` deletes only the entries of nodes that are not \
              members.\n\nExamples:\n  crm configure erase\n  crm configure erase \
              --dry-run\n  crm -F configure erase"
     )]
@@ -331,7 +331,7 @@ pub enum ConfigureCommand {
         after_help = "Examples:\n  crm configure graph plan.svg\n  crm configure graph dot plan.dot"
     )]
     Graph {
-        /// [dot] [FILE [svg|dot]]; without FILE, standard output
+        /// [dot] [FILE [svg|dot]]; without FILE, writes to standard output
         words: Vec<String>,
     },
     /// Validate a resource's parameters with its agent
