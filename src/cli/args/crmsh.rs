@@ -158,8 +158,8 @@ pub enum HistoryCommand {
         after_help = "Examples:\n  crm history transition\n  crm history transition 7\n  crm history transition -1\n  crm history transition log 7\n  crm history transition tags\n  crm history transition save 7 before-the-failure\n  crm history transition showdot 7"
     )]
     Transition {
-        /// [log|tags|showdot|save] [NUMBER|pe-warn-NUMBER|-1] [NAME, for save]; the default is the
-        /// latest transition, -1 is the previous one
+        /// [log|tags|showdot|save] [NUMBER|pe-warn-NUMBER|-1] [NAME]; only save takes a NAME. The
+        /// default is the latest transition, and -1 is the one before it
         #[arg(allow_negative_numbers = true)]
         words: Vec<String>,
     },
@@ -175,7 +175,8 @@ pub enum HistoryCommand {
     /// Show the configuration or status at the start of a transition
     #[command(after_help = "Examples:\n  crm history show 7\n  crm history show 7 status")]
     Show {
-        /// Transition number, -1 for the one before the latest, or live for the current state
+        /// Transition number; "-1" selects the transition before the latest, and "live" the current
+        /// state
         #[arg(allow_negative_numbers = true)]
         input: String,
         /// What to show
@@ -188,7 +189,8 @@ pub enum HistoryCommand {
         after_help = "Examples:\n  crm history diff 3 live\n  crm history diff -1 live"
     )]
     Diff {
-        /// First transition number, or live for the current state; -1 is the one before the latest
+        /// First transition number; "-1" selects the transition before the latest, and "live" the
+        /// current state
         #[arg(allow_negative_numbers = true)]
         from: String,
         /// Second transition number, or live
@@ -233,7 +235,7 @@ pub enum HistoryCommand {
         after_help = "Examples (interactive):\n  exclude monitor\n  exclude\n  exclude clear"
     )]
     Exclude {
-        /// The expression, or clear to hide nothing; omit it to show the current filter
+        /// Regular expression, or "clear" to remove the filter; omit it to show the current filter
         pattern: Option<String>,
     },
     /// Interactive: set the number of actions shown per transition
@@ -258,8 +260,8 @@ pub enum HistoryCommand {
         #[arg(long)]
         json: bool,
     },
-    /// No effect: the same files are read every time, so there is nothing to refresh, select or
-    /// save
+    /// Has no effect: history commands always read the same files, so there is nothing to refresh,
+    /// select or save
     #[command(hide = true, alias = "source", alias = "session", alias = "setnodes")]
     Refresh {
         /// Ignored arguments

@@ -1,5 +1,5 @@
-//! Forms in crmsh's help that the clap definitions cannot express. Each is rewritten to an
-//! equivalent command, or rejected with the reason.
+//! Handles command forms that crmsh documents but that the clap definitions cannot express. Each
+//! form is rewritten to an equivalent command, or rejected with a reason.
 
 use clap::error::ErrorKind;
 
@@ -82,7 +82,8 @@ fn is_display_keyword(word: &str) -> bool {
     matches!(word, "nograph" | "actions") || (!word.is_empty() && word.chars().all(|c| c == 'v'))
 }
 
-/// Returns the name of an unsupported form, the reason and the alternative.
+/// If `command` is an unsupported form, returns its name, the reason why it is unsupported, and
+/// what to use instead.
 fn find_unsupported(command: &[&str]) -> Option<(&'static str, &'static str, &'static str)> {
     let is_url = |word: &str| {
         ["http://", "https://", "ftp://"]

@@ -61,8 +61,8 @@ pub struct WatchArgs {
     /// Poll this file for the CIB
     #[arg(long, group = "source", value_name = "CIB")]
     pub file: Option<std::path::PathBuf>,
-    /// Read saved inputs (pe-input-N.bz2, cib.xml) from this directory, oldest first, then new ones
-    /// as they appear
+    /// Read the saved inputs (pe-input-N.bz2, cib.xml) in this directory, oldest first; then wait
+    /// for new files
     #[arg(long, group = "source", value_name = "DIR")]
     pub folder: Option<std::path::PathBuf>,
     /// Run this command to get the CIB

@@ -32,7 +32,7 @@ pub struct CommitArgs {
     pub json: bool,
 }
 
-/// Preview and confirmation options for commands that declare a node to be off.
+/// Preview and confirmation options for commands that declare that a node is powered off.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ConfirmFencingArgs {
     /// Do not ask for confirmation
@@ -177,7 +177,7 @@ pub enum CibCommand {
         /// Name of the shadow CIB
         name: Option<String>,
     },
-    /// Roll back to the configuration after a given change, keeping the node list
+    /// Restore the configuration as it was after a given change, keeping the current node list
     #[command(
         after_help = "Node membership and the state written by agents and fence handlers are not rolled \
              back.\nThe command first shows the planned actions; on a terminal, it asks for \

@@ -62,8 +62,8 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
     }
 }
 
-/// Restores an earlier configuration, but keeps the current nodes. State that agents wrote into the
-/// configuration keeps its current value too, unless its key is in `reverted`.
+/// Restores an earlier configuration, but keeps the current nodes. Values that agents wrote into
+/// the configuration are also kept, except those whose keys are in `reverted`.
 pub(super) fn revert_to(
     shell: &mut Shell,
     previous: Element,

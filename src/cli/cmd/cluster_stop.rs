@@ -1,5 +1,6 @@
 //! `crm cluster stop --all` and `crm cluster start --all`. Resources are stopped before any node
-//! leaves, and started after all have returned, so that none moves from node to node.
+//! leaves, and started only after all nodes have returned. This keeps resources from moving between
+//! nodes.
 
 use std::time::Duration;
 
@@ -132,8 +133,8 @@ pub(super) fn start_all(shell: &mut Shell) -> Result<(), Failure> {
     shell.settle(true)
 }
 
-/// Returns why resources should not start yet, if there is a reason: the cluster has no quorum, or
-/// some members are still offline and would get no resources.
+/// Returns the reason why resources should not start yet, or `None` if they can start. Either the
+/// cluster has no quorum, or some members are still offline and would get no resources.
 fn start_obstacle(shell: &mut Shell) -> Result<Option<String>, Failure> {
     let cluster = cluster_status(&mut *shell.access)?;
     if !cluster.quorate {

@@ -127,8 +127,8 @@ fn preview_and_write(
             let risk_json = |text| serde_json::json!({ "kind": "removes-safeguard", "text": text });
             risks.extend(removed.iter().map(risk_json));
         }
-        // With version and digest, another client can commit the change on condition that its
-        // effect is unchanged.
+        // Another client can use the version and digest to commit this change only if its effect is
+        // still the same.
         report["version"] = config_version(&Cib::new(old.clone())).into();
         report["digest"] = preview.digest().into();
         shell.print_line(&format!("{report:#}"))?;

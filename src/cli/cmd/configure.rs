@@ -280,8 +280,8 @@ fn select_for_editing(session: &ConfigSession, words: &[String]) -> Result<Vec<S
 }
 
 /// Warns about group or clone attributes that are not preceded by `meta` or `params`. Systole
-/// treats them as meta attributes and crmsh as parameters, so the same statement can place
-/// resources differently.
+/// treats them as meta attributes, but crmsh treats them as parameters. The same statement can
+/// therefore lead to a different resource placement.
 fn warn_about_implicit_meta(shell: &mut Shell, source: &str) {
     for statement in crate::language::statements(source).unwrap_or_default() {
         let words: Vec<&str> = statement.words.iter().map(|it| it.text.as_str()).collect();

@@ -64,7 +64,7 @@ fn with_element<T>(
 
 /// Sets the attribute given as `ID.NAME` or `ID.OPERATION.[INTERVAL.]NAME`.
 pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Failure> {
-    // Ids may contain dots, so use the longest existing id.
+    // An id may itself contain dots, so use the longest prefix of `path` that is an existing id.
     let root = shell.session()?.changed();
     let exists = |id: &str| {
         let mut all = root.child("configuration").into_iter();

@@ -1,5 +1,6 @@
-//! Manual confirmation that a node is off. The cluster trusts it and recovers the node's resources,
-//! so an interactive user is shown the consequences first. Scripts are not prompted.
+//! Manual confirmation that a node is off. The cluster trusts the confirmation and recovers the
+//! node's resources, so an interactive user is shown the consequences first. Scripts are not
+//! prompted.
 
 use crate::{
     analysis::{fencing_attempts::FencingAttempts, forecast},
@@ -110,7 +111,8 @@ fn decide(
     Err(Failure::new(CrmExit::ERROR, "nothing was done"))
 }
 
-/// Describes the confirmation and its consequences, or returns why none is needed.
+/// Describes the confirmation and its consequences. If no confirmation is needed, returns the
+/// reason as `Err`.
 fn describe_confirmation(
     cib: &Cib,
     facts: &Facts,

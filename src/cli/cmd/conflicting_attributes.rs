@@ -1,5 +1,5 @@
-//! Handles attributes that conflict with one being set. They are removed with `--force` or after
-//! confirmation; otherwise a warning explains their effect.
+//! Handles existing attributes that conflict with the attribute being set. They are removed if
+//! `--force` is given or the user confirms. Otherwise a warning explains their effect.
 
 use crate::{
     failure::Failure,

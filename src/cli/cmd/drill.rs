@@ -1,5 +1,5 @@
-//! `crm drill`: simulates a node failure on a copy of the live state or, on request, performs it on
-//! the cluster.
+//! `crm drill`: simulates a node failure on a copy of the live state. With `--really`, it runs the
+//! drill on the live cluster.
 
 mod live;
 

@@ -30,7 +30,7 @@ pub(super) fn edit(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let file = dir.join("configuration.crm");
     let result =
         store_atomically(&file, &text).and_then(|()| edit_until_valid(shell, ids, &text, &file));
-    // Keep the user's edits if they contain an error.
+    // Delete the file, unless it holds edits by the user that could not be applied.
     if result.is_ok() || std::fs::read_to_string(&file).is_ok_and(|content| content == text) {
         // A leftover copy in a private directory is harmless.
         let _ = std::fs::remove_dir_all(&dir);

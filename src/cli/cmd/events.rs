@@ -47,8 +47,8 @@ fn matching_events(
     Ok(events)
 }
 
-/// Prints search tags for a period: whether there was a failure, fencing or a configuration change,
-/// and the resources that had operations.
+/// Prints search tags for a period. The tags show whether there was a failure, fencing or a
+/// configuration change, and which resources had operations.
 pub(super) fn print_tags(shell: &mut Shell, query: &EventQuery) -> Result<(), Failure> {
     let (words, from_s) = resolve_filter(&shell.cib()?, &query.words)?;
     let events = matching_events(shell, query, &words, from_s)?;

@@ -1,5 +1,5 @@
-//! `crm history`: lists the transitions that the DCs started, oldest first. Their actions are not
-//! stored but recomputed from the saved scheduler inputs.
+//! `crm history`: lists the transitions that the DCs started, oldest first. The actions of a
+//! transition are not stored; they are recomputed from its saved scheduler input.
 
 use std::path::Path;
 

@@ -16,7 +16,8 @@ use crate::{
     xml::Limits,
 };
 
-/// Maximum size of an included file. Hand-written configurations are smaller; a CIB may be larger.
+/// Maximum size of an included file, which is ample for a hand-written configuration. A CIB may be
+/// larger than this.
 const MAX_INCLUDE_SIZE: u64 = 16 << 20;
 /// How much of a script is searched for commands that control keepalived.
 const MAX_SCRIPT_SIZE: u64 = 256 << 10;
@@ -80,8 +81,9 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     }
 }
 
-/// Whether the cluster level is still below `AGENTS_LEVEL` after a wait of up to three seconds. A
-/// new cluster raises its level only once the nodes that have just joined report their release.
+/// Waits up to three seconds for the cluster level to reach `AGENTS_LEVEL`, and returns whether it
+/// is still too low. The wait is needed because a new cluster raises its level only after the nodes
+/// that have just joined have reported their release.
 fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
     for _ in 0..30 {
         std::thread::sleep(std::time::Duration::from_millis(100));
@@ -93,11 +95,12 @@ fn stays_held_back(shell: &mut Shell) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Whether some node may run a release whose level is below [`AGENTS_LEVEL`]. `level` is the field
-/// of that name in the cluster status.
+/// Whether some node may run a release whose level is below [`AGENTS_LEVEL`]. The argument is the
+/// `level` field of the cluster status.
 fn may_have_older_agents(level: &Value) -> bool {
     let is_low = |key: &str| level[key].as_u64().is_some_and(|it| it < AGENTS_LEVEL);
-    // If `waits` names no obstacle, a low current level is about to be raised, so ignore it.
+    // `waits` holds the reason why the cluster cannot raise its level. Without such a reason, the
+    // current level (`now`) is about to be raised, so a low value is ignored.
     is_low("ours") || is_low("now") && level["waits"].is_string()
 }
 

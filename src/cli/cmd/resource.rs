@@ -196,8 +196,8 @@ fn relocate(shell: &mut Shell, id: &str, words: &[String], prefer: bool) -> Resu
         .ok_or_else(|| unknown_resource_error(cib.root(), id))?;
     let request = parse_move_request(shell, &cib, words, prefer)?;
     let outcome = moves::relocate(&mut *shell.access, id, &request, shell.force)?;
-    // Warn about a delayed move only on a live cluster, because every node appears offline in a CIB
-    // file.
+    // Warn about a delayed move only on a live cluster. In a CIB file every node appears offline,
+    // so the warning would be misleading.
     if let Some(why) = outcome.waits.filter(|_| shell.access.live()) {
         shell.warn(&why);
     }

@@ -171,7 +171,7 @@ fn distribute_secret(shell: &mut Shell, file: &SecretFile, value: &str) -> Resul
     Ok(())
 }
 
-/// Asks the operator to copy the secret to nodes that the cluster does not distribute it to.
+/// Asks the operator to copy the secret to `nodes`, which do not receive it from the cluster.
 fn print_manual_copy_hint(shell: &mut Shell, file: &SecretFile, nodes: &[String]) {
     if !nodes.is_empty() {
         shell.warn(&format!(

@@ -1,5 +1,5 @@
-//! `crm cib new`, `use`, `commit` and related commands: shadow CIBs, which the shell edits until
-//! one is committed.
+//! Shadow CIBs: `crm cib new`, `use`, `commit` and related commands. Edits to a shadow CIB do not
+//! affect the cluster until the shadow CIB is committed.
 
 use std::{ffi::OsStr, fs, path::Path};
 

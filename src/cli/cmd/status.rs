@@ -299,8 +299,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     lines
 }
 
-/// Reports a hung disk on the queried node. Other nodes cannot detect it; `crm doctor` queries all
-/// of them.
+/// Reports a hung disk on the queried node. A node can detect this only for its own disk, so `crm
+/// doctor` queries every node.
 fn hung_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     let busy_ms = cluster.more["disk_busy_ms"].as_u64()?;
     (busy_ms > DISK_HANGS_MS).then(|| {
@@ -320,8 +320,8 @@ fn full_disk_warning(cluster: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// Reports actions that repeat without effect, if the queried node is the coordinator; `crm doctor`
-/// queries all nodes.
+/// Reports actions that repeat without effect. Only the coordinator knows them, so nothing is
+/// reported if the queried node is not the coordinator. `crm doctor` queries every node.
 fn repeating_actions_warning(cluster: &ClusterStatus) -> Option<String> {
     const SHOWN: usize = 3;
     let all = cluster.more["coordinator"]["in_vain"].as_array()?;
@@ -404,7 +404,7 @@ fn unconfirmed_change_notice(trial: &UnconfirmedChangeInfo) -> String {
     )
 }
 
-/// Redraws the status whenever it changes, until `q` or Ctrl-C.
+/// Redraws the status whenever it changes, until the user presses `q` or Ctrl-C.
 fn watch_status(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     let mut shown = String::new();
     let keyboard = Keyboard::open();

@@ -161,8 +161,9 @@ fn set_trace_parameters(
             let exists = operations
                 .children()
                 .any(|op| op.get("name") == Some(name) && is_selected(op));
-            // Add a missing operation to hold the parameters. Add a monitor only if the user asked
-            // for it by name, since no recurring monitor runs unless one is configured.
+            // If the operation is not configured, add it to hold the trace parameters. Add a
+            // monitor only if the user asked for it by name, since no recurring monitor runs unless
+            // one is configured.
             if !exists && (name != "monitor" || trace.op.is_some()) {
                 let interval = trace.interval.as_deref().unwrap_or("0");
                 operations.push(

@@ -17,8 +17,8 @@ use crate::{
 
 use super::cib::revert_to;
 
-/// Prefix of the history comment of a revert; followed by the number of the reverted change. It is
-/// stored in the configuration history and parsed from there, so it must not change.
+/// Prefix of the comment that marks a revert in the configuration history. The number of the
+/// reverted change follows it. Stored comments are parsed later, so the prefix must not change.
 const REVERT_COMMENT_PREFIX: &str = "takes back change ";
 
 /// Reverts the last change.
@@ -28,9 +28,10 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
         let before = previous_entry(shell, change)?;
         let previous = configuration_after(&before)?;
         let after = configuration_after(&fetch_entry(&mut *shell.access, change.number)?)?;
-        // Skip changes that only modify state written by agents or fence handlers. The user name
-        // cannot identify them, because operators run as root too. The client name can, because
-        // agents and fence handlers use Pacemaker's tools instead of `crm` or the web UI.
+        // Skip changes that only modify state written by agents or fence handlers. Such changes
+        // cannot be recognized by the user name, because operators run as root too. They are
+        // recognized by the client name: agents and fence handlers use Pacemaker's tools, not `crm`
+        // or the web UI.
         let by_operator = matches!(change.client.as_str(), "crm" | "web");
         if !by_operator && agent_state::is_only_difference(&previous, &after) {
             continue;

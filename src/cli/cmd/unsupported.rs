@@ -1,5 +1,5 @@
-//! crmsh commands that are unsupported or have a different equivalent. Each returns an error that
-//! names the alternative.
+//! crmsh commands that Systole does not support, or offers under another name. Each returns an
+//! error that names the alternative.
 
 use crate::{
     failure::Failure, ops::membership::MembershipView, shell::Shell, show::quorum, terms::CrmExit,

@@ -1,6 +1,6 @@
-//! Imports `corosync.conf`, which consists of sections in braces with `key: value` lines. Little of
-//! it becomes resource configuration; most becomes arguments of `systole init` and `join`, or is
-//! the default behaviour.
+//! Imports `corosync.conf`, which consists of sections in braces with `key: value` lines. Few
+//! settings become resource configuration. Most either become arguments of `systole init` and
+//! `systole join`, or match Systole's default behaviour.
 
 use std::net::IpAddr;
 
@@ -152,7 +152,8 @@ fn parse(text: &str, file: &str) -> Result<Section, BlockSyntaxError> {
 
 struct Node {
     at: SourceLocation,
-    /// `None` if none of the imported files gives the node's name; its host name is then used.
+    /// The node's name, or `None` if no imported file gives one. The host name is used in that
+    /// case.
     name: Option<String>,
     addresses: Vec<String>,
 }
@@ -435,8 +436,8 @@ fn read_totem(
     Ok(())
 }
 
-/// Maps a token timeout to a timing profile. Corosync's defaults (1 s or 3 s) map to `normal`; a
-/// much shorter or longer timeout was chosen on purpose.
+/// Maps a token timeout to a timing profile. Corosync's defaults (1 s or 3 s) map to `normal`. A
+/// shorter or much longer timeout is assumed to be deliberate, and maps to `fast` or `wan`.
 fn profile_for_token(token_ms: u64) -> &'static str {
     match token_ms {
         0..=999 => "fast",

@@ -7,7 +7,8 @@ use crate::language::{
 use super::note::{BlockSyntaxError, SourceLocation};
 use super::{Source, draft::ImportBuilder, options, plugins};
 
-/// Script commands that only navigate, or commit what the import commits anyway.
+/// Script commands that the import ignores. They only navigate, display or check the configuration,
+/// or commit it, which the import does anyway.
 const NAVIGATION_COMMANDS: &[&str] = &[
     "commit", "verify", "end", "up", "cd", "bye", "exit", "quit", "back", "ptest", "show",
     "refresh",

@@ -28,7 +28,7 @@ pub(super) struct ImportBuilder {
     nodes_with_steps: BTreeSet<String>,
     /// Location of the first object; errors about the whole configuration are reported there.
     first: Option<SourceLocation>,
-    /// What an earlier import of keepalived files left in the configuration.
+    /// The objects that an earlier import of keepalived files left in the configuration.
     pub(super) previous: PreviousImport,
     /// The primitives generated from keepalived files.
     generated: BTreeSet<String>,
@@ -121,8 +121,9 @@ impl ImportBuilder {
         self.note(at, what, ConversionResult::Warning(problem.into()));
     }
 
-    /// Runs `generate`, and marks the primitives that it adds so that a later import finds them.
-    /// `files` are the file names to record, if the result will be applied.
+    /// Runs `generate`, and marks the primitives that it adds so that a later import finds them. If
+    /// the result will be applied, `files` holds the names of the imported files, which are
+    /// recorded in each primitive.
     pub(super) fn with_marks(
         &mut self,
         files: Option<&[&str]>,

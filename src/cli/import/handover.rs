@@ -1,8 +1,10 @@
 //! Hands addresses over between a VRRP speaker (the `vrrp` agent) and `IPaddr2` resources, in
-//! either direction, for example once the last keepalived host has joined the cluster. Two
-//! resources with the same address would conflict, so the old one stops first. It stays in the
-//! configuration until the operator deletes it, because a resource deleted while running is stopped
-//! without ordering.
+//! either direction. This happens, for example, once the last keepalived host has joined the
+//! cluster.
+//!
+//! Two resources with the same address would conflict, so the old resource is stopped before the
+//! new one starts. The old resource stays in the configuration until the operator deletes it. If it
+//! were deleted while running, its stop would not be ordered before the start of the new one.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -71,8 +73,8 @@ fn address_holder(element: &Element) -> Option<AddressHolder> {
     })
 }
 
-/// Finds a resource in `generated` whose address another resource of the same kind also has.
-/// Returns both ids and the address.
+/// Finds a resource in `generated` that shares an address with a resource outside that set. Both
+/// must be VRRP speakers, or both plain address resources. Returns both ids and the address.
 pub(super) fn find_duplicate(
     document: &Document,
     generated: &BTreeSet<String>,
@@ -117,8 +119,9 @@ fn notifiers<'o>(objects: &'o [Object], unit: &str) -> Vec<&'o str> {
         .collect()
 }
 
-/// Adds the objects to the configuration. Existing resources that hold the same addresses with the
-/// other agent (`vrrp` or `IPaddr2`) are stopped before the new ones start; returns their names.
+/// Adds the objects to the configuration. If an existing resource holds the same addresses with the
+/// other agent (`vrrp` or `IPaddr2`), it is stopped before the new resource starts. Returns the
+/// names of the stopped resources.
 pub(super) fn add_with_handover(
     document: &mut Document,
     objects: &[Object],
@@ -178,7 +181,8 @@ pub(super) fn add_with_handover(
             "order {old}-before-{new} Mandatory: {old}:stop {new}:start\n"
         ));
         // Start each notifier (a resource that runs the notify scripts) after the old resource has
-        // stopped. Otherwise it would mistake the old resource's addresses for the new one's.
+        // stopped. Otherwise the notifier would mistake the old resource's addresses for those of
+        // the new resource.
         for notifier in notifiers(objects, new) {
             text.push_str(&format!(
                 "order {old}-before-{notifier} Optional: {old}:stop {notifier}:start \

@@ -84,8 +84,8 @@ pub(super) fn run(
         standby(shell, &node, true)
     };
     let observed = injected.and_then(|()| observe_downtime(shell, cib, start, fencing.as_ref()));
-    // Always take the node out of standby, even after an error or if the outcome of the write is
-    // unknown.
+    // Always take the node out of standby, even after an error or if it is unknown whether the
+    // request for standby took effect.
     let restored = if restores_node {
         standby(shell, &node, false)
     } else {
@@ -285,7 +285,8 @@ fn report(
         Some(ms) => format!("{node} was fenced, which took {}.", span::readable(ms)),
     };
     out.push_str(" Downtime per service:\n");
-    // The expected downtime excludes fencing: it counts from when the node is known to be off.
+    // The expected downtime excludes fencing: it is measured from the moment at which the node is
+    // known to be off.
     let suffix = if fenced_ms.is_some() {
         " after the fencing"
     } else {

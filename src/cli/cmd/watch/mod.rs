@@ -206,8 +206,8 @@ impl Watcher {
     }
 }
 
-/// Builds the policy engine input as crm_simulate does: saved inputs are evaluated at their own
-/// time.
+/// Builds the policy engine input as crm_simulate does: a saved input is evaluated at the time
+/// recorded in it (`execution-date`).
 fn policy_input(cib: &Element) -> Input {
     let date = cib.get("execution-date").and_then(|text| text.parse().ok());
     Input {
@@ -217,8 +217,8 @@ fn policy_input(cib: &Element) -> Input {
     }
 }
 
-/// Compares with Pacemaker's `crm_simulate` on the same CIB. Scores are fetched on request, or to
-/// explain a difference.
+/// Compares Systole's decisions with those of Pacemaker's `crm_simulate` for the same CIB. Scores
+/// are fetched on request, or to explain a difference.
 fn compare_with_pacemaker(
     peer: &PacemakerSimulator,
     snapshot: &CibSnapshot,
@@ -261,8 +261,8 @@ fn compare_with_pacemaker(
     })
 }
 
-/// Returns an explanation if Pacemaker agrees with Systole once the cluster options have their
-/// legacy names.
+/// Repeats the comparison with the cluster options renamed to their legacy names. If Pacemaker then
+/// agrees with Systole, returns a text that explains the original difference.
 fn check_legacy_option_names(
     peer: &PacemakerSimulator,
     snapshot: &CibSnapshot,
@@ -282,7 +282,7 @@ fn check_legacy_option_names(
     }))
 }
 
-/// Prints and flushes, since the output may be followed through a pipe.
+/// Prints the text and flushes it, since another program may be reading the output from a pipe.
 fn print_and_flush(shell: &mut Shell, text: &str) -> Result<(), Failure> {
     shell.print_line(text)?;
     shell.out.flush().map_err(Failure::from)

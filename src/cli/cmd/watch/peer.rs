@@ -41,7 +41,7 @@ impl Drop for ScratchDir {
     }
 }
 
-/// Rejects a program that is a link to this binary, since comparing with it is meaningless.
+/// Rejects a program that is a link to this binary, since Systole would be compared with itself.
 pub(super) fn reject_own_binary(program: &Path) -> Result<(), Failure> {
     let same = |a: PathBuf, b: PathBuf| a == b;
     let (Ok(target), Ok(current)) = (
@@ -149,7 +149,7 @@ impl PacemakerSimulator {
     }
 }
 
-/// Returns Systole's result, parsed in the same way.
+/// Runs Systole's simulator on the CIB copy, and parses its output in the same way as Pacemaker's.
 pub(super) fn simulate_with_systole(copy: &Path, what: RequestedOutput) -> SchedulerResult {
     let shown = match what {
         RequestedOutput::Summary => SimulationOutput::Plan,

@@ -243,8 +243,8 @@ fn command_output(words: &[String]) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Runs a program to completion. Returns its exit code and output, including standard error on
-/// failure.
+/// Runs a program to completion, and returns its exit code and output. If the program failed, the
+/// output includes its standard error.
 pub(super) fn run(words: &[String], env: &[(&str, String)]) -> Result<(i32, String), Failure> {
     let (program, args) = words.split_first().expect("a command is not empty");
     let mut spec = args.iter().fold(

@@ -68,16 +68,17 @@ pub(super) fn merge_routers(hosts: &[HostConfig]) -> Vec<Router<'_>> {
     routers
 }
 
-/// Matches instances by name, unless their router ids and addresses both differ: in some
-/// active/active pairs, each host calls its own primary instance VI_1.
+/// Matches instances by name, unless both their router ids and their addresses differ. The
+/// exception is needed because, in some active/active pairs, each host names its own primary
+/// instance VI_1.
 fn matches_by_name(a: &Instance, b: &Instance) -> bool {
     let other_id = a.router_id.is_some() && b.router_id.is_some() && a.router_id != b.router_id;
     let both = !a.addresses.is_empty() && !b.addresses.is_empty();
     a.name == b.name && !(other_id && both && !share_address(a, b))
 }
 
-/// Matches by router id. Ids are separate for IPv4 and IPv6, and for each network, identified by
-/// interface or address.
+/// Matches instances by router id. An id is unique only within one IP version and one network. Two
+/// instances are on the same network if they share an interface name or an address.
 fn matches_by_router_id(a: &Instance, b: &Instance) -> bool {
     a.router_id.is_some()
         && a.router_id == b.router_id

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use crate::blocks::Item;
 use crate::import::note::SourceLocation;
 
-/// The priority of the address owner, which weights do not change.
+/// The priority of the VRRP address owner. Weights do not change this priority.
 pub(super) const OWNER_PRIORITY: i32 = 255;
 
 /// Agent parameters by name.
@@ -140,8 +140,8 @@ pub(super) enum TrackedCheck {
     Script(String),
     /// A process that must be running.
     Process(String),
-    /// A file containing a number, and the factor applied to it; with factor 0, any non-zero number
-    /// is a failure.
+    /// A file that contains a number, and the factor by which the number is multiplied. If the
+    /// factor is 0, any non-zero number in the file is a failure.
     File(String, i32),
     /// An interface that must be up.
     Link(String),
@@ -209,7 +209,7 @@ pub(super) struct ScriptRunSettings {
     pub(super) timeout: Option<String>,
     pub(super) rise: u32,
     pub(super) fall: u32,
-    /// The value before the first result, if it differs from the agent's default.
+    /// The value that the check reports until its first result, or `None` for the agent's default.
     pub(super) first: Option<String>,
     pub(super) user: Option<String>,
 }
@@ -301,7 +301,8 @@ impl Instance {
         self.nopreempt.is_some() && !self.is_master()
     }
 
-    /// Returns the effective `preempt_delay`, which also applies only if the state is not MASTER.
+    /// Returns the effective `preempt_delay`. Like `nopreempt`, it has no effect if the state is
+    /// MASTER.
     pub(super) fn effective_preempt_delay_s(&self) -> Option<f64> {
         let (_, delay_s) = self.delay_s.as_ref()?;
         (!self.is_master() && self.nopreempt.is_none() && *delay_s > 0.0).then_some(*delay_s)

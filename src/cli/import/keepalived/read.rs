@@ -168,14 +168,14 @@ fn value(item: &Item) -> Result<&str, BlockSyntaxError> {
     })
 }
 
-/// Whether a boolean keyword is on. Without a value, it is.
+/// Whether a boolean keyword is on. A keyword without a value is on.
 fn is_on(item: &Item) -> bool {
     let word = item.words.get(1).map(|word| word.to_ascii_lowercase());
     !matches!(word.as_deref(), Some("off" | "false" | "no" | "0"))
 }
 
-/// Parses the number after the keyword. Like keepalived, reports an invalid one and continues
-/// without it.
+/// Parses the number after the keyword. As in keepalived, an invalid number is reported and then
+/// ignored.
 fn parse_number(item: &Item, range: (i32, i32), builder: &mut ImportBuilder) -> Option<u32> {
     let text = item.words.get(1).map_or("", String::as_str);
     parse_number_from(item, text, range, builder).map(i32::unsigned_abs)

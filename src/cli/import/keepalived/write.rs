@@ -214,8 +214,8 @@ fn unique_id(name: &str, builder: &ImportBuilder) -> String {
     numbered.into_iter().find(is_unused).unwrap_or(id)
 }
 
-/// Disables fencing if there is no fence device: keepalived does not fence, and with our default
-/// nothing would start.
+/// Disables fencing if there is no fence device. keepalived does not fence, and with fencing
+/// enabled (our default) but no device, no resource would start.
 fn disable_fencing_without_device(
     at: &SourceLocation,
     hosts: &[HostConfig],

@@ -122,7 +122,7 @@ pub(super) fn read_address(
         (true, true) => "params excluded of ocf:systole:vrrp".to_owned(),
     };
     builder.note_converted(&line.at, line.text(), new);
-    // Each interface may have the same link-local address.
+    // The same link-local address on a different interface is not a duplicate.
     let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     let is_same = |known: &Address| known.ip == ip && (!is_link_local || known.dev == address.dev);
     if !instance.addresses.iter().any(is_same) {

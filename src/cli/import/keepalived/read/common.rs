@@ -86,7 +86,7 @@ fn read_sync_daemon(
     Ok(())
 }
 
-/// `lvs_sync_daemon_interface`, which older files have in an instance.
+/// Reads `lvs_sync_daemon_interface`, which older files put inside an instance.
 pub(super) fn read_sync_daemon_interface(item: &Item, globals: &mut Globals) {
     let lines = item.block.iter().flatten();
     let named = lines.filter(|line| line.is("lvs_sync_daemon_interface"));

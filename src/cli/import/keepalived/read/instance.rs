@@ -55,7 +55,8 @@ const MUTUAL_TLS_REASON: &str = "nodes always use mutual TLS, each with its own 
 const FAILURE_DETECTION_REASON: &str = "a node failure is detected after 0.35 s; to change that, set profile = \"fast\" or \"wan\" \
      in /etc/systole/systole.toml";
 
-/// Notes the speaker parameter that a line became or, outside mixed mode, why it is not needed.
+/// Adds a note that names the speaker parameter to which a line was converted. Outside mixed mode,
+/// the note says why the line is not needed.
 fn note_speaker_parameter(
     line: &Item,
     host: &HostConfig,

@@ -79,16 +79,16 @@ pub(super) fn read_notify_keyword(
     Ok(true)
 }
 
-/// Returns the command with its arguments, and the user and group, which follow a quoted command or
-/// one without arguments.
+/// Splits a line into the command with its arguments, and the user and group. A user and group can
+/// follow only a command that is quoted or has no arguments.
 fn split_command<'l>(
     line: &'l Item,
     builder: &mut ImportBuilder,
 ) -> Result<(String, &'l [String]), BlockSyntaxError> {
     let program = value(line)?;
     let rest = &line.words[2..];
-    // In the common `notify_master /etc/keepalived/notify.sh master`, keepalived treats the
-    // argument as a user, which rarely exists.
+    // `notify_master /etc/keepalived/notify.sh master` is common. keepalived takes `master` as a
+    // user name, but such a user rarely exists, so treat the word as an argument of the script.
     let is_state = |word: &String| {
         let word = word.to_ascii_lowercase();
         matches!(word.as_str(), "master" | "backup" | "fault" | "stop")

@@ -1,5 +1,6 @@
-//! Reads `virtual_server`: its address and its block, which the agent parses as keepalived does.
-//! Only references to other parts of the file and renamed keywords are changed.
+//! Reads the address and the block of a `virtual_server`. The block is passed to the agent, which
+//! parses it as keepalived does. The importer changes only renamed keywords and references to other
+//! parts of the file.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,7 +21,8 @@ pub(super) fn group_name(name: &str) -> String {
     format!("vs-{name}")
 }
 
-/// Reads a `virtual_server`. Takes all blocks of the file, since its group may be defined anywhere.
+/// Reads a `virtual_server`. `all` holds all blocks of the file, since the server's group may be
+/// defined anywhere in the file.
 pub(super) fn read_virtual_server(
     item: &Item,
     all: &[Item],
@@ -167,7 +169,8 @@ fn expand_addresses(text: &str) -> Result<Vec<IpAddr>, AddressRangeError> {
         let last = match to.parse::<IpAddr>() {
             Ok(to) if to.is_ipv4() == from.is_ipv4() => number(to),
             Ok(_) => return Err(AddressRangeError::Unreadable),
-            // Only the last part is given: decimal in IPv4, hexadecimal in IPv6.
+            // The end of the range gives only the last part of the address, which is decimal in
+            // IPv4 and hexadecimal in IPv6.
             Err(_) => {
                 let (radix, bits) = if from.is_ipv4() { (10, 8) } else { (16, 16) };
                 let part = u128::from_str_radix(to, radix).ok();
@@ -277,7 +280,7 @@ fn normalize_lines(
 }
 
 /// Removes and reports the lines that the agent rejects. keepalived warns about an invalid line and
-/// continues, but the agent would reject the whole block, which would block the address.
+/// continues. The agent would instead reject the whole block, and the address could then not start.
 fn drop_rejected_lines(
     item: &Item,
     address: &str,
@@ -285,7 +288,8 @@ fn drop_rejected_lines(
     builder: &mut ImportBuilder,
 ) -> Option<Vec<Item>> {
     loop {
-        // The parser reports errors about the whole block at line 1, so leave that line empty.
+        // The parser reports errors about the whole block at line 1. Leave that line empty, so that
+        // these errors can be distinguished from errors in a single line.
         let mut text = "\n".to_owned();
         let mut paths = vec![Vec::new()];
         write_item_lines(&config, &mut Vec::new(), &mut text, &mut paths);

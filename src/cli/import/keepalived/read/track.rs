@@ -21,7 +21,8 @@ pub(super) const BFD_ALTERNATIVE: &str = "BFD is not supported: a node failure i
 /// allows only -253 to 253.
 const WEIGHT_RANGE: (i32, i32) = (-254, 254);
 
-/// Reads a `weight N [reverse]` line. Returns what it was converted to.
+/// Reads a `weight N [reverse]` line. Returns the note text that says what the line was converted
+/// to.
 fn read_weight(
     line: &Item,
     script: &mut Script,
@@ -351,8 +352,8 @@ pub(super) fn is_tracking(word: &str) -> bool {
 }
 
 /// Adds an implicit check for each interface used by the instance, its addresses or its routes, as
-/// keepalived does. A link failure on such an interface is a fault, even if `track_interface` gives
-/// it a weight.
+/// keepalived does. A link failure on any of these interfaces is a fault, even if `track_interface`
+/// gives the interface a weight.
 pub(super) fn track_used_interfaces(instance: &mut Instance) {
     let addresses = instance.addresses.iter().filter(|it| !it.no_track);
     let addresses = addresses.filter_map(|it| it.dev.as_deref());

@@ -153,8 +153,8 @@ fn additions_and_other_hosts_are_left_alone() {
     }
 }
 
-/// Earlier releases did not set the `imported-from` meta attribute, and a repeated import with them
-/// left removed addresses in the configuration.
+/// Earlier releases did not set the `imported-from` meta attribute. When they repeated an import,
+/// addresses that had been removed from the file stayed in the configuration.
 #[test]
 fn import_of_an_earlier_release_is_adopted() {
     let ops = "op start interval=0 timeout=20s op stop interval=0 timeout=20s";

@@ -114,7 +114,8 @@ fn scripts_run_as_configured_user() {
             "on_backup=\"runuser -u web -g www -- /bin/b\"",
         ],
     );
-    // A state name is an argument, although keepalived treats it as a user.
+    // A state name after the script is imported as an argument, although keepalived treats it as a
+    // user name.
     assert_contains(
         &user("notify_backup /bin/a backup"),
         &["on_backup=\"/bin/a backup\""],

@@ -14,8 +14,8 @@ use super::{FailoverUnit, unique_id};
 pub(super) fn script_params(host: &HostConfig, notify: &Notify) -> Params {
     let scripts: Vec<(&&'static str, &NotifyScript)> = notify.commands.iter().collect();
     let user = scripts.first().and_then(|(_, first)| first.user.clone());
-    // A user shared by all scripts becomes a parameter; otherwise each command switches to its own
-    // user.
+    // If all scripts run as the same user, that user is passed as a parameter. Otherwise each
+    // command switches to its own user.
     let uniform = scripts.iter().all(|(_, script)| script.user == user);
     let mut params: Params = scripts
         .iter()
