@@ -109,7 +109,7 @@ fn find_unsupported(command: &[&str]) -> Option<(&'static str, &'static str, &'s
         ["configure", "graph", "exportsettings"] => (
             "graph exportsettings",
             "graph rendering options are not supported",
-            "crm configure graph dot FILE writes a Graphviz file that you can edit",
+            "`crm configure graph dot FILE` writes a Graphviz file that you can edit",
         ),
         ["configure", "simulate" | "simulate-scores", rest @ ..]
             if rest.contains(&"utilization") =>

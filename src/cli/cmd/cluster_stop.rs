@@ -35,8 +35,8 @@ pub(super) fn stop_all(shell: &mut Shell) -> Result<(), Failure> {
     set_stop_all(shell, "true", "crm cluster stop --all")?;
     let cib = await_stopped_resources(shell).map_err(|failure| {
         failure.with_hint(
-            "no daemon was stopped; see crm status and repeat the command, or start the resources \
-             again with crm cluster start --all",
+            "no daemon was stopped; check `crm status` and repeat the command, or start the \
+             resources again with `crm cluster start --all`",
         )
     })?;
     let (online, others): (Vec<&Member>, Vec<&Member>) =

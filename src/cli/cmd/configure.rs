@@ -266,8 +266,9 @@ fn erase_nodes(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
 fn select_for_editing(session: &ConfigSession, words: &[String]) -> Result<Vec<String>, Failure> {
     if words.first().is_some_and(|word| word == "xml") && session.document.find("xml").is_none() {
         let text = "editing as XML is not supported: objects are edited as statements";
-        return Err(Failure::new(CrmExit::UNIMPLEMENTED, text)
-            .with_hint("use crm configure save xml FILE and crm configure load xml update FILE"));
+        return Err(Failure::new(CrmExit::UNIMPLEMENTED, text).with_hint(
+            "use `crm configure save xml FILE` and `crm configure load xml update FILE`",
+        ));
     }
     let mut ids = select_objects(&session.document, Some(&session.base), words)?;
     let mut seen = BTreeSet::new();
@@ -296,7 +297,7 @@ fn warn_about_implicit_meta(shell: &mut Shell, source: &str) {
         if let Some((name, _)) = pair {
             shell.warn(&format!(
                 "{id}: {name} is taken as a meta attribute, but crmsh takes it as a parameter; \
-                 write meta or params before it"
+                 write `meta` or `params` before it"
             ));
         }
     }

@@ -114,8 +114,8 @@ pub(super) fn set(shell: &mut Shell, path: &str, value: &str) -> Result<(), Fail
                 format!("{id} has no attribute {name:?}"),
             )
             .with_hint(
-                "crm configure set changes only existing values; add new ones with crm \
-                         resource param or meta",
+                "`crm configure set` changes only existing values; add new ones with `crm \
+                 resource param` or `crm resource meta`",
             )),
             None => Err(
                 Failure::new(CrmExit::NO_SUCH, format!("there is no object {id:?}"))

@@ -66,7 +66,9 @@ pub fn run(shell: &mut Shell, drill: &DrillArgs) -> Result<(), Failure> {
             fatal.join(", ")
         ),
     )
-    .with_hint("crm explain RESOURCE --node NODE shows why it cannot run on another node"))
+    .with_hint(
+        "`crm explain RESOURCE --node NODE` shows why a resource cannot run on another node",
+    ))
 }
 
 /// Returns the nodes that cannot take over resources: offline, in standby or in maintenance.

@@ -64,8 +64,8 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
              earlier release cannot run the generated checks and link monitors"
         );
         return Err(Failure::new(CrmExit::UNSAFE, message).with_hint(
-            "upgrade all nodes first (see crm cluster status); if only the level-limit option \
-             keeps the level low, use crm --force import",
+            "upgrade all nodes first (see crm cluster status); if all nodes are upgraded and the \
+             level-limit option keeps the level low, use `crm --force import`",
         ));
     }
     if applies {
@@ -133,8 +133,8 @@ fn apply(
     if !superseded.stopped.is_empty() {
         let names = superseded.stopped.join(" ");
         shell.warn(&format!(
-            "{names}: stopped so that another resource can take over the addresses; afterwards, \
-             delete it: crm configure delete {names}"
+            "{names}: stopped so that another resource can take over the addresses. After the \
+             takeover, run `crm configure delete {names}`"
         ));
     }
     if shell.deferred {

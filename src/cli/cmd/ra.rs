@@ -93,7 +93,7 @@ fn full_name(agent: &str) -> Result<String, Failure> {
         Some(provider) => Ok(format!("ocf:{provider}:{agent}")),
         None => Err(
             Failure::new(CrmExit::NO_SUCH, format!("there is no OCF agent {agent:?}")).with_hint(
-                "crm ra list CLASS lists agents; specify agents of other classes as CLASS:TYPE",
+                "`crm ra list CLASS` lists agents; specify agents of other classes as CLASS:TYPE",
             ),
         ),
     }

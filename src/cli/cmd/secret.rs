@@ -93,7 +93,8 @@ pub(crate) fn run(shell: &mut Shell, secret: &args::SecretArgs) -> Result<(), Fa
                     ),
                 )
                 .with_hint(
-                    "crm resource secret RESOURCE stash PARAMETER stores that value as the secret",
+                    "to store the plain value as the secret, run `crm resource secret RESOURCE \
+                     stash PARAMETER`",
                 )),
                 None => Err(not_set_error(id, param)),
             }

@@ -58,9 +58,12 @@ pub(crate) fn switch_cib(shell: &mut Shell, name: Option<&str>) -> Result<(), Fa
     }
     if !shell.deferred {
         return Err(
-            Failure::usage("this setting only lasts for an interactive session").with_hint(format!(
-                "run crm, then cib use {name}; or, for a single command: CIB_shadow={name} crm ..."
-            )),
+            Failure::usage("this setting only lasts for an interactive session").with_hint(
+                format!(
+                    "start `crm` and enter `cib use {name}`; for a single command, run \
+                     `CIB_shadow={name} crm ...`"
+                ),
+            ),
         );
     }
     if name != LIVE_CIB_NAME {

@@ -10,19 +10,20 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "assist",
         "configuration templates are not supported",
-        "crm configure rsc_template creates a template for primitives; crm configure colocation \
-         with a negative score keeps resources apart",
+        "`crm configure rsc_template` creates a template for primitives; `crm configure \
+         colocation` with a negative score keeps resources apart",
     ),
     (
         "cibstatus",
         "editing the cluster status is not supported",
-        "systole simulate injects events into a copy: -u, -d, -f NODE, -i and -F for operations, \
-         -q for quorum, -g and -r for tickets",
+        "`systole simulate` injects events into a copy of the status: -u, -d and -f for nodes; -i \
+         and -F for operations; -q for quorum; -g and -r for tickets",
     ),
     (
         "corosync",
         "Corosync is not used: nodes communicate directly",
-        "crm cluster status shows members and paths; crm cluster set-address, role, join and remove change them",
+        "`crm cluster status` shows members and network paths; to change them, use `crm cluster \
+         set-address`, `role`, `join` or `remove`",
     ),
     (
         "options",
@@ -33,13 +34,13 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "script",
         "running scripts on other nodes is not supported",
-        "crm -f FILE runs a file of commands; crm apply -f FILE replaces the configuration with a \
-         file",
+        "`crm -f FILE` runs a file of commands; `crm apply -f FILE` replaces the configuration \
+         with a file",
     ),
     (
         "template",
         "configuration templates are not supported",
-        "crm configure load update FILE loads a configuration; see cib-examples for starting \
+        "`crm configure load update FILE` loads a configuration; see `cib-examples` for starting \
          points",
     ),
     (
@@ -50,7 +51,7 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "cluster restart",
         "the daemon is managed by systemd",
-        "systemctl reload systole restarts the daemon without stopping resources",
+        "`systemctl reload systole` restarts the daemon without stopping resources",
     ),
     (
         "cluster enable",
@@ -105,8 +106,8 @@ const UNSUPPORTED_COMMANDS: &[(&str, &str, &str)] = &[
     (
         "history refresh",
         "transitions are always read from this node's disk, so there is nothing to refresh",
-        "crm report collects the files for a period; systole simulate and crm history show read a \
-         saved input by its path",
+        "`crm report` collects the files for a period; `systole simulate` and `crm history show` \
+         read a saved input by its path",
     ),
 ];
 

@@ -58,7 +58,7 @@ pub(super) fn read(source: &Source, builder: &mut ImportBuilder) -> Result<(), B
             &SourceLocation::new(file, totem.line),
             "no nodelist",
             "the file does not list any nodes, and multicast discovery is not supported: run \
-             systole init on one host and systole join on the others",
+             `systole init` on one host and `systole join` on the others",
         );
     }
     add_bootstrap_steps(&nodes, cluster, port.unwrap_or(DEFAULT_PORT), builder);
@@ -464,8 +464,8 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, builder: &mut ImportB
                 builder.note_converted(
                     &at,
                     what,
-                    "crm cluster two-node on: the node that fences its peer continues alone. This \
-                     requires fence devices; without them, add a witness",
+                    "with `crm cluster two-node on`, the node that fences its peer continues \
+                     alone. This requires fence devices; without them, add a witness",
                 );
                 builder.add_step("crm cluster two-node on   # needs fence devices; otherwise: systole token \
                      --role witness");
@@ -473,8 +473,8 @@ fn read_quorum(quorum: &Section, nodes: usize, file: &str, builder: &mut ImportB
             "wait_for_all" if on(value) && nodes == 2 => builder.note_not_needed(
                 &at,
                 what,
-                "in two-node mode a starting node waits for its peer, or for crm cluster \
-                 confirm-off",
+                "in two-node mode a starting node waits for its peer, or until you run `crm \
+                 cluster confirm-off`",
             ),
             "wait_for_all" if on(value) => {
                 builder.note_not_needed(&at, what, "no resources start until there is quorum");

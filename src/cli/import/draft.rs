@@ -312,8 +312,8 @@ impl ImportResult {
         match error.help {
             Some(help) => located.with_hint(help),
             None if error.message.contains("there is no") => located.with_hint(
-                "also import the file that defines it, or use --apply if the cluster already \
-                     has it",
+                "also import the file that defines the missing object, or use --apply if the \
+                 cluster already has that object",
             ),
             None => located,
         }

@@ -122,8 +122,8 @@ fn empty_directory_error(dir: &Path) -> Result<Option<CibSnapshot>, Failure> {
         format!("there is no CIB in {}", dir.display()),
     )
     .with_hint(
-        "specify the directory with the pe-input-N.bz2 files, usually \
-             /var/lib/pacemaker/pengine, or omit --once to wait for one",
+        "specify the directory with the pe-input-N.bz2 files, usually /var/lib/pacemaker/pengine, \
+         or omit --once to wait for such files",
     ))
 }
 

@@ -25,8 +25,8 @@ pub(super) fn inspect(
             if text.is_none() && is_check && !program.starts_with('<') {
                 let problem = format!(
                     "{program} does not exist on this host. keepalived disables a missing script, \
-                     but here the check fails on each node that lacks it: install it, or remove \
-                     the vrrp_script"
+                     but the imported check fails on each node that lacks the script. Install the \
+                     script, or remove the vrrp_script"
                 );
                 builder.note_warning(at, command.as_str(), problem);
             }

@@ -234,9 +234,9 @@ fn disable_fencing_without_device(
             "two machines",
             format!(
                 "{names} cannot tell which of them is isolated, so neither takes over when the \
-                 other fails: add a small third host as a witness (systole token --role witness \
-                 --short, then systole join on it), or give both a fence device and run crm \
-                 cluster two-node on"
+                 other fails. Add a small third host as a witness: run `systole token --role \
+                 witness --short`, then `systole join` on the witness. Alternatively, give both \
+                 hosts a fence device and run `crm cluster two-node on`"
             ),
         );
         builder.prepend_step(
@@ -251,9 +251,9 @@ fn disable_fencing_without_device(
         at,
         "fencing",
         "keepalived has no fencing, so fencing is disabled: a failed host's addresses move once \
-         its run lease has expired and the host has released them. With a fence device they move \
-         sooner: crm configure primitive ... stonith:..., then crm configure property \
-         stonith-enabled=true",
+         its run lease has expired and the host has released them. With a fence device, the \
+         addresses move sooner. To add one, run `crm configure primitive ... stonith:...`, then \
+         `crm configure property stonith-enabled=true`",
     );
     builder.add_statement(at, "property stonith-enabled=false")
 }

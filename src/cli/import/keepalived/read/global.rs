@@ -258,7 +258,8 @@ fn read_other_keyword(
             builder.note_no_equivalent(
                 at,
                 text,
-                "it belongs outside of global_defs, where it becomes params network_namespace",
+                "move this line out of global_defs; it is then converted to `params \
+                 network_namespace`",
             );
         }
         "vrrp_strict" if is_on(line) && host.is_mixed => {
@@ -268,8 +269,8 @@ fn read_other_keyword(
         "vrrp_strict" if is_on(line) => builder.note_no_equivalent(
             at,
             text,
-            "it would stop the addresses from accepting connections, which is rarely intended; to \
-             block them anyway, use a firewall rule",
+            "this setting would stop the addresses from accepting connections, which is rarely \
+             intended; to block connections anyway, use a firewall rule",
         ),
         "vrrp_strict" => builder.note_not_needed(at, text, "the addresses accept connections"),
         "vmac_prefix" | "vmac_addr_prefix" => {

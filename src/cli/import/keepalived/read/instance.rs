@@ -297,8 +297,8 @@ fn read_instance_line(
         "strict_mode" if is_on(line) => builder.note_no_equivalent(
             &line.at,
             text,
-            "it would stop the address from accepting connections; if that is intended, drop them \
-             with a firewall rule",
+            "this setting would stop the address from accepting connections; to block \
+             connections, use a firewall rule",
         ),
         "accept" | "strict_mode" => builder.note_not_needed(&line.at, text, "the address accepts connections"),
         "vrf" => builder.note_no_equivalent(
