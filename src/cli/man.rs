@@ -1,6 +1,6 @@
-//! Man pages generated from the same definitions as the help: one for `systole`, one for each of
-//! its commands and each crm shell command, and one for each Pacemaker-compatible tool, built from
-//! its `--help` output.
+//! Generates man pages from the same definitions as the help. There is a page for `systole`, for
+//! each of its commands and for each crm shell command. Each Pacemaker-compatible tool also has a
+//! page, built from its `--help` output.
 
 use std::io::{Error, Result};
 use std::path::Path;

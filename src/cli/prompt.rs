@@ -148,8 +148,8 @@ impl PromptState {
         }
     }
 
-    /// Applies the postponed statements whose references now resolve. If `is_final`, the others are
-    /// discarded, and the error of the first is returned.
+    /// Applies the postponed statements whose references now resolve. If `is_final` is true, the
+    /// remaining statements are discarded, and the error of the first of them is returned.
     fn apply_postponed(&mut self, shell: &mut Shell, is_final: bool) -> Result<(), Failure> {
         loop {
             let before = self.postponed.len();
@@ -245,8 +245,8 @@ fn run_statement(
             state.define(shell, &source[word.span.start - line.span.start..], number)
         }
         _ => {
-            // Postponed statements may stay unresolved during these commands, which neither commit
-            // nor leave the level.
+            // The commands listed here neither commit nor leave the level, so postponed statements
+            // may stay unresolved while they run.
             let may_wait = ["show", "load", "edit", "diff", "help", "ls", "?"];
             let may_wait = command.is_some_and(|word| may_wait.contains(&word.text.as_str()));
             state.apply_postponed(shell, !may_wait)?;

@@ -1,5 +1,5 @@
-//! The methods that releases exported and that have been renamed since. Each forwards to its
-//! replacement. New code uses the current names.
+//! Deprecated names of methods that earlier releases exported. Each forwards to the renamed method.
+//! New code uses the current names.
 
 use crate::failure::Failure;
 use crate::rpc::AdminRequest;

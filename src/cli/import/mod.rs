@@ -50,7 +50,8 @@ pub(crate) struct ImportContext<'a> {
     pub(crate) is_mixed: bool,
     /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
-    /// Returns the start of a program on this host, or `None` if it is not installed.
+    /// Returns the first bytes of a program file on this host, or `None` if the program is not
+    /// installed.
     pub(crate) read_program: &'a dyn Fn(&str) -> Option<String>,
     /// The configuration that the result will be applied to, if any.
     pub(crate) existing: Option<&'a Document>,

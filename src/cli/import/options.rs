@@ -18,7 +18,8 @@ struct UpgradedOption {
     value: String,
 }
 
-/// Upgrades an option from `schema`; `None` if it was removed.
+/// Upgrades an option from `schema` to the current schema. Returns `None` if the option no longer
+/// exists.
 fn upgrade_option(pair: &Element, schema: &str) -> Option<UpgradedOption> {
     let set = Element::new("cluster_property_set")
         .with("id", "set")
@@ -42,7 +43,8 @@ fn upgrade_option(pair: &Element, schema: &str) -> Option<UpgradedOption> {
     })
 }
 
-/// Adds a note if the option was moved to another section or removed. Returns whether it was.
+/// Adds a note if the option was moved to another section or removed. Returns whether a note was
+/// added.
 pub(super) fn note_moved_or_removed(
     at: &SourceLocation,
     pair: &Element,

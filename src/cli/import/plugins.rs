@@ -8,7 +8,8 @@ use crate::{
 use super::draft::ImportBuilder;
 use super::note::SourceLocation;
 
-/// Adds a note with the alternative for each unsupported resource. Returns whether there was one.
+/// Adds a note with the alternative for each unsupported resource. Returns whether any resource was
+/// unsupported.
 pub(super) fn note_unsupported(
     at: &SourceLocation,
     element: &Element,

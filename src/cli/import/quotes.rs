@@ -34,8 +34,8 @@ fn char_len_at(text: &str, at: usize) -> usize {
     text[at..].chars().next().map_or(0, char::len_utf8)
 }
 
-/// Returns the offsets of the next pair of typographic quotes that encloses a word or value,
-/// outside comments and plain quotes.
+/// Returns the offsets of the next pair of typographic quotes that encloses a word or value.
+/// Comments and text in plain quotes are skipped.
 fn next_pair(line: &str) -> Option<(usize, usize)> {
     if line.trim_start().starts_with(['#', '!']) {
         return None;
@@ -47,7 +47,7 @@ fn next_pair(line: &str) -> Option<(usize, usize)> {
         match (quote, open) {
             (Some(mark), _) if c == mark => quote = None,
             (Some(_), _) => {}
-            // Text that contains plain quotes cannot be wrapped in them.
+            // Text that already contains a plain quote cannot be enclosed in plain quotes.
             (None, Some(_)) if c == '"' => return None,
             (None, Some(from)) if TYPOGRAPHIC_QUOTES.contains(&c) => {
                 let next = line[at + c.len_utf8()..].chars().next();

@@ -1,9 +1,9 @@
 //! Makes a repeated import of keepalived files work like a reload: an address keeps its resource,
-//! and what the files no longer define is removed.
+//! and objects that the files no longer define are removed.
 //!
 //! Generated primitives carry the meta attribute [`MARK`]. Groups, clones, constraints and alerts
-//! are recognized by the primitives that they refer to and by their ids. Releases that set no mark
-//! are recognized by the exact form of their output.
+//! are recognized by their ids and by the primitives that they refer to. Earlier releases set no
+//! mark, so the objects that they generated are recognized by their exact form.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use super::handover::{self, HeldAddress};
 /// Name and value of the meta attribute on generated primitives.
 pub(super) const MARK: (&str, &str) = ("imported-from", "keepalived");
 
-/// The meta attribute of applied primitives that lists the names of their files, separated by `/`.
+/// The meta attribute that lists the files from which a primitive was imported, separated by `/`.
+/// It is set only if the import is applied.
 pub(super) const FILES_ATTRIBUTE: &str = "imported-files";
 
 /// What is known about the source of a primitive that looks imported.
@@ -43,7 +44,7 @@ pub(super) struct ImportedPrimitive {
     origin: Origin,
 }
 
-/// What earlier imports for the same hosts left in a configuration.
+/// The objects that earlier imports for the same hosts left in a configuration.
 #[derive(Debug, Default)]
 pub(super) struct PreviousImport {
     /// The imported primitives; group members are in group order.
@@ -167,8 +168,9 @@ impl PreviousImport {
                     continue;
                 }
                 let kind = primitive.get("type").unwrap_or_default();
-                // An operator may also have written an ungrouped primitive with a stickiness and a
-                // location constraint, so that form does not prove that it was imported.
+                // An ungrouped primitive with a stickiness and a location constraint may have been
+                // written by an operator. Its form alone therefore does not prove that it was
+                // imported.
                 let is_lone_unit = units.contains(&id.as_str());
                 let origin = match attribute(primitive, "meta_attributes", FILES_ATTRIBUTE) {
                     Some(names) if names.split('/').any(|it| files.contains(&it)) => {
@@ -230,9 +232,9 @@ impl PreviousImport {
                 || self.hosts.iter().any(is_priority))
     }
 
-    /// Removes the objects of the earlier import that are not in `objects`, except the resources in
-    /// `spared`. Returns the ids of the removed resources and alerts, and of the hand-written
-    /// constraints that were removed with them.
+    /// Removes the objects of the earlier import that are not in `objects`, but keeps the resources
+    /// in `spared`. Returns the ids of the removed resources and alerts. The result also includes
+    /// hand-written constraints that were removed along with those resources.
     pub(super) fn remove_obsolete(
         &self,
         document: &mut Document,
@@ -245,8 +247,8 @@ impl PreviousImport {
         let wanted: BTreeSet<&str> = objects.iter().map(Object::id).collect();
         let is_wanted =
             |top: &str| wanted.contains(top) || wanted.contains(format!("{top}-group").as_str());
-        // If the earlier import recorded no file names, assume that it read the same file only if
-        // both imports have a failover unit in common.
+        // If the earlier import recorded no file names, it is assumed to have read the same file as
+        // this import only if the two have a failover unit in common.
         let mut all = self.primitives.iter();
         let has_common_unit = all.any(|it| !it.is_shared && is_wanted(&it.top));
         let is_replaced = |it: &ImportedPrimitive| match it.origin {
@@ -333,7 +335,8 @@ fn is_generated_alert(alert: &Element, imported: &BTreeSet<&str>) -> bool {
         let mut resources = param("resources").unwrap_or_default().split(' ');
         return id_of(alert).contains("-notify") && resources.all(|id| imported.contains(id));
     }
-    // Each subject is `RESOURCE=TEXT`, or the same for an attribute named after the resource.
+    // Each subject is `NAME=TEXT`. The name is a resource id, or an attribute named after a
+    // resource (`vrrp-ID` or `lb-ID`).
     let is_imported = |subject: &str| {
         let name = subject.split('=').next().unwrap_or_default();
         let resource = name.strip_prefix("vrrp-").or(name.strip_prefix("lb-"));

@@ -7,7 +7,7 @@ use crate::scheduler_inputs;
 use crate::xml::{Limits, parse};
 
 /// A three-node cluster with a fence device on h1. Each resource in `running` is started on the
-/// given nodes and probed as stopped on the others.
+/// given nodes. On the other nodes, a probe has found it stopped.
 #[derive(Default)]
 struct Cluster<'a> {
     options: &'a str,

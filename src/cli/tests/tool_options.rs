@@ -23,7 +23,7 @@ pub(crate) fn listed_options() -> Vec<(&'static str, &'static str)> {
     options
 }
 
-/// Returns the command-line words for an entry, the long one first.
+/// Returns the command-line spellings of an entry, with the long form first.
 pub(crate) fn spellings(entry: &str) -> Vec<String> {
     let names = entry.trim_start_matches(['~', '!']).rsplit(':');
     let spell = |(dashes, name)| format!("{dashes}{name}");
@@ -51,7 +51,8 @@ fn every_option_is_implemented_or_explained() {
         }
         let words = spellings(entry);
         for word in &words {
-            // `-` is the value, if one is needed, and `--version` ends the run.
+            // `-` serves as the option's value, if the option takes one. `--version` makes the tool
+            // exit without doing anything else.
             let result = run_tool(tool, FileAccess::new(""), &[word, "-", "--version"]);
             let error = result.err().map(|it| it.message).unwrap_or_default();
             let is_rejected = error.contains("not supported");

@@ -161,7 +161,8 @@ fn run_on_cluster(
     };
     let node = node.map(NodeName::from);
     if command == AttrdAction::Lines {
-        // Waiting for a CIB write after each of hundreds of lines would be slow.
+        // Do not wait for CIB writes here: the input may have hundreds of lines, and waiting after
+        // each would be slow.
         let wait = match options.wait {
             AckMode::Written | AckMode::Local => AckMode::Local,
             AckMode::Cluster => AckMode::Cluster,

@@ -312,8 +312,8 @@ fn print_match_paths(tool: &mut Tool, root: &Element, xpath: &str) -> Result<(),
     output_text(tool, &lines.join("\n"))
 }
 
-/// Adds the input line numbers of the objects that the error names, since the stored CIB has no
-/// line numbers.
+/// Extends an error with the input line numbers of the objects that it names. The error lacks them
+/// because the stored CIB has no line numbers.
 fn add_line_numbers(failure: Failure, input: &Element, file: &str) -> Failure {
     let named = |id: &str| failure.message.contains(&format!("id=\"{id}\""));
     let locations: Vec<String> = input

@@ -1,5 +1,6 @@
-//! `crm_verify`: checks a configuration against the schema and the policy engine. It uses the same
-//! checks as `crm configure verify`, except those of agents, which need not be installed locally.
+//! `crm_verify`: checks a configuration against the schema and the policy engine. It runs the same
+//! checks as `crm configure verify`, but skips the agent checks, because the agents may not be
+//! installed locally.
 
 use std::{io::Read, path::PathBuf};
 

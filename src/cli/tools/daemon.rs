@@ -1,5 +1,5 @@
 //! Stubs for Pacemaker's daemons, which clients run to get metadata and versions. Systole is a
-//! single binary, so starting one as a server only prints what to run instead.
+//! single binary, so a stub that is started as a server only prints which command to run instead.
 
 use crate::{
     cib::config::options::ClusterOption,

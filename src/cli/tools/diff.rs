@@ -156,7 +156,7 @@ fn compare(
         }
     }
     let new = &target;
-    // CIB patches ignore attribute order; otherwise the patch must reproduce the file exactly.
+    // A CIB patch ignores attribute order. Any other patch must reproduce the file exactly.
     let patch = if options.as_cib {
         patch::diff(old, new)
     } else {

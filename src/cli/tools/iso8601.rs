@@ -140,8 +140,8 @@ fn print_result(tool: &mut Tool, options: &Iso8601Args, now: DateTime) -> Result
     let result = match (date, duration) {
         (Some(date), Some(duration)) => {
             let end = date.plus(&duration);
-            // Quirk: the end is shown in the date's offset, but compared with the expected value in
-            // UTC.
+            // Quirk: the end time is printed with the date's UTC offset, but is converted to UTC
+            // for the comparison with the expected value.
             let local = options.format.format(end, true);
             tool.line(&format!("Duration ends at: {local}"))?;
             tool.element(text_element("duration_ends", &local));

@@ -52,7 +52,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "output-as" => tool.set_output_format(&value)?,
             "output-to" => tool.redirect_output(&value)?,
             "verbose" | "quiet" => {}
-            // The last command wins: agents call `crm_node -l -p` for the partition.
+            // The last command option wins, because agents call `crm_node -l -p` and expect the
+            // result of `-p`.
             _ => command = Some((name, value)),
         }
     }

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 
 use super::{option_help, tool::Tool};
 
-/// An option: short name (or NUL), long name, whether a value follows.
+/// An option: its short name (NUL if it has none), its long name, and whether it takes a value.
 type OptionSpec<'a> = (char, &'a str, bool);
 
 /// Options that every tool with `--output-as` has.
@@ -74,7 +74,8 @@ pub(crate) struct OptionParser<'a> {
 }
 
 impl<'a> OptionParser<'a> {
-    /// `spec`: short name (or NUL), long name, whether a value follows.
+    /// Each entry of `spec` holds an option's short name (NUL if it has none), its long name, and
+    /// whether it takes a value.
     pub(crate) fn new(spec: &'a [(char, &'a str, bool)], args: &[String]) -> Self {
         OptionParser {
             spec,
@@ -86,8 +87,8 @@ impl<'a> OptionParser<'a> {
         }
     }
 
-    /// Marks options (declared without a value in `spec`) as taking an optional value, which
-    /// `take_optional` returns.
+    /// Marks options as taking an optional value, which `take_optional` returns. These options must
+    /// be declared without a value in `spec`.
     pub(crate) fn with_optional(mut self, names: &'a [&'a str]) -> Self {
         self.may_have_value = names;
         self

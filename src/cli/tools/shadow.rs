@@ -1,8 +1,8 @@
-//! `crm_shadow`: manages shadow CIBs, which other tools edit and which are then committed or
+//! `crm_shadow`: manages shadow CIBs. Other tools edit a shadow CIB, and it is then committed or
 //! discarded as a whole.
 //!
-//! A shadow CIB is a file. While `CIB_shadow` names one, every tool reads and writes it instead of
-//! the cluster. Only this tool accesses both.
+//! A shadow CIB is a file. While `CIB_shadow` names a shadow CIB, every tool reads and writes that
+//! file instead of the cluster. Only this tool accesses both.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -101,8 +101,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         "reset" => {
             let what =
                 "The reset command overwrites the shadow copy with the active configuration.";
-            // Pacemaker 3.0 requires --force for a reset. Clients written for Pacemaker 2.1 omit it
-            // when they reset the active shadow CIB, or an existing one while none is active.
+            // Pacemaker 3.0 requires --force for a reset. Clients written for Pacemaker 2.1 omit
+            // --force in two cases: when they reset the active shadow CIB, and when they reset an
+            // existing shadow CIB while none is active.
             let none_active = access::active_shadow().is_none();
             let exists = access::shadow_file(OsStr::new(&name)).exists();
             let force_implied = is_active_shadow(&name) && !api_version::expects_current_tools()

@@ -28,8 +28,8 @@ fn permission_name(permission: AccessLevel) -> &'static str {
     }
 }
 
-/// Renders the elements at `index_paths` with their permissions; with `no_children`, without their
-/// children.
+/// Renders the elements at `index_paths` with their permissions. If `no_children` is set, their
+/// children are omitted.
 pub(super) fn render(
     root: &Element,
     user: &str,

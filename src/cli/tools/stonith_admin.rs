@@ -179,7 +179,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 }
 
 impl StonithAdminArgs {
-    /// Applies an option. Returns false if it is a command.
+    /// Applies an option. Returns false if `name` is a command rather than an option.
     fn apply_option(&mut self, name: &str, value: &str) -> Result<bool, Failure> {
         let ms = |value: &str| {
             let to_failure =
@@ -205,8 +205,8 @@ impl StonithAdminArgs {
                 self.params.insert(value.to_owned(), found);
             }
             "device" => self.devices.push(value.to_owned()),
-            // A non-numeric index becomes an invalid level, so that the later error can name the
-            // target.
+            // Turn a non-numeric index into an invalid level instead of failing here. The error is
+            // then reported later, when it can name the fencing target.
             "index" => self.index = value.parse().unwrap_or(u32::MAX),
             "timeout" => self.timeout_ms = ms(value)?,
             "tolerance" => self.tolerance_ms = ms(value)?,

@@ -189,7 +189,8 @@ fn list(tool: &mut Tool, command: &str, options: &TicketArgs) -> Result<(), Fail
     Ok(())
 }
 
-/// `A  granted [standby] last-granted="..."`, with all attributes when details are asked for.
+/// Formats a ticket as `A  granted [standby] last-granted="..."`. All attributes are included if
+/// details are requested.
 fn format_ticket(id: &str, ticket: &Ticket, details: bool) -> String {
     let mut line = format!(
         "{id}\t{}{}",

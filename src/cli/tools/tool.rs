@@ -128,7 +128,7 @@ impl Tool {
     }
 
     /// Adds an element whose text is not escaped, for scripts that search the raw output. A
-    /// document has at most one.
+    /// document has at most one such element.
     pub(crate) fn cdata_element(&mut self, tag: &'static str, text: &str) {
         self.element(Element::new(tag));
         self.output.cdata = Some((tag, text.replace("]]>", "]]]]><![CDATA[>")));

@@ -1,9 +1,10 @@
-//! Attributes differences to known changes between Pacemaker 2.1 and 3.0, so that results can be
+//! Traces differences to known changes between Pacemaker 2.1 and 3.0, so that results can be
 //! compared with the older version.
 //!
-//! Each explanation identifies the resources that it affects in a case. These, and everything
-//! linked to them by constraints, are excluded on both sides; the rest must match. Some differences
-//! are single graph rows with no other effect; these are removed individually (`graph_rows.rs`).
+//! Each explanation identifies the resources that it affects in a comparison case. Those resources,
+//! and all resources linked to them by constraints, are excluded from both results. The rest must
+//! match. Some differences are single graph rows with no other effect; these rows are removed
+//! individually (`graph_rows.rs`).
 
 use std::collections::BTreeMap;
 
@@ -38,7 +39,7 @@ impl ComparisonCase<'_> {
             .map(|one| (one, (one.affected)(&self)))
             .filter(|(_, tops)| !tops.is_empty())
             .collect();
-        // First try to explain the differences without attributing any to tie-breaking.
+        // First try to explain the differences without blaming any of them on tie-breaking.
         for ties in [false, true] {
             let single = applicable
                 .iter()
@@ -63,16 +64,17 @@ impl ComparisonCase<'_> {
     }
 
     /// Whether the results match apart from the resources in `touched`. With `ties`, a resource is
-    /// also excluded if both schedulers give it the same scores but pick different best nodes: the
-    /// tie is broken by the number of resources per node, which depends on all earlier placements.
-    /// (rules/placement §4.2)
+    /// also excluded if both schedulers give it the same scores but pick different nodes among
+    /// those with the best score. Such a tie is broken by the number of resources on each node, so
+    /// the outcome depends on all earlier placements. (rules/placement §4.2)
     fn matches_except(&self, touched: &TopLevelIds, ties: bool) -> bool {
         let mut touched = self.with_linked(touched);
         loop {
             let rest = |result: &SchedulerResult| SchedulerResult {
                 summary: self.filter_lines(&result.summary, &touched, summary_line_resource),
                 scores: self.filter_lines(&result.scores, &touched, |line| line.split(' ').next()),
-                // Ignore dependencies on probes, which may differ in any case.
+                // Ignore dependencies on probes, since they may differ regardless of the
+                // explanation.
                 graph: without_probes(&self.filter_graph(&result.graph, &touched)),
             };
             let (theirs, ours) = (rest(&self.theirs), rest(&self.ours));
@@ -106,8 +108,8 @@ impl ComparisonCase<'_> {
         }
     }
 
-    /// Whether several usable nodes tie for the best score. Scores of clone instances are not
-    /// compared, so they are not checked.
+    /// Whether several usable nodes tie for the best score. A clone instance always counts as tied,
+    /// because its scores are omitted from the comparison.
     fn has_tied_nodes(&self, rsc: &str, scores: &[String]) -> bool {
         let score = |rest: &str| {
             let (node, score) = rest.split_once(": ")?;
@@ -157,7 +159,8 @@ impl ComparisonCase<'_> {
         };
         let rows = rows.iter().filter_map(|row| {
             let (action, inputs) = split_row(row)?;
-            // A shutdown depends on all stops on its node, so skip it if any of them is affected.
+            // A shutdown depends on all stops on its node, so skip the shutdown if any of those
+            // stops is affected.
             let is_shutdown = action.starts_with("crm_event do_shutdown-");
             let is_affected = is_shutdown && !inputs.iter().all(|input| untouched(input));
             (untouched(action) && !is_affected).then(|| {
@@ -168,8 +171,8 @@ impl ComparisonCase<'_> {
         rows.collect()
     }
 
-    /// Drops the scores of `or` rules on unusable nodes, where 2.1 ignores such rules.
-    /// (rules/placement §7.4)
+    /// Drops the scores that `or` rules give to unusable nodes, because Pacemaker 2.1 ignores these
+    /// rules on unusable nodes. (rules/placement §7.4)
     fn without_rules_on_unusable_nodes(&self) -> (Vec<String>, Vec<String>) {
         let has_or_rule = |one: &&Element| {
             one.is("rsc_location")

@@ -9,10 +9,10 @@ use crate::xml::Element;
 ///
 /// - the edge from a group member's stop to the start of the preceding member, and edges within
 ///   ordered clones (rules/actions §9.2 rule 7, §20);
-/// - the start of a group or clone that nothing waits for because none of its members starts, and
-///   its notification (rules/actions §9.3, §9.7, §16.1);
-/// - edges between the instances of two clones with a Serialize ordering, which already wait for
-///   each other as a whole (rules/actions §1.4, §14.8);
+/// - the start of a group or clone and its notification, if no member starts and nothing therefore
+///   waits for that start (rules/actions §9.3, §9.7, §16.1);
+/// - edges between the instances of two clones with a Serialize ordering, since the clones already
+///   wait for each other as a whole (rules/actions §1.4, §14.8);
 /// - actions that depend, even indirectly, on an action that is not scheduled, and so never start
 ///   (our own rule, rules/actions §17.2);
 /// - 2.1's dependency on clearing a lost node's failures, which is never scheduled (our own rule,
@@ -89,8 +89,8 @@ pub fn without_version_specific_rows(cib: &Element, rows: Vec<String>) -> Vec<St
     rows.into_iter().filter_map(change).collect()
 }
 
-/// Keeps the rows that can eventually start because all their inputs are scheduled. Inputs that
-/// clear failures are never waited for.
+/// Keeps the rows that can eventually start because all their inputs are scheduled. An input that
+/// clears failures counts as satisfied, even if it is not scheduled.
 fn runnable_rows(mut rows: Vec<String>) -> Vec<String> {
     loop {
         let before = rows.len();

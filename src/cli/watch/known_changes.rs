@@ -15,7 +15,8 @@ pub(super) struct KnownChange {
     pub(super) affected: fn(&ComparisonCase<'_>) -> TopLevelIds,
 }
 
-/// All known changes. One applies only if it affects some resource.
+/// All known changes. A change applies to a comparison case only if it affects at least one
+/// resource there.
 pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
     KnownChange {
         what: "colocation preferences are merged differently for negative scores, along chains, and \
@@ -90,9 +91,9 @@ pub(super) const KNOWN_CHANGES: [KnownChange; 13] = [
     },
 ];
 
-/// Returns the resources in colocations that are negative, share a resource with another
-/// colocation, or involve anything but two top-level primitives. For all other colocations, both
-/// Pacemaker versions must give the same result.
+/// Returns the resources in complex colocations. A colocation is complex if it is negative, shares
+/// a resource with another colocation, or involves anything other than two top-level primitives.
+/// For all other colocations, both Pacemaker versions must give the same result.
 fn complex_colocations(case: &ComparisonCase<'_>) -> TopLevelIds {
     let simple = |id: &str| {
         let rsc = case.facts.rsc_by_id(id).map(|rsc| &case.facts.rscs[rsc]);
@@ -211,7 +212,8 @@ fn with_expiring_failures(case: &ComparisonCase<'_>) -> TopLevelIds {
 }
 
 /// Returns the clones in which Pacemaker moves an instance but Systole does not. If no instance can
-/// run, the only sign of a move is that the node is probed for a different instance.
+/// run, no move action appears. The move then shows only as a probe of a different instance on the
+/// node.
 fn clones_only_pacemaker_moves(case: &ComparisonCase<'_>) -> TopLevelIds {
     let clones: TopLevelIds = case
         .clones()

@@ -1,12 +1,11 @@
-//! Renames cluster options for Pacemaker 2.1, which treats newer names as unset and would then
-//! schedule a different configuration.
-//! // rules/input §33
+//! Renames cluster options for Pacemaker 2.1. That version ignores the newer names, so it would
+//! otherwise schedule with different option values. // rules/input §33
 
 use crate::cib::config::options::OPTIONS;
 use crate::xml::Element;
 
-/// Returns the CIB with cluster options renamed to their legacy (Pacemaker 2.1) names; `None` if no
-/// option has one.
+/// Returns the CIB with cluster options renamed to their legacy (Pacemaker 2.1) names, or `None` if
+/// no option needs renaming.
 #[must_use]
 pub fn with_legacy_option_names(cib: &Element) -> Option<Element> {
     let mut new = cib.clone();

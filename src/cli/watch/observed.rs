@@ -1,6 +1,6 @@
 //! Compares with the cluster's observed behaviour when no `crm_simulate` is available. Each new CIB
-//! shows what started and stopped; any change that our decision on the previous CIB did not include
-//! is a difference for as long as it lasts.
+//! shows what started and stopped. A change counts as a difference if our decision for the previous
+//! CIB did not include it. The difference is reported for as long as it lasts.
 //!
 //! ```text
 //! CIB 1: vip on n1, n1 in standby     we would move it to n2

@@ -17,7 +17,7 @@ use super::types::{AlertCall, AlertEvent, Effect, Event};
 pub struct Config {
     /// Base environment of every agent.
     pub env: Vec<(String, String)>,
-    /// Account that agents run as; the daemon's if `None`. // rules/cluster §17.2
+    /// Account that agents run as. If `None`, they run as the daemon's user. // rules/cluster §17.2
     pub user: Option<User>,
     /// Directory of the bundled agents, accessible only to the daemon's user.
     pub own: PathBuf,
@@ -174,7 +174,8 @@ impl AlertDriver {
             let receiver = call.receiver.clone();
             let stopped = async move {
                 if stop.wait_for(|stop| *stop).await.is_err() {
-                    // The loop has exited; the agent's own timeout still applies.
+                    // The driver has exited, so no stop signal will come. The agent's own timeout
+                    // still applies.
                     std::future::pending().await
                 }
             };
@@ -247,7 +248,8 @@ fn process_spec(config: &Config, call: &AlertCall) -> ProcessSpec {
     spec
 }
 
-/// Whether `path` is directly inside the bundled agent directory, which rules out path traversal.
+/// Whether `path` is directly inside the bundled agent directory. Requiring a direct child rules
+/// out path traversal.
 fn is_bundled_agent(config: &Config, path: &Path) -> bool {
     path.parent() == Some(config.own.as_path())
 }

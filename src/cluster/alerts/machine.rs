@@ -8,8 +8,8 @@ use super::environment;
 use super::types::{AlertCall, AlertEvent, Effect, Event};
 use crate::cib::Cib;
 
-/// Maximum queued calls per receiver. On overflow the oldest is dropped, since the newest reflect
-/// the current state.
+/// Maximum number of queued calls per receiver. On overflow the oldest call is dropped, since newer
+/// calls reflect the current state.
 const MAX_QUEUED_CALLS: usize = 200;
 
 /// Alert dispatcher of one node.

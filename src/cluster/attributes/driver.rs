@@ -54,9 +54,9 @@ impl Handle {
     }
 }
 
-/// Starts the attribute manager and returns its effect channel. The channel is unbounded so that
-/// the loop and the daemon cannot deadlock; it holds at most one message per node and one write per
-/// attribute.
+/// Starts the attribute manager and returns its effect channel. The channel has no capacity limit,
+/// so that the driver and the daemon cannot deadlock. It still stays small, because at most one
+/// message per node and one write per attribute are pending at a time.
 pub fn start(me: NodeId, name: NodeName) -> (Handle, mpsc::UnboundedReceiver<Effect>) {
     let (inputs, inbox) = mpsc::channel(QUEUE_CAPACITY);
     let (out, outbox) = mpsc::unbounded_channel();

@@ -178,8 +178,8 @@ impl AttributeManager {
             }
             Event::Writer(is_writer) => {
                 if is_writer && !self.writer.is_writer {
-                    // Write the changes that waited for the previous writer now, without further
-                    // dampening.
+                    // This node has just become the writer. Changes that were waiting for the
+                    // previous writer are written now, without further dampening.
                     self.clear_dampening_timers();
                 }
                 self.writer.is_writer = is_writer;
@@ -235,8 +235,8 @@ impl AttributeManager {
         }
     }
 
-    /// Restores this node's values after a daemon reload. The attributes' settings are restored
-    /// without a timestamp, so the dampening delay known to peers takes precedence.
+    /// Restores this node's values after a daemon reload. The attributes' settings get no
+    /// timestamp, so any dampening delay that a peer knows takes precedence over them.
     fn restore(&mut self, now: CurrentTime, cib: &Cib) {
         let mut before = CibAttributeCache::default();
         before.refresh(cib);
@@ -780,7 +780,8 @@ impl AttributeManager {
         }
     }
 
-    /// Whether the value is in the CIB or is not going to be written soon.
+    /// Whether there is no CIB write to wait for: the value is already in the CIB, or will not be
+    /// written soon.
     fn is_settled(&self, (name, host): &Key, now: Mono) -> bool {
         let (Some(attribute), Some(host)) = (self.attributes.get(name), host) else {
             return true;

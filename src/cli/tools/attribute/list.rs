@@ -89,8 +89,8 @@ fn print_option(
     tool.line("")
 }
 
-/// Formats options as agent metadata. All are included, since each is flagged as advanced or
-/// deprecated.
+/// Formats options as agent metadata. Advanced and deprecated options are always included, since
+/// the metadata flags them as such.
 fn agent_element(name: &str, title: &str, options: &[ClusterOption]) -> Element {
     let mut parameters = Element::new("parameters");
     for option in options {

@@ -264,9 +264,9 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
     }
 }
 
-/// Handles a transient attribute through the attribute manager, the only place where private
-/// attributes exist. Returns false if the CIB must be used instead: for a file, or to query a value
-/// that is already in the CIB.
+/// Handles a transient attribute through the attribute manager, which is the only place where
+/// private attributes exist. Returns false if the caller must use the CIB instead. That is the case
+/// when the tool works on a file, and when a queried value is already in the CIB.
 fn try_attribute_manager(
     tool: &mut Tool,
     options: &AttributeArgs,

@@ -48,7 +48,7 @@ pub(super) const EXIT_CODES: &[(i32, &str)] = &[
     (193, "CRM_EX_NONE"),
 ];
 
-/// Legacy return codes; lower values are errno values.
+/// Legacy return codes. Codes below those listed here are errno values.
 pub(super) const LEGACY_RETURN_CODES: &[(i32, &str, &str)] = &[
     (201, "pcmk_err_generic", "Error"),
     (202, "pcmk_err_no_quorum", "Operation requires quorum"),

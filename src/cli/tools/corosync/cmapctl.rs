@@ -85,8 +85,9 @@ fn entries(membership: &MembershipView) -> Vec<CmapEntry> {
     let status = &membership.status;
     let mut all: Vec<CmapEntry> = Vec::new();
     let mut add = |name: String, kind, value: String| all.push((name, kind, value));
-    // fence_scsi derives a node's reservation key from its index, which therefore must not shift
-    // when another node is removed. Node ids start at 1 and are never reused.
+    // fence_scsi derives a node's reservation key from the node's index, so the index must not
+    // change when another node is removed. It is therefore based on the node id; ids start at 1 and
+    // are never reused.
     let index = |member: &Member| member.id.0.saturating_sub(1);
     let me = membership.local_member().map(index);
     for member in membership.members() {

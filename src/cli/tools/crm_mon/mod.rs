@@ -154,8 +154,8 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     refresh_loop(tool, &mut options)
 }
 
-/// Inserts an empty value after `-m`, `-L` and their long forms if none follows, since the option
-/// parser requires one.
+/// Inserts an empty value after `-m`, `-L` and their long forms if no value follows, since the
+/// option parser requires a value.
 fn insert_empty_values(args: &[String]) -> Vec<String> {
     let mut words = Vec::with_capacity(args.len());
     let mut rest = args.iter().peekable();
@@ -299,8 +299,8 @@ fn print_once(tool: &mut Tool, options: &CrmMonArgs) -> Result<(), Failure> {
 /// Default refresh interval.
 const DEFAULT_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Polling interval with an external agent; short, so that an operation is seen before another
-/// replaces it in the history.
+/// Polling interval when an external agent is set. It is short, so that each operation is seen
+/// before the next operation replaces it in the history.
 const AGENT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Refreshes the status periodically, redrawing the terminal or replacing the output file.
@@ -329,7 +329,8 @@ fn refresh_loop(tool: &mut Tool, options: &mut CrmMonArgs) -> Result<(), Failure
     loop {
         let text = match render_once(tool, options, &head, &mut notifier) {
             Ok(text) => text,
-            // A failure on the first poll is an error; after that, the cluster may come back.
+            // Exit if the first poll fails. After a later failure, keep polling, since the cluster
+            // may come back.
             Err(failure) if !has_rendered => return Err(failure),
             Err(failure) if options.view.form == MonitorFormat::Xml => {
                 wrap_in_envelope(tool, Vec::new(), failure.exit, &[failure.message])
@@ -409,8 +410,9 @@ fn wrap_in_envelope(
     write::pretty(&crate::api_version::adapt_to_local_clients(document))
 }
 
-/// Continues in a background process. Startup errors are reported first, and the output and pid
-/// files exist when this returns.
+/// Restarts `crm_mon` as a background process. The status is rendered once beforehand, so that
+/// startup errors reach the caller. The output file and the pid file exist by the time this
+/// function returns.
 fn detach(tool: &mut Tool, options: &CrmMonArgs, args: &[String]) -> Result<(), Failure> {
     if options.output_to.is_none() && options.agent.is_none() {
         let text = "--daemonize requires an output file";

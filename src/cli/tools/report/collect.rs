@@ -127,7 +127,8 @@ pub(super) fn collect_local(
 async fn command_output(program: &Path, words: &[&str]) -> Result<String, String> {
     let args = words.iter().skip(1);
     let mut spec = args.fold(ProcessSpec::new(program), |spec, word| spec.arg(*word));
-    // Set `argv[0]`: the multi-call binary selects the tool by it, whatever the file is named.
+    // Set `argv[0]`, because the multi-call binary selects the tool by `argv[0]`, not by its file
+    // name.
     spec.called = words.first().map(Into::into);
     for name in ["SYSTOLE_DIR", "CIB_file", "TZ"] {
         if let Some(value) = std::env::var_os(name) {
@@ -182,8 +183,8 @@ impl ReportBuilder<'_> {
         }
     }
 
-    /// Adds the scheduler inputs in the time range. If values in an input are masked, the DC's
-    /// leading comment, which marks the input as unsanitized, is removed.
+    /// Adds the scheduler inputs in the time range. Each input starts with a comment from the DC
+    /// that marks it as unsanitized. That comment is removed if any value in the input is masked.
     fn add_scheduler_inputs(&mut self, data: &Path) {
         let names = match scheduler_inputs::list(data) {
             Ok(names) => names,

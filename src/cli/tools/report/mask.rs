@@ -8,8 +8,8 @@ use crate::{failure::Failure, language::SECRET_WORDS, xml::Element};
 /// The replacement for a masked value.
 const MASK: &str = "****";
 
-/// Returns the pattern of names whose values are always masked. Reports are sent to third parties,
-/// so it matches `private` in addition to the keywords masked on screen.
+/// Returns the pattern of names whose values are always masked. The pattern matches the keywords
+/// that are masked on screen. It also matches `private`, because reports are sent to third parties.
 fn default_name_pattern() -> String {
     format!("[a-z_-]*(?:{SECRET_WORDS}|private)[a-z0-9_-]*")
 }

@@ -1,5 +1,5 @@
-//! Merges the files collected on several nodes (their parts) into one report: a directory per node,
-//! with the summary and analysis at the top level.
+//! Merges the parts of a report into one. A part is the set of files collected on one node. The
+//! report has a directory per node, with the summary and analysis at the top level.
 
 use super::{collect::CollectedFiles, peers::NodeFiles, period::Period};
 

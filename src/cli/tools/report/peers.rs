@@ -1,5 +1,6 @@
 //! Collects the report parts of other nodes through the local daemon, over the cluster connections.
-//! If either daemon is down, falls back to `ssh`, as Pacemaker's tool does.
+//! If the local daemon or the other node's daemon is down, `ssh` is used instead, as in Pacemaker's
+//! tool.
 
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
@@ -55,8 +56,8 @@ enum CollectionState {
 /// A node's files, or the reason why they are missing.
 pub(super) type NodeFiles = Result<Vec<(String, Vec<u8>)>, String>;
 
-/// Starts collection on the other nodes: those requested, or all known ones. Every reachable node
-/// has started when this returns.
+/// Starts collection on the requested nodes or, by default, on all other known nodes. By the time
+/// this function returns, every reachable node has started collecting.
 pub(super) fn start_collection(
     tool: &mut Tool,
     options: &ReportArgs,
@@ -96,7 +97,7 @@ pub(super) fn start_collection(
 }
 
 /// Returns all known nodes with their hosts. The daemon saves the membership to a file, so this
-/// also works when it is down.
+/// also works while the daemon is down.
 fn known_nodes(tool: &mut Tool, paths: &Paths) -> Vec<(String, String)> {
     let mut nodes: Vec<(String, String)> = match tool.access.ask(AdminRequest::Status) {
         Ok(AdminResponse::Status(status)) => status

@@ -18,8 +18,8 @@ impl Period {
         format!("From {}\nTo   {}\n", of(self.from_s), of(self.to_s))
     }
 
-    /// Returns the log lines in the range. A line without a timestamp belongs to the previous one;
-    /// a log without timestamps is kept whole.
+    /// Returns the log lines in the range. A line without a timestamp is treated as part of the
+    /// previous line. A log without any timestamps is kept whole.
     pub(super) fn filter_log(&self, log: &str) -> String {
         let mut inside = true;
         let mut filtered = String::new();
@@ -43,8 +43,8 @@ fn parse_log_timestamp(line: &str) -> Option<i64> {
     Some(at.as_second())
 }
 
-/// Parses a local time as `YYYY-M-D H:M:S`. The seconds, the time (midnight) or the date (today)
-/// may be omitted.
+/// Parses a local time as `YYYY-M-D H:M:S`. The seconds may be omitted, as may the time (default:
+/// midnight) or the date (default: today).
 pub(super) fn parse_local_time(text: &str, now_s: i64) -> Result<i64, Failure> {
     if text == "now" {
         return Ok(now_s);

@@ -99,8 +99,8 @@ impl ColocationWalk<'_> {
         (!entries.is_empty()).then(|| PageEntry::List("Locations".into(), entries))
     }
 
-    /// Lists the resources colocated with `rsc` or, with `upward`, those that `rsc` is colocated
-    /// with.
+    /// Lists the resources that depend on `rsc` through a colocation. With `upward`, lists those on
+    /// which `rsc` depends instead.
     fn colocations(&mut self, rsc: RscIdx, upward: bool) -> Option<PageEntry> {
         self.visited.insert(rsc);
         let name = self.id(rsc).to_owned();

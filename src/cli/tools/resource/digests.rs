@@ -118,8 +118,9 @@ fn parameters(table: &NvTable) -> Element {
     element
 }
 
-/// Returns the operation that best reflects how the resource was started on a node: the newest
-/// probe, start, promote or migration; else any other; a failure only as a last resort.
+/// Returns the operation that best reflects how the resource was started on a node. This is the
+/// newest probe, start, promote or migration. If there is none, any other operation is used, and a
+/// failure only as a last resort.
 fn representative_op(facts: &Facts, rsc: RscIdx, node: NodeIdx) -> Option<&HistoryOp> {
     let mut known = facts.history.iter();
     let entry = known.find(|entry| entry.rsc == Some(rsc) && entry.node == node)?;

@@ -40,7 +40,8 @@ fn target_from_options(options: &CrmResourceArgs) -> Result<AgentTarget, Failure
     AgentTarget::from_agent(class, options.provider.as_deref(), kind)
 }
 
-/// Builds the `command` element that clients read: the agent's output, or else why it was not run.
+/// Builds the `command` element that clients read. It holds the agent's output or, if there is no
+/// output, the reason why the agent was not run.
 fn command_element(result: &AgentRunResult) -> Option<Element> {
     let (out, mut errors) = (result.heard.stdout(), result.heard.stderr());
     if out.is_empty() && errors.is_empty() {

@@ -64,8 +64,9 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
     }
 }
 
-/// Returns the node that a move would vacate, and the number of nodes where the resource is active
-/// (for a promotable clone: promoted). A node is returned only if there is exactly one.
+/// Returns the node that a move would vacate, and the number of nodes on which the resource is
+/// active. For a promotable clone, the promoted instances are counted if there are any or if
+/// `promoted_only` is set. The node is `None` unless the count is exactly one.
 fn vacated_node(
     facts: &Facts,
     id: &str,
@@ -245,8 +246,8 @@ fn write_constraint(
     current_root(tool)
 }
 
-/// Removes constraints in separate changes, so that one removed concurrently does not block the
-/// others.
+/// Removes each constraint in a separate change. If another client has just removed one of them,
+/// the rest are still removed.
 fn remove_each_constraint(
     tool: &mut Tool,
     mut root: Element,

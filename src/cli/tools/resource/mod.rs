@@ -282,8 +282,8 @@ fn apply_option(
     Ok(())
 }
 
-/// Validates `--class`, `--provider` and `--agent`, which commands that run an agent accept instead
-/// of `--resource`.
+/// Validates `--class`, `--provider` and `--agent`. Commands that run an agent accept these options
+/// instead of `--resource`.
 fn check_agent(options: &CrmResourceArgs) -> Result<(), Failure> {
     let named = options.class.is_some() || options.agent.is_some() || options.provider.is_some();
     if !named {

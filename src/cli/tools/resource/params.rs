@@ -1,6 +1,6 @@
-//! `--get-parameter`, `--set-parameter`, `--delete-parameter`: one attribute of a resource, in a
-//! set or on its element. A meta attribute is looked up on both a clone and its child, so that only
-//! one value applies.
+//! `--get-parameter`, `--set-parameter`, `--delete-parameter`: read or change one attribute of a
+//! resource, either in an attribute set or on the resource's element. A meta attribute is looked up
+//! on both a clone and its child, so that the two do not get conflicting values.
 
 use crate::{
     cib::{self, Cib, Command, Op, Target},

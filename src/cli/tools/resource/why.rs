@@ -12,7 +12,7 @@ use crate::{
 
 use super::CrmResourceArgs;
 
-/// Prints the reasons for one resource, for all on a node, or for all.
+/// Prints the reasons for one resource, for all resources on a node, or for all resources.
 pub(super) fn show(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let cib = tool.access.cib()?;
     let facts = facts_of(&cib);

@@ -72,8 +72,8 @@ fn max_penalty(track: &Track) -> i64 {
     }
 }
 
-/// Raises the scores of all hosts equally if weights could take one below 1. keepalived's priority
-/// stops at 1, whereas a negative score would ban the host.
+/// Raises the scores of all hosts equally if weights could reduce any host's score below 1.
+/// keepalived never lowers a priority below 1, whereas a negative score would ban the host.
 fn write_score_offset(
     unit: &FailoverUnit<'_>,
     name: &str,
@@ -258,8 +258,9 @@ fn write_link_resource(
 }
 
 /// Orders a failover unit's start and stop after the start of a check, so that the scheduler can
-/// replan with the check's first result. The alternative, a location rule that bans hosts where the
-/// check's attribute is undefined, would stop the addresses whenever a check is added or restarted.
+/// replan with the check's first result. A location rule could instead ban hosts where the check's
+/// attribute is undefined, but that would stop the addresses whenever a check is added or
+/// restarted.
 fn write_first_result_orders(
     at: &SourceLocation,
     check: &str,
@@ -327,8 +328,8 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
         ("fall", run.fall.to_string()),
         ("limit", limit.clone()),
     ];
-    // The agent applies the factor to the value in the file but not to its initial value (the
-    // `first` parameter), so apply it here.
+    // The agent multiplies the value in the file by the factor. It does not multiply the initial
+    // value (the `first` parameter), so do that here.
     let multiplier = match check {
         TrackedCheck::File(_, factor) if *factor != 0 => i64::from(*factor),
         _ => 1,
@@ -369,8 +370,8 @@ fn check_resource_body(run: &ScriptRunSettings, check: &TrackedCheck) -> String 
     )
 }
 
-/// Generates a resource that runs on the hosts in `on_hosts`, and not on hosts whose files lack it.
-/// Returns the name of the resource or its clone.
+/// Generates a resource that runs only on the hosts in `on_hosts`, whose files define it. Returns
+/// the name of the resource or its clone.
 pub(super) fn write_resource_on_hosts(
     at: &SourceLocation,
     name: &str,

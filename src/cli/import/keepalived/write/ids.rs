@@ -1,5 +1,6 @@
 //! Chooses the ids of address resources. The cluster restarts a resource whose id or address
-//! changes, so an address keeps the id that an earlier import gave it, wherever it is in the files.
+//! changes. An address therefore keeps the id that an earlier import gave it, even if its position
+//! in the files has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

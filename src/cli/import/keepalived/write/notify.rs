@@ -1,5 +1,5 @@
-//! Generates the resources that report the state of each instance and sync group, on each host, to
-//! notification scripts and FIFOs.
+//! Generates the notifier resources. On each host, they report the state of each instance and sync
+//! group to notification scripts and FIFOs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ struct Subject<'m> {
     per_host: BTreeMap<&'m str, Params>,
 }
 
-/// Returns those of a unit's instances, and its sync group, that have a notification script or
+/// Returns the unit's instances and sync group, omitting those without a notification script or
 /// FIFO.
 fn subjects<'m>(unit: &FailoverUnit<'m>) -> Vec<Subject<'m>> {
     let mut subjects = Vec::new();
@@ -101,8 +101,8 @@ fn master_params(
             });
         }
     }
-    // The primitives after the addresses are route resources or, if the unit has neither addresses
-    // nor routes, one dummy resource.
+    // The addresses are followed by the route resources. A unit with neither addresses nor routes
+    // has a single dummy resource instead.
     let agent = if route_count == 0 { "Dummy" } else { "routes" };
     let others = resources.primitives.iter().skip(addresses.len());
     let files: Vec<String> = others
@@ -132,7 +132,8 @@ fn format_fault_rules(unit: &FailoverUnit<'_>) -> String {
     let mut seen = BTreeSet::new();
     let mut faults: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (host, track) in unit.tracks() {
-        // As in the location rules, if a host tracks a check several times, only the first applies.
+        // If a host tracks a check several times, only the first entry applies, as in the location
+        // rules.
         if !seen.insert((host, &track.check)) {
             continue;
         }
@@ -158,8 +159,8 @@ fn format_fault_rules(unit: &FailoverUnit<'_>) -> String {
     text
 }
 
-/// Generates a notifier clone for each of a unit's instances, and its sync group, that has a
-/// notification script or FIFO. Returns the names of the clones.
+/// Generates a notifier clone for each subject of a unit, that is, each instance or sync group that
+/// has a notification script or FIFO. Returns the names of the clones.
 pub(super) fn write(
     unit: &FailoverUnit<'_>,
     resources: &UnitResources<'_>,

@@ -11,8 +11,8 @@ pub(super) fn format_pairs(params: &[(&'static str, String)]) -> String {
     params.iter().map(pair).collect::<Vec<_>>().join(" ")
 }
 
-/// Formats one `params` set with the common values, then a set with a rule for each host that has
-/// more.
+/// Formats one `params` set with the values common to all hosts. Each host that has further values
+/// gets another set, with a rule that selects the host.
 pub(super) fn format_per_host(per_host: &[(&str, Params)]) -> String {
     let mut common = per_host
         .first()

@@ -10,7 +10,7 @@ use crate::language::value_text;
 
 use super::{FailoverUnit, check, operations, unique_id};
 
-/// A score that outweighs any difference in priority, but is lower than the preference (1000) for a
+/// A score that outweighs any difference in priority. It stays below 1000, which is the score of a
 /// node whose virtual server reaches enough real servers.
 const DECISIVE_SCORE: i32 = 600;
 
@@ -72,17 +72,17 @@ fn host_preferences<'m>(unit: &FailoverUnit<'m>) -> Vec<HostPreference<'m>> {
     preferences
 }
 
-/// Whether failback is disabled. Only the highest-priority host decides, since the others cannot
-/// preempt it.
+/// Whether failback is disabled. Only the `nopreempt` setting of the highest-priority host matters,
+/// since the other hosts cannot preempt that host.
 fn is_failback_disabled(preferences: &[HostPreference<'_>]) -> bool {
     highest_priority_hosts(preferences)
         .iter()
         .any(|preference| preference.nopreempt)
 }
 
-/// Whether the current master needs a bonus score: the unit has weighted checks, and only some
-/// hosts have `nopreempt`. Stickiness cannot express a per-host `nopreempt`, since it is the same
-/// on all hosts.
+/// Whether the current master needs a bonus score. It does if the unit has weighted checks and only
+/// some hosts have `nopreempt`. Stickiness cannot express a per-host `nopreempt`, because a
+/// resource has the same stickiness on all hosts.
 fn needs_master_bonus(unit: &FailoverUnit<'_>) -> bool {
     let preferences = host_preferences(unit);
     let count = preferences.iter().filter(|it| it.nopreempt).count();
@@ -361,7 +361,8 @@ fn write_location(
     builder.add_statement(at, &format!("location {location} {name} {score}: {host}"))
 }
 
-/// A node attribute that is 1 once a host has been online without a fault for a `preempt_delay`.
+/// A node attribute that becomes 1 once a host has been online without a fault for the duration of
+/// a `preempt_delay`.
 struct DelayTimer<'m> {
     at: &'m SourceLocation,
     attribute: String,
@@ -406,8 +407,8 @@ impl<'m> DelayTimers<'m> {
         &timer.attribute
     }
 
-    /// Generates the timers. Each is a check that always succeeds, and sets its attribute after
-    /// enough consecutive results. A fault stops it.
+    /// Generates the timers. Each timer is a check that always succeeds and that sets its attribute
+    /// after enough consecutive results. A fault on the host stops the timer.
     pub(super) fn write(
         &self,
         hosts: &[HostConfig],

@@ -1,5 +1,5 @@
-//! Generates a clone for each virtual server, ready on all nodes before the address starts, and the
-//! constraints between the two.
+//! Generates a clone for each virtual server, and the constraints between that clone and the
+//! server's address. The clone is ready on all nodes before the address starts.
 
 use std::collections::BTreeSet;
 
@@ -103,10 +103,14 @@ fn write_virtual_server(
         }
         has_address = true;
         // The IPVS table is set up before the address starts, but later health check failures do
-        // not stop the address. The rule has a positive score, so the address leaves a node that
-        // reaches too few real servers only if another node reaches enough. A negative score would
-        // stop the address when no node reaches enough. The colocation score is finite because
-        // other services may use the address, so it must stay up when this virtual server stops.
+        // not stop the address.
+        //
+        // The location rule has a positive score. The address therefore leaves a node that reaches
+        // too few real servers only if another node reaches enough of them. A negative score would
+        // stop the address when no node reaches enough.
+        //
+        // The colocation score is finite, so that the address stays up when this virtual server
+        // stops. Other services may be using the address.
         for line in [
             format!("order {name}-before-{vip} Optional: {clone} {vip}"),
             format!("colocation {vip}-beside-{name} 1000: {vip} {clone}"),

@@ -184,9 +184,10 @@ fn note_mismatched_settings(router: &Router<'_>, builder: &mut ImportBuilder) {
     }
 }
 
-/// Returns the VRRP priority that the cluster advertises from every node: the priority of the host
-/// running the import, which migrates first, or else the lowest of all hosts. This ensures that the
-/// import does not move any address.
+/// Returns the VRRP priority that the cluster advertises from every node. It is the priority of the
+/// host that runs the import, since that host migrates first. If that host does not define the
+/// router, it is the lowest priority of all hosts. This choice ensures that the import does not
+/// move any address.
 fn cluster_priority(router: &Router<'_>) -> i32 {
     let here = router.per_host.iter().find(|(host, _)| host.is_local);
     let lowest = router.per_host.iter().min_by_key(|(_, it)| it.priority.1);
@@ -249,8 +250,8 @@ fn speaker_params(host: &HostConfig, it: &Instance, priority: i32) -> Params {
 }
 
 /// Whether keepalived runs the instance in strict mode. The instance's `strict_mode` overrides the
-/// global `vrrp_strict`. The latter is detected through the global `accept` parameter, which no
-/// other global setting produces.
+/// global `vrrp_strict`. A global `accept` parameter shows that `vrrp_strict` is set, because no
+/// other global setting produces that parameter.
 fn is_strict(host: &HostConfig, it: &Instance) -> bool {
     match it.vrrp_params.get("strict") {
         Some(strict) => strict == "true",

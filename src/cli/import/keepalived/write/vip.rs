@@ -21,7 +21,7 @@ struct Part<'m> {
     at: &'m SourceLocation,
     id: String,
     body: String,
-    /// Its position in the existing configuration, for an address that is already there.
+    /// The address's position in the existing configuration, if it is already configured.
     position: Option<usize>,
 }
 
@@ -270,7 +270,7 @@ pub(super) fn routes_resource_body<'m>(
     Some((&first.at, body))
 }
 
-/// Formats a route. One without a gateway or device uses the interface of its instance.
+/// Formats a route. A route without a gateway or device uses the interface of its instance.
 fn format_route(route: &RouteOrRule, instance: &Instance) -> String {
     let is_next_hop_keyword = |word: &str| {
         matches!(
