@@ -60,8 +60,8 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("attrd_updater", "delay", "Dampening: how long to collect changes before writing them"),
     ("attrd_updater", "set", "Id of the attribute set"),
     ("attrd_updater", "private", "Never write the attribute to the CIB"),
-    ("attrd_updater", "wait", "Return when the change is accepted (no), applied locally (local) or on all nodes \
-         (cluster)"),
+    ("attrd_updater", "wait", "Return when the change is accepted (no), applied locally (local) \
+         or applied on all nodes (cluster)"),
     ("attrd_updater", "utilization", "Use a utilization attribute; it is written at once, without dampening"),
     ("attrd_updater", "lifetime", "Ignored; these attributes are cleared when the node leaves"),
     // corosync-*
@@ -245,7 +245,8 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_resource", "force-start", "Start the resource locally, bypassing the cluster"),
     ("crm_resource", "force-promote", "Promote the resource locally, bypassing the cluster"),
     ("crm_resource", "force-check", "Monitor the resource locally, bypassing the cluster"),
-    ("crm_resource", "expired", "With --clear: only expired constraints, of all resources if none is given"),
+    ("crm_resource", "expired", "With --clear: remove only expired constraints; without \
+         --resource, do so for all resources"),
     ("crm_resource", "lifetime", "Lifetime of a --move or --ban constraint, as an ISO 8601 duration"),
     ("crm_resource", "promoted", "Apply to the promoted role only"),
     ("crm_resource", "master", "Same as --promoted"),

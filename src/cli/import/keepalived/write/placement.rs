@@ -181,8 +181,8 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             own.is_some_and(|own| preference.priority < own.priority)
         }) {
             let text = format!(
-                "{} has the highest priority and preempts, so the stickiness is 0; it cannot be \
-                 set per host",
+                "{} has the highest priority and preempts, so the stickiness is 0; stickiness \
+                 cannot be set per host",
                 best.first().map_or("", |preference| preference.host)
             );
             builder.note_no_equivalent(at, "nopreempt", text);
@@ -214,8 +214,8 @@ pub(super) fn stickiness(unit: &FailoverUnit<'_>, builder: &mut ImportBuilder) -
             }
             Some(s) => {
                 let new = format!(
-                    "the host's priority applies once it has been online without a fault for {s} s, \
-                     as shown by a node attribute settled-{s}"
+                    "the host's priority applies once the host has been online without a fault \
+                     for {s} s; the node attribute settled-{s} shows when that is the case"
                 );
                 builder.note_converted(at, "preempt_delay", new);
             }

@@ -120,7 +120,8 @@ fn notify_params(
         let group = per_host.find(|(known, ..)| known.name == host.name);
         if let Some((_, _, notify)) = group.filter(|(.., it)| is_last && !it.commands.is_empty()) {
             for (word, script) in &it.notify.commands {
-                let text = "this instance's VRRP speaker runs only the sync group's scripts: call this script from one of them";
+                let text = "this instance's VRRP speaker runs only the sync group's scripts: call \
+                     this script from one of the group's scripts";
                 builder.note_no_equivalent(&script.at, *word, text);
             }
             return alert::speaker_notify_params(host, notify, unit.kind, unit.name);
@@ -175,8 +176,8 @@ fn note_mismatched_settings(router: &Router<'_>, builder: &mut ImportBuilder) {
         if !differ.is_empty() {
             let text = format!(
                 "{} and {} have different settings, so each would ignore the other's adverts and \
-                 they would both have the addresses: make the settings match before migrating \
-                 either host",
+                 both would hold the addresses. Make the settings match before migrating either \
+                 host",
                 first_host.name, host.name
             );
             builder.note_no_equivalent(&it.at, differ.join(", "), text);
@@ -297,7 +298,8 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut Imp
         }
     }
     if is_strict(host, it) && it.vrrp_params.contains_key("auth_pass") {
-        let why = "keepalived ignores it in strict mode, so the VRRP speaker sends no password";
+        let why = "keepalived ignores authentication in strict mode, so the VRRP speaker sends no \
+             password";
         builder.note_not_needed(&it.at, "authentication", why);
     }
     for address in &it.addresses {
