@@ -20,8 +20,8 @@ pub enum AttributeSelector {
 /// When an update is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum AckMode {
-    /// Once it is in the CIB, or immediately if it will not be written soon (e.g. because the
-    /// attribute is private or dampened).
+    /// Acknowledge the update once it is in the CIB. If it will not be written soon (e.g. because
+    /// the attribute is private or dampened), acknowledge it immediately.
     #[default]
     Written,
     /// Once this node has applied it.
@@ -41,7 +41,8 @@ pub enum Request {
         node: Option<NodeName>,
         /// New value or increment; `None` deletes the value.
         value: Option<String>,
-        /// Dampening delay. Applies to a new attribute, and to an existing one if `both` is set.
+        /// Dampening delay for a new attribute. If the `both` field is true, the delay also applies
+        /// to an existing attribute.
         dampening_ms: Option<u64>,
         /// Also change the dampening of an existing attribute.
         both: bool,
@@ -177,8 +178,8 @@ pub enum Event {
     Sent(NodeId, bool),
     /// The CIB changed.
     Cib(Cib),
-    /// The CIB as it was before a daemon reload. During the reload, a leader that runs an older
-    /// release deletes this node's values, so the node restores them from this copy.
+    /// The CIB as it was before a daemon reload. A leader that runs an older release deletes this
+    /// node's values during the reload. The node restores them from this copy.
     Restore(crate::cib::Cib),
     /// The cluster membership changed.
     Members {

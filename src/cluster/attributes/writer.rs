@@ -1,5 +1,6 @@
 //! Reconciles the transient attributes in the CIB with the in-memory values. Each attribute is
-//! written in its own transaction, with at most one in flight. // rules/cluster §15.4
+//! written in its own transaction, and at most one transaction per attribute is in flight.
+//! // rules/cluster §15.4
 
 use std::collections::BTreeMap;
 
@@ -60,7 +61,8 @@ impl CibAttributeCache {
             .map(|(host, _)| host)
     }
 
-    /// Records a committed write in the cache, before the CIB update that contains it arrives.
+    /// Records a committed write in the cache, without waiting for the CIB update that contains the
+    /// write.
     fn record_write(&mut self, name: &str, host: &NodeName, value: Option<&String>) {
         let node = self.nodes.entry(host.clone()).or_default();
         match value {
@@ -121,9 +123,9 @@ const RETRY_DELAY_MS: u64 = 2_000;
 
 impl AttributeManager {
     /// Returns the commands that set or delete a value. Several attribute names can map to the same
-    /// XML id, so an existing nvpair keeps its id, and a new one gets a numeric suffix if its id is
-    /// taken. If concurrent writes choose the same id, one overwrites the other; the writer then
-    /// finds the lost value missing from the CIB and writes it again.
+    /// XML id. An existing nvpair therefore keeps its id, and a new nvpair gets a numeric suffix if
+    /// its id is taken. If concurrent writes choose the same id, one overwrites the other; the
+    /// writer then finds the lost value missing from the CIB and writes it again.
     pub(super) fn set_commands(
         &self,
         identity: &NodeIdentity,

@@ -4,8 +4,8 @@
 /// What happens once the current transition has no actions in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completion {
-    /// Go idle, unless the transition executed a real action; in that case, rerun the policy engine
-    /// to confirm the result.
+    /// Rerun the policy engine to confirm the result if the transition executed a real action.
+    /// Otherwise, go idle.
     Done,
     /// Go idle without rerunning the policy engine.
     Stop,
@@ -42,8 +42,8 @@ impl Abort {
         }
     }
 
-    /// Merges a second abort into this one, keeping the higher priority and the stronger
-    /// completion.
+    /// Merges a second abort into this one, keeping the higher priority and the greater
+    /// `Completion` value.
     pub fn join(&mut self, other: Self) {
         if other.priority > self.priority {
             self.priority = other.priority;

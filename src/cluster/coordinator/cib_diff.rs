@@ -1,5 +1,6 @@
-//! Classifies CIB changes. The two documents share most of their tree, so only the changed parts
-//! are inspected, whatever command changed them.
+//! Classifies the differences between an old and a new CIB. The two documents share most of their
+//! tree, so only the changed parts are inspected. The result does not depend on which command made
+//! a change.
 
 use crate::cib::Cib;
 use crate::cib::status::attribute::FEATURE_SET;
@@ -99,9 +100,9 @@ fn compare_transient(
     if same {
         return;
     }
-    // A node writes its feature set attribute right after joining. That write would abort the
-    // transition that the join triggered. The attribute matters only if a rule refers to it, so
-    // ignore it if no rule does.
+    // A node writes its feature set attribute right after joining. The join has just triggered a
+    // transition, and this write would abort it. The attribute matters only to rules, so ignore the
+    // attribute unless a rule refers to it.
     let uses_feature_set = |e: &Element| e.get("attribute") == Some(FEATURE_SET);
     if !configuration.is_some_and(|c| c.descendants().any(uses_feature_set)) {
         (old, new) = (
@@ -118,7 +119,7 @@ fn compare_transient(
     }
 }
 
-/// Returns the attributes without the feature set, or `None` if it was the only one.
+/// Removes the feature set attribute. Returns the remaining attributes, or `None` if none remain.
 fn without_feature_set(mut attributes: Element) -> Option<Element> {
     let is_version = |e: &Element| e.get("name") == Some(FEATURE_SET);
     if !attributes.descendants().any(is_version) {
@@ -212,8 +213,8 @@ fn compare_resource(
         }
         if let Some(entry) = OpHistoryEntry::read(rsc, op) {
             let same = |s: &CibChange| matches!(s, CibChange::Op { entry: e, .. } if *e == entry);
-            // A failure is recorded in two entries, RSC_last_0 and RSC_last_failure_0, but is one
-            // event.
+            // A failure is one event, although it is recorded in two entries: RSC_last_0 and
+            // RSC_last_failure_0.
             if !changes.iter().any(same) {
                 changes.push(CibChange::Op {
                     node: node.to_owned(),

@@ -39,8 +39,9 @@ struct Progress {
 const PLANNER_STACK_SIZE: usize = 16 << 20;
 
 impl Handle {
-    /// Sends an event to the coordinator. The queue length is bounded by the coordinator's own
-    /// requests and by the cluster's writes.
+    /// Sends an event to the coordinator. The channel has no capacity limit. In practice, the
+    /// number of queued events is limited by how many requests the coordinator makes and how many
+    /// writes the cluster commits.
     pub fn send(&self, event: Event) {
         // If the coordinator has exited, the daemon is shutting down too.
         let _ = self.events.send(event);
@@ -152,7 +153,8 @@ fn start_planner(
         }
     });
     if let Err(e) = spawned {
-        // Without the thread, the first plan request terminates the coordinator and the daemon.
+        // Without this thread, the first plan request fails, which terminates the coordinator and
+        // the daemon.
         tracing::error!(error = %e, "failed to start the policy engine thread: {e}");
     }
     plans

@@ -1,6 +1,6 @@
-//! Node membership: derives each `node_state` from the failure detector's view of the node. The two
-//! are compared on every step, so a lost write, a new coordinator and a flapping node are handled
-//! alike.
+//! Node membership: derives each `node_state` from the failure detector's view of the node. The
+//! `node_state` is compared with that view on every step, so the same code handles a lost write, a
+//! new coordinator and a flapping node.
 //!
 //! ```text
 //!   peer state                fencing on            fencing off
@@ -13,9 +13,9 @@
 //! ```
 //!
 //! A node's lease-expiry policy says whether it stops its resources when its lease expires. The
-//! coordinator uses the policy that the node reported when the lease was granted, not the current
-//! CIB options, because a frozen node does not read the CIB. The reported policy is stored in the
-//! `node_state` for the next leader.
+//! coordinator uses the policy that the node reported when the lease was granted. It does not use
+//! the current CIB options, because a frozen node does not read the CIB. The reported policy is
+//! stored in the `node_state` for the next leader.
 
 use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
@@ -79,7 +79,8 @@ pub(super) fn recorded_expiry_policy(state: &Element) -> Option<LeaseExpiryPolic
 }
 
 /// Whether a node can be relied on to stop its resources when its lease expires. This is false
-/// after a clean shutdown, which also stops the guard process that enforces the lease.
+/// after a clean shutdown, because the shutdown also stops the guard process that enforces the
+/// lease.
 pub(super) fn is_bound_by_lease(state: &Element) -> bool {
     state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
 }
@@ -289,9 +290,9 @@ pub(super) fn never_started_command(id: NodeId, name: &NodeName) -> Command {
     Command::modify("status", state).or_create()
 }
 
-/// Returns the write that adds or corrects a member's `node` element so that the policy engine sees
-/// the member, or `None` if the element is already correct. Conflicts with the elements of other
-/// nodes are left to the operator.
+/// Returns the write that adds or corrects a member's `node` element, so that the policy engine
+/// sees the member. Returns `None` if the element is already correct. Also returns `None` if it
+/// conflicts with another node's element, which the operator must resolve.
 pub(super) fn node_entry_command(
     nodes: Option<&Element>,
     id: NodeId,
@@ -317,7 +318,7 @@ pub(super) fn is_known_dead(state: &Element) -> bool {
         && state.get("expected") == Some("down")
 }
 
-/// Returns the commands that record a node as fenced and record the fenced incarnation as the
+/// Returns the commands that record a node as fenced. They also store the fenced incarnation as the
 /// node's latest incarnation. // rules/cluster §12.1
 pub(super) fn fenced_commands(
     id: &str,

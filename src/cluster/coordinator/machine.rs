@@ -89,22 +89,24 @@ pub struct CoordinatorMachine {
     fencing_failures: BTreeMap<NodeName, u32>,
     /// Pending operations that another coordinator requested, as (node, resource).
     foreign: BTreeSet<(String, String)>,
-    /// This coordinator's commands, by node and resource, that were abandoned when the node became
-    /// unresponsive.
+    /// Commands that this coordinator abandoned because their node became unresponsive, keyed by
+    /// (node, resource).
     abandoned: BTreeMap<(String, String), (OpKey, TransitionKey)>,
-    /// Whether all members maintain the ownership record, so that starts are checked against it.
+    /// Whether starts are checked against the ownership record. This requires that all members
+    /// maintain the record.
     checks_ownership: bool,
     /// Whether the last transition ended with actions that the ownership record blocks.
     is_blocked: bool,
-    /// Ownership entries, as (node, resource), that blocked an action and whose resource was
-    /// therefore probed again.
+    /// Ownership entries, as (node, resource), that have blocked an action. The resource of each
+    /// entry has been probed again as a result.
     probed_again: BTreeSet<(String, String)>,
     /// IP address resources, as (node, resource), whose ownership was released while their node was
     /// suspected but not yet lost.
     evicted: BTreeSet<(NodeId, String)>,
     /// How each node's incarnation began.
     startups: BTreeMap<NodeId, Startup>,
-    /// Nodes whose entry in `startups` belongs to an incarnation that is not in `peers` yet.
+    /// Nodes that have reported the startup of a new incarnation: `startups` already has that
+    /// incarnation, but `peers` does not yet.
     announced: BTreeSet<NodeId>,
     /// Leadership was offered to another node so that it can fence this one.
     offered_handover: bool,
@@ -129,7 +131,8 @@ struct Transition {
     abort: Option<Abort>,
     /// This node's own shutdown, deferred until all other actions are done.
     deferred_shutdown: Option<TransitionKey>,
-    /// Nodes that are taken down by actions of this graph that have already started.
+    /// Nodes that are going down because of an action in this graph. Only actions that have already
+    /// started are included.
     downed: Vec<String>,
     /// The incarnation that each started fencing action targets.
     fencing_targets: BTreeMap<ActionId, FencingTarget>,
@@ -416,8 +419,8 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Whether the policy engine may run. It must wait for pending writes to its input.
-    /// // rules/cluster §9.1
+    /// Whether the policy engine may run. The engine must wait for pending writes that would change
+    /// its input. // rules/cluster §9.1
     fn may_plan(&self, now: Mono) -> bool {
         match self.authority {
             CommandAuthority::None => false,
@@ -444,17 +447,17 @@ impl CoordinatorMachine {
         elapsed
     }
 
-    /// Handles a policy engine panic by retrying, and by handing over leadership if the panic
-    /// persists. The same input may cause a panic on every node, but the input may have changed by
-    /// the next attempt.
+    /// Handles a policy engine panic: retries the plan, and hands over leadership if the panic
+    /// persists. The same input may cause a panic on every node. Retrying is still useful, because
+    /// the input may change before the next attempt.
     fn on_plan_failed(&mut self, now: Mono, plan: u64, reason: String, effects: &mut Vec<Effect>) {
         if !matches!(self.state, State::Planning(p) if p == plan) {
             return;
         }
         self.state = State::Idle;
         self.recheck_at = Some(now.plus(PLAN_RETRY_MS));
-        // The first failure may be caused by this node's policy cache, which the planner has since
-        // discarded, so retry immediately.
+        // The first failure may have been caused by this node's policy cache. The planner has
+        // discarded that cache by now, so retry immediately.
         match self.plan_failure.replace(reason) {
             None => self.request_plan(PlanReason::StateChanged),
             Some(_) => self.hand_over_after = self.hand_over_after.or(self.recheck_at),

@@ -55,8 +55,8 @@ pub fn with_node_lost(cib: &Cib, lost: NodeId) -> Cib {
     Cib::new(root)
 }
 
-/// Marks this node as online. The majority may have recorded it as lost before contact ended. The
-/// policy engine would then schedule nothing on it, but its resources must be stopped.
+/// Marks this node as online, so that its resources can be stopped. The majority may have recorded
+/// the node as lost before contact ended, and the policy engine schedules nothing on a lost node.
 fn mark_online(state: &mut Element) {
     for name in ["in_ccm", "crmd"] {
         if matches!(state.get(name), None | Some("0" | "false" | "offline")) {

@@ -1,5 +1,5 @@
-//! The coordinator (DC) executes transition graphs. It runs on the Raft leader, and on a
-//! partitioned node for that node's own resources.
+//! The coordinator (DC) executes transition graphs. It runs on the Raft leader. It also runs on a
+//! partitioned node, where it manages only that node's resources.
 //!
 //! Inputs: the authority (a Raft term, or none), peer states from the failure detector, every CIB
 //! change, plans.

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! A node adds its `<owner>` entry in the transaction that records a start as pending, and removes
-//! the entry in the transaction that records the result of a stop or probe. Apart from the node,
-//! only the coordinator removes an entry, and only with proof that the resource has stopped. Unlike
-//! the operation history, the record survives cleanups, restarts and client writes.
+//! the entry in the transaction that records the result of a stop or probe. The only other
+//! component that removes entries is the coordinator, which needs proof that the resource has
+//! stopped. Unlike the operation history, the record survives cleanups, restarts and client writes.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,10 +51,11 @@ impl LeaseExpiryAction {
 pub struct ExpiryCommitment {
     /// The action taken on lease expiry.
     pub on_loss: LeaseExpiryAction,
-    /// The stop budget: the action is complete this many milliseconds after lease expiry.
+    /// The stop budget: the node completes the lease-expiry action within this many milliseconds
+    /// after lease expiry.
     pub budget_ms: u64,
     /// The length of the short lease, in milliseconds from the last renewal. Set only for an IP
-    /// address that depends on no other kind of resource; such an address uses the short lease
+    /// address that depends on no other kind of resource. The address then uses the short lease
     /// instead of the run lease.
     pub short_lease_ms: Option<u64>,
 }
@@ -126,7 +127,7 @@ impl<'a> OwnershipEntry<'a> {
         self.attribute("guest") == "true"
     }
 
-    /// Returns the node's commitment for lease expiry. Remote nodes have none, and neither has the
+    /// Returns the node's commitment for lease expiry. Returns `None` for a remote node and for the
     /// target of a migration that is still in progress.
     pub fn commitment(self) -> Option<ExpiryCommitment> {
         let on_loss = self.0.get("on-loss")?;
@@ -257,8 +258,8 @@ pub(super) fn release_all(node_id: &str) -> Command {
 
 /// Returns the writes that mark a lost node's lease-expiry commitments as fulfilled. This is safe
 /// because the node has a watchdog: it has either fulfilled the commitments or been reset.
-/// Resources that keep running on lease expiry are not released, because the node may go on sending
-/// watchdog keepalives while they run.
+/// Resources that keep running on lease expiry are not released. The node may continue to send
+/// watchdog keepalives while they run, so it may not have been reset.
 pub(crate) fn releases_proven_by_watchdog(cib: &Cib, node_id: &str) -> Vec<Command> {
     let is_bound = |owner: &OwnershipEntry<'_>| {
         let on_loss = owner.commitment().map(|it| it.on_loss);

@@ -3,7 +3,8 @@
 //! A lost member stops its resources when its lease expires. A remote node has no lease and keeps
 //! running them; only fencing or a manual confirmation proves that they have stopped. With fencing
 //! disabled, the policy engine ignores the history of a disconnected node and would start its
-//! resources elsewhere, so the coordinator checks that history. // ARCHITECTURE.md, promise 2
+//! resources elsewhere. The coordinator therefore checks that history itself. // ARCHITECTURE.md,
+//! promise 2
 
 use crate::cib::Cib;
 use crate::cib::status::history::{self, Entry};
@@ -11,14 +12,14 @@ use crate::graph::{Action, Task};
 use crate::terms::{NodeName, Verb};
 use crate::xml::Element;
 
-/// If this action starts or promotes a resource, returns any other remote node on which that
-/// resource may still be active. By the time a start is dispatched, all stops ordered before it
+/// For a start or promote action, returns a remote node, other than the action's target, on which
+/// the resource may still be active. By the time a start is dispatched, all stops ordered before it
 /// have completed and are in the history.
 pub(super) fn possibly_active_remote(cib: &Cib, action: &Action) -> Option<NodeName> {
     let (rsc, node) = (action.rsc.as_ref()?, action.node.as_ref()?);
     let starts = matches!(action.task, Task::Resource(Verb::Start | Verb::Promote));
-    // A clone may run on several nodes, and the history does not show which instance runs on which
-    // node.
+    // Skip clones: a clone may run on several nodes, and the history does not show which instance
+    // runs on which node.
     if !starts || action.meta("clone").is_some() {
         return None;
     }

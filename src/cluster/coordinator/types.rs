@@ -123,10 +123,10 @@ pub enum Event {
         /// The delegate that fenced the node or confirmed its loss.
         by: String,
     },
-    /// An action that leaves no entry in the status section completed: a shutdown request was
-    /// delivered, or a resource's history was deleted.
+    /// An action has completed without leaving an entry in the status section. Either a shutdown
+    /// request was delivered, or a resource's history was deleted.
     Done(TransitionKey),
-    /// A node rejected a command, or accepted it and will not execute it. No result will be
+    /// A node rejected a command, or accepted it but will not execute it. No result will be
     /// written.
     NotDone {
         /// The graph action.
@@ -189,8 +189,9 @@ pub enum Effect {
     /// Acknowledges an `Event::Authority`. Effects after this one were decided under the new
     /// authority, and effects before it under the previous authority.
     Heard,
-    /// Sets the incarnation that later commands to this node target; `None` if the node is down.
-    /// Commands emitted before this effect were meant for a previous incarnation.
+    /// Sets the node's target incarnation, to which all later commands are addressed. `None` means
+    /// that the node is down. Commands emitted before this effect were meant for a previous
+    /// incarnation.
     Life(NodeId, Option<u64>),
     /// Send an action to a node. Retried until the node accepts it or is lost.
     Order(NodeId, Arc<ActionCommand>),
@@ -238,8 +239,8 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Whether the effect acts on the cluster and so requires the authority under which it was
-    /// decided.
+    /// Whether the effect acts on the cluster. If it does, it may be carried out only under the
+    /// authority that was held when it was decided.
     pub fn needs_authority(&self) -> bool {
         match self {
             Self::Order(..)

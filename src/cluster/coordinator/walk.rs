@@ -36,8 +36,9 @@ pub(super) struct GraphExecution {
     ready: BTreeSet<DispatchOrder>,
 }
 
-/// Dispatch order of ready synapses. Stops and demotions go first: moves wait for them, and a node
-/// without quorum must stop everything in time even if it has a thousand probes to run.
+/// Dispatch order of ready synapses. Stops and demotions go first, because moving a resource has to
+/// wait for them. Also, a node without quorum must stop everything in time even if it has a
+/// thousand probes to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DispatchOrder {
     is_deferred: bool,
@@ -64,7 +65,7 @@ pub(super) struct ConcurrencyLimits {
     pub(super) batch: usize,
     /// Resource actions per node.
     pub(super) per_node: usize,
-    /// Migrations per node, on both ends; `None` = no limit.
+    /// Maximum number of migrations per node, counted on both source and target; `None` = no limit.
     pub(super) migrations: Option<usize>,
 }
 
@@ -152,9 +153,9 @@ impl GraphExecution {
     }
 
     /// Whether a probe of any instance of this resource is in flight or ready. A promotion must
-    /// wait for such a probe, which may find an instance that is still promoted from before a
-    /// daemon restart. The graph does not ensure that: it orders a probe only before the start of
-    /// the same instance.
+    /// wait for these probes, because they may find an instance that is still promoted from before
+    /// a daemon restart. The graph does not enforce this wait: it orders a probe only before the
+    /// start of the same instance.
     fn has_pending_probe(&self, action: &Action) -> bool {
         let base = |a: &Action| a.rsc.as_ref().map(|rsc| rsc.id.base().to_owned());
         let resource = base(action);
@@ -264,8 +265,8 @@ impl GraphExecution {
         self.in_flight.values().min().copied()
     }
 
-    /// Whether any non-pseudo action completed. Pseudo actions change nothing, so replanning after
-    /// a graph of only those would return the same graph forever.
+    /// Whether any non-pseudo action completed. Pseudo actions change nothing. If a graph contains
+    /// only pseudo actions, replanning would return the same graph forever.
     pub(super) fn completed_real_action(&self) -> bool {
         let mut synapses = self.graph.synapses.iter().zip(&self.states);
         synapses

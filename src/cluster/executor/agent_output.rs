@@ -1,6 +1,6 @@
-//! Output of failed agents. The CIB stores only a short exit reason, so the node that ran an agent
-//! logs the last lines of its output, keeps them for the most recent failures, and returns them on
-//! request.
+//! Output of failed agents. The CIB stores only a short exit reason. The node that ran the agent
+//! therefore logs the last lines of the agent's output. It also keeps these lines for the most
+//! recent failures and returns them on request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
@@ -110,7 +110,7 @@ impl AgentOutputStore {
             .lock()
             .expect("the output store lock is not poisoned");
         let lines = inner.unevaluated.remove(&result.op.rsc).unwrap_or_default();
-        // A probe that finds the resource running or not installed has not failed.
+        // A probe does not count as failed if it reports "running" or "not installed".
         let is_probe_finding = matches!(
             result.rc,
             OcfExit::OK | OcfExit::PROMOTED | OcfExit::NOT_INSTALLED
@@ -135,7 +135,8 @@ impl AgentOutputStore {
             lines,
         };
         if !failure.lines.is_empty() {
-            // A monitor that keeps failing repeats the same output.
+            // Keep only the latest failure of each operation, because a monitor that keeps failing
+            // repeats the same output.
             inner.failures.retain(|older| older.op != failure.op);
             inner.failures.push_back(failure.clone());
             if inner.failures.len() > MAX_FAILURES {
@@ -159,8 +160,8 @@ impl AgentOutputStore {
     }
 }
 
-/// Returns the last lines of a process's output, standard error last, with terminal control
-/// sequences removed and these secrets masked.
+/// Returns the last lines of a process's output: standard output first, then standard error.
+/// Terminal control sequences are removed, and the given secrets are masked.
 pub(super) fn last_output_lines(output: &ProcessOutput, secrets: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for stream in [&output.stdout, &output.stderr] {
@@ -174,8 +175,9 @@ pub(super) fn last_output_lines(output: &ProcessOutput, secrets: &[String]) -> V
     lines.split_off(lines.len().saturating_sub(MAX_LINES))
 }
 
-/// Returns the last log lines of a successful run, with secrets masked. `ocf_log` writes them to
-/// standard error. Monitors recur, so only their warnings and errors are returned.
+/// Returns the last log lines of a successful run, with secrets masked. `ocf_log` writes these
+/// lines to standard error. For a monitor, only warnings and errors are returned, because monitors
+/// run repeatedly.
 pub(super) fn log_lines(
     output: &ProcessOutput,
     secrets: &[String],

@@ -1,7 +1,7 @@
 //! Clears runtime state after a reboot. Agents assume that their state files do not survive a
-//! reboot: `Dummy` and many others report "running" while one exists. Recorded PIDs are stale by
-//! then too. These files are on disk, so the first process to start after a boot empties the
-//! directories.
+//! reboot: `Dummy` and many others report "running" as long as their state file exists. Recorded
+//! PIDs are also stale after a reboot. Both kinds of file are stored on disk, so the first process
+//! to start after a boot empties their directories.
 
 use std::fs;
 use std::io;
@@ -11,8 +11,8 @@ use std::path::Path;
 const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Empties the directories if the machine has rebooted since the last call. `boot_id_file` stores
-/// the boot id seen by that call. Without that file the directories are kept, because running
-/// resources may need their contents.
+/// the boot id seen by the last call. If that file is missing, the directories are kept, because
+/// running resources may need their contents.
 pub(super) fn clear_after_reboot(dirs: &[&Path], boot_id_file: &Path) -> io::Result<()> {
     clear_if_boot_id_differs(dirs, boot_id_file, fs::read_to_string(BOOT_ID_PATH)?.trim())
 }

@@ -1,6 +1,6 @@
 //! Persistent call id counter. Call ids increase monotonically across restarts, because resource
-//! history is ordered by them. A file stores an upper bound of all issued ids. It advances in
-//! blocks, so most calls need no disk write.
+//! history is ordered by them. A file stores an upper bound of all issued ids. The bound is raised
+//! by a block of ids at a time, so most calls need no disk write.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use crate::files;
 
 const RESERVATION_SIZE: i64 = 1000;
-/// Number of unused ids at which the next block is reserved.
+/// The next block of ids is reserved when only this many reserved ids remain unused.
 const RESERVATION_MARGIN: i64 = 100;
 
 /// The counter file and the highest reserved id.

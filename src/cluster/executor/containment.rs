@@ -1,10 +1,11 @@
 //! Determines whether a resource is *contained*: whether killing its cgroup stops it.
 //!
 //! Finding processes in the cgroup does not prove containment: an agent may leave a helper there
-//! and have another daemon run the service. So a resource does not count as contained in two cases:
-//! a process that appeared outside the cgroup during the resource's start is still alive, or the
-//! cgroup holds a client of another supervisor, such as `docker run`. An unrelated process can
-//! cause a false negative, which only makes a failover slower.
+//! and have another daemon run the service. A resource therefore counts as not contained if a
+//! process appeared outside the cgroup during the resource's start and is still alive. It also
+//! counts as not contained if the cgroup holds a client of another supervisor, such as
+//! `docker run`. An unrelated process can make a contained resource appear not contained, but this
+//! error only makes a failover slower.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -65,8 +66,8 @@ pub(super) struct Process {
     started: Ticks,
 }
 
-/// For a process that appeared in another resource's cgroup while the examined resource was
-/// starting: the state of that other resource.
+/// The state of another resource whose cgroup gained a process while the examined resource was
+/// starting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CgroupOwnerState {
     /// The resource was also starting, which accounts for any new process in its cgroup.
@@ -150,9 +151,10 @@ impl ProcessTable {
             let owner = path.and_then(|path| path.rsplit('/').find_map(&owner));
             outsiders.extend(self.process(pid).filter(|it| match owner {
                 Some(CgroupOwnerState::Starting) => false,
-                // A process with the same name as its parent is assumed to be a worker of the
-                // resource that was already running. Any other process may be the starting service
-                // itself, spawned by a supervisor in that cgroup.
+                // The process is in the cgroup of a resource that was already running. If it has
+                // the same name as its parent, assume that it is a worker of that resource.
+                // Otherwise it may be the starting service itself, spawned by a supervisor in that
+                // cgroup.
                 Some(CgroupOwnerState::Running) => {
                     self.process(it.parent).is_none_or(|p| p.name != it.name)
                 }
@@ -174,7 +176,7 @@ impl ProcessTable {
     }
 }
 
-/// Whether the cgroup or one below it has a process.
+/// Whether the cgroup or any of its descendants contains a process.
 pub(super) fn is_populated(cgroup: &Path) -> bool {
     let events = fs::read_to_string(cgroup.join("cgroup.events"));
     events.is_ok_and(|text| text.lines().any(|line| line == "populated 1"))

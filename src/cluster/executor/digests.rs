@@ -6,7 +6,7 @@ use crate::xml;
 
 use super::types::{Digests, Metadata, OperationCommand};
 
-/// Parameters that count as private when the metadata marks none.
+/// Parameters that count as private if the agent's metadata does not mark any parameter as private.
 const DEFAULT_PRIVATE_PARAMS: [&str; 3] = ["password", "passwd", "user"];
 
 /// Computes a command's digests. The restart and secure digests depend on the metadata.

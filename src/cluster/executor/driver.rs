@@ -62,9 +62,9 @@ impl std::fmt::Debug for PreStartHook {
     }
 }
 
-/// Callback that tells the guard process that a resource may be running and how to stop it, or
-/// (with `None`) that it is stopped. Returns true once delivered. The call is retried, and the
-/// resource is not started, until it returns true.
+/// Callback that tells the guard process that a resource may be running and how to stop it. Passing
+/// `None` tells the guard that the resource is stopped. Returns true once the notification is
+/// delivered. Until then, the executor retries the call and does not start the resource.
 #[derive(Clone)]
 pub struct GuardNotifier(pub Arc<dyn Fn(&RscId, Option<&Invocation>) -> bool + Send + Sync>);
 
@@ -169,22 +169,22 @@ impl Handle {
     }
 }
 
-/// Capacity of the event queue. Senders wait when it is full; commands come from one coordinator,
-/// which retries them.
+/// Capacity of the event queue. Senders wait when the queue is full. Commands come from a single
+/// coordinator, which retries them.
 const EVENT_QUEUE_CAPACITY: usize = 1024;
 /// Number of attempts to load a secret. A node that has just rejoined may still be receiving the
 /// secrets it missed from its peers.
 const SECRET_LOAD_ATTEMPTS: u32 = 15;
 const SECRET_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Starts the executor and returns a receiver for its requests to the daemon. That channel is
-/// unbounded: it holds at most a few reports per operation in the CIB, and the loop must not block
-/// on the daemon while the daemon blocks on the loop.
+/// Starts the executor and returns a receiver for its requests to the daemon. The channel has no
+/// capacity limit, because the executor and the daemon could otherwise block on each other. In
+/// practice, it holds at most a few reports per operation in the CIB.
 ///
-/// `newest_term` is the newest Raft term that this node knows. The node raises it before responding
-/// to a vote request for that term. The executor checks it before starting any operation, and so
-/// rejects a deposed coordinator's commands even if the event that announces the new term arrives
-/// only after the election.
+/// `newest_term` is the newest Raft term that this node knows. The node raises this value before
+/// responding to a vote request for that term. The executor checks the value before starting any
+/// operation. It therefore rejects a deposed coordinator's commands, even if the event that
+/// announces the new term arrives only after the election.
 pub fn start_with_term(
     config: Config,
     newest_term: Arc<AtomicU64>,
@@ -494,8 +494,8 @@ impl ExecutorDriver {
         });
     }
 
-    /// Supplies metadata, which is requested before every start. The agent is run only if its file
-    /// has changed.
+    /// Supplies an agent's metadata to the state machine, which requests it before every start. The
+    /// agent is run to obtain the metadata only if the agent file has changed.
     fn supply_metadata(&mut self, agent: AgentName) {
         let version = FileVersion::for_agent(&self.agent_env, &agent);
         match self.metadata_cache.get(&agent) {
@@ -562,9 +562,9 @@ pub fn kill_leftover_processes(
         }
     }
     // Processes started by a stop or monitor are in no control group. Find them by their
-    // environment, in one search for all resources, because a search reads the environment of every
-    // process. The search misses anything that another daemon or the kernel runs for a resource;
-    // `crm doctor` warns about such resources when there is no fencing.
+    // environment variables. Search once for all resources, because each search reads the
+    // environment of every process. The search misses anything that another daemon or the kernel
+    // runs for a resource; `crm doctor` warns about such resources when there is no fencing.
     let resources = resource_ids.len();
     let killed = process::kill_marked(&process::EnvMarker {
         all: (ocf::NODE_MARKER_VARIABLE, node.as_str()),
@@ -747,9 +747,9 @@ pub async fn run_agent_with_output(
     (outcome, RunOutput::new(output, secrets))
 }
 
-/// Returns the outcome that the guard process or a tool gets for an operation on a remote node
-/// connection. Connections exist only inside the daemon, so these callers always see the connection
-/// as stopped.
+/// Returns the outcome of an operation on a remote node connection when the caller is the guard
+/// process or a tool. Connections exist only inside the daemon, so these callers always see the
+/// connection as stopped.
 fn connection_outcome(task: &Verb) -> Outcome {
     match task {
         Verb::Monitor => Outcome::done(OcfExit::NOT_RUNNING.0),

@@ -1,5 +1,6 @@
-//! Per-resource history cached on the node. It is reported again after a loss of quorum, and lets a
-//! stop use the parameters of the start. // rules/cluster §13.5
+//! Per-resource history cached on the node. The executor reports this history again after a loss of
+//! quorum. The history also lets a stop use the same parameters as the start.
+//! // rules/cluster §13.5
 
 use crate::terms::{ExecStatus, RscId, Standard, Verb};
 
@@ -34,8 +35,8 @@ pub(super) struct CachedResourceHistory {
     found_by_probe: Option<Execution>,
     /// Results of recurring operations since the last state-changing operation, newest first.
     recurring: Vec<Execution>,
-    /// The parameters (without `CRM_meta_*`) that a stop must use. They come from the last start,
-    /// whatever its result, or from the last reload or monitor that found the resource running.
+    /// The parameters (without `CRM_meta_*`) that a stop must use. Every start sets them, whatever
+    /// its result. A reload or monitor sets them if it finds the resource running.
     params: Option<Vec<(String, String)>>,
     /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this
     /// also covers probe results, starts in progress, and leftovers of a failed start.
@@ -128,8 +129,8 @@ impl CachedResourceHistory {
         })
     }
 
-    /// Notifies the guard if the state has changed. Fence devices are skipped because they have
-    /// nothing to stop, and remote node connections because they end with the daemon.
+    /// Notifies the guard process if `may_run` has changed. Fence devices are skipped because they
+    /// have nothing to stop. Remote node connections are skipped because they end with the daemon.
     pub(super) fn notify_guard(&mut self, rsc: &RscId, effects: &mut Vec<Effect>) {
         if self.may_run == self.sent_to_guard {
             return;
@@ -215,8 +216,8 @@ impl CachedResourceHistory {
         !(stopped || last.rc.0 == 7 || last.rc.0 == 6)
     }
 
-    /// Returns the emergency stop for an active resource that cannot be stopped by killing agent
-    /// processes: an address or a systemd unit.
+    /// Returns the emergency stop for an active IP address or systemd unit. These resources cannot
+    /// be stopped by killing agent processes.
     pub(super) fn emergency_stop(&self) -> Option<Invocation> {
         let last = self.latest_state_result().filter(|_| self.is_active())?;
         let task = match last.agent.standard() {

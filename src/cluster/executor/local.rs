@@ -1,5 +1,6 @@
-//! Tracks the resources that may be running on this node, and whether each is contained, that is,
-//! can be stopped by killing its cgroup. The node's stop budgets are derived from this.
+//! Tracks which resources may be running on this node, and whether each one is contained. A
+//! resource is contained if killing its cgroup stops it. The node's stop budgets are derived from
+//! this information.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -31,7 +32,8 @@ struct State {
     contained: BTreeSet<RscId>,
     evidence: BTreeMap<RscId, ContainmentEvidence>,
     strays: BTreeMap<RscId, StrayProcesses>,
-    /// When the last start in each resource's cgroup ended, by the cgroup's last path component.
+    /// The time at which each resource's last start ended, keyed by the last path component of the
+    /// resource's cgroup.
     start_ends: BTreeMap<String, Ticks>,
     processes: ProcessTable,
     has_changed: bool,
@@ -75,8 +77,9 @@ impl LocalResourceTracker {
         has_changed.then(|| entries.collect())
     }
 
-    /// Sets the addresses that must expire on their own if both the daemon and the guard are
-    /// killed, and the file that holds the lease's expiry time.
+    /// Sets the IP addresses that are held under the short lease, and the file that holds the
+    /// lease's expiry time. These addresses must expire on their own if both the daemon and the
+    /// guard are killed.
     pub fn set_short_leases(&self, addresses: BTreeSet<RscId>, file: PathBuf) {
         self.state().short_leases = Some((addresses, file));
     }

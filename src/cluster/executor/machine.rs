@@ -8,15 +8,15 @@
 //! ```
 //!
 //! Two rules prevent a resource from being started twice. First, a command waits until its pending
-//! entry is on disk on a majority, because a new coordinator knows only the CIB. Second, an
-//! operation that has not started when a newer term is seen never starts, because its coordinator
-//! is deposed and the successor may have decided differently. A node without quorum is its own
-//! coordinator and cannot be deposed: it must stop its resources even while other nodes hold
-//! elections.
+//! entry is on disk on a majority, because a new coordinator knows only the CIB. Second, once the
+//! executor sees a newer term, it never starts an operation from an older term. That operation's
+//! coordinator is deposed, and the successor may have decided differently. A node without quorum is
+//! its own coordinator and cannot be deposed: it must stop its resources even while other nodes
+//! hold elections.
 //!
 //! A stop does not wait for its pending entry, so until the entry is committed only this node knows
-//! about the stop. If a newer coordinator requests a start on this node in the meantime, it planned
-//! that start without knowing about the stop, and the start may depend on the stopped resource. The
+//! about the stop. In the meantime, a newer coordinator may request a start on this node. That
+//! start was planned without knowledge of the stop, and may depend on the stopped resource. The
 //! executor therefore rejects the start, and the coordinator replans.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -71,8 +71,8 @@ pub struct Machine {
     /// Keys of accepted commands, newest last. Used for deduplication, since commands are resent
     /// until acknowledged.
     accepted_keys: VecDeque<TransitionKey>,
-    /// Expiry of the run lease, after which no resource may be started; `None` if no lease applies,
-    /// as when this node acts without quorum.
+    /// Expiry time of the run lease. No resource may be started after this time. `None` if no lease
+    /// applies, for example when this node acts without quorum.
     lease: Option<Mono>,
     /// Whether this node acts without quorum. All commands then come from this node's own
     /// coordinator, and the terms of other nodes are ignored.
@@ -257,8 +257,9 @@ impl Machine {
         }
     }
 
-    /// Reports the outcome of an operation. Nothing is reported while it is in progress. If its
-    /// command has not arrived, it is reported as not executed, and is ignored if it arrives later.
+    /// Reports the outcome of an operation. Reports nothing while the operation is in progress. If
+    /// the operation's command has not arrived, reports the operation as not executed. The command
+    /// is then ignored if it arrives later.
     fn report_operation_outcome(
         &mut self,
         op: OpKey,
@@ -349,8 +350,8 @@ impl Machine {
     }
 
     /// Called when a stop's pending entry has been committed or lost. Rejects the commands that
-    /// were planned without knowledge of the stop. Rejecting them any sooner would not help,
-    /// because the coordinator would have planned the same commands again.
+    /// were planned without knowledge of the stop. Rejecting them sooner would not help: the
+    /// coordinator would still not know about the stop, and would plan the same commands again.
     fn on_pending_stop_settled(&mut self, call: i64, effects: &mut Vec<Effect>) {
         if self.unrecorded_stops.remove(&call).is_none() || !self.unrecorded_stops.is_empty() {
             return;
@@ -457,8 +458,9 @@ impl Machine {
         }
     }
 
-    /// Reports all known results. An operation that finished just as the node was partitioned is
-    /// missing from its local CIB, and a resource that is missing there would not be stopped.
+    /// Reports all known results. If an operation finished just as the node was partitioned, its
+    /// result is missing from the node's local CIB. Without that result, the resource would not be
+    /// stopped.
     fn report_known_results(&mut self, effects: &mut Vec<Effect>) {
         let results: Vec<_> = self
             .resources
@@ -618,7 +620,8 @@ impl Machine {
                 }
             }
         }
-        // Commands go before repeat runs of recurring operations, which no transition waits for.
+        // Run new commands before repeat runs of recurring operations, because no transition waits
+        // for a repeat run.
         ready.sort();
         for (_, _, id) in ready {
             let run = RunId(self.next_run);

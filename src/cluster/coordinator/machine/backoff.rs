@@ -16,10 +16,10 @@ pub(super) enum PlanReason {
     StateChanged,
 }
 
-/// Number of identical repeats at which backoff begins. The first repeat may be due to a change
-/// that came too late for the original plan.
+/// Number of times that the same plan must repeat before backoff begins. The first repeat may be
+/// legitimate: a change may have arrived too late for the original plan.
 const REPEATS_BEFORE_BACKOFF: u32 = 3;
-/// Initial and maximum backoff in milliseconds. It doubles each time.
+/// Initial and maximum backoff in milliseconds. The backoff doubles with each repeat.
 const BACKOFF_RANGE_MS: (u64, u64) = (10_000, 900_000);
 
 /// Counts consecutive repeats of the latest plan.

@@ -5,10 +5,11 @@ use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
-/// How long a coordinator whose own node must be fenced waits for another node to take over.
+/// How long the coordinator waits for another node to take over leadership when the coordinator's
+/// own node must be fenced.
 const HANDOVER_TIMEOUT_MS: u64 = 3_000;
-/// Initial and maximum backoff between attempts once `stonith-max-attempts` is exhausted. The
-/// backoff doubles each time.
+/// Initial and maximum backoff between fencing attempts once `stonith-max-attempts` is exhausted.
+/// The backoff doubles with each attempt.
 const FENCING_BACKOFF_RANGE_MS: (u64, u64) = (5_000, 60_000);
 
 /// Returns the node whose executor receives an action: the action's target node or, for a remote
@@ -24,8 +25,8 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
 pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let action_ms = match action.kind {
         ActionKind::Pseudo => 0,
-        // Allow a 20% margin. Fencing delays and further topology levels take additional time; the
-        // fencer enforces its own timeout.
+        // Allow a 20% margin, because fencing delays and further topology levels take additional
+        // time. The fencer also enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
         ActionKind::Resource => timeout_ms(action) + parse_duration_ms(action.meta("start_delay")),
@@ -132,9 +133,9 @@ impl CoordinatorMachine {
         self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
     }
 
-    /// Returns the additional writes that follow the successful fencing of a member. They release
-    /// the member's ownership entries and, after fabric fencing, record its boot id, which keeps it
-    /// out of the cluster until it reboots.
+    /// Returns the additional writes that follow the successful fencing of a member. The writes
+    /// release the member's ownership entries. After fabric fencing they also record the member's
+    /// boot id, which keeps the member out of the cluster until it reboots.
     fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
         let node_id = id.to_string();
         if delegate == join::WATCHDOG_DELEGATE {
@@ -170,8 +171,8 @@ impl CoordinatorMachine {
                 action.key,
                 node_name.unwrap_or_default(),
             )));
-            // Do not replan: the result would be the same. Any change that unblocks the action
-            // triggers a plan itself.
+            // Do not replan, because the new plan would be the same. Any change that unblocks the
+            // action triggers a new plan anyway.
             if let State::Executing(t) = &mut self.state {
                 t.execution.fail(action.id);
             }
@@ -360,9 +361,10 @@ impl CoordinatorMachine {
             return;
         }
         if let Some(id) = id.filter(|_| is_already_fenced) {
-            // The node is already recorded as fenced, but the earlier fencing may have left work to
-            // do. A watchdog reset does not release the ownership of resources that keep running on
-            // lease expiry. Fabric fencing locks the node out until it reboots.
+            // The node is already recorded as fenced, but this fencing may still require writes in
+            // two cases. If the earlier fencing was a watchdog reset, the node still owns the
+            // resources that keep running on lease expiry. If it was fabric fencing, the node is
+            // still locked out until it reboots.
             let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
                 state
                     .get(FENCED_BOOT_ID_ATTRIBUTE)

@@ -1,6 +1,6 @@
-//! Failure records. An action without a result is recorded as timed out, and fail counts are
-//! cleared on request. Executors update fail counts themselves, in the same write as the result.
-//! // rules/cluster §11
+//! Failure records. The coordinator records an action without a result as timed out, and clears
+//! fail counts on request. Executors update fail counts themselves, in the same write as the
+//! result. // rules/cluster §11
 
 use super::*;
 use crate::cib::status::node_state::NodeIdentity;

@@ -1,10 +1,11 @@
 //! Holds back actions that depend on an in-flight operation that the current graph does not track.
-//! Such an operation was requested by a previous coordinator, or by this coordinator just before
-//! the target node became briefly unresponsive. The policy engine may leave a stopping resource
-//! where it is, and treats a starting resource as started. Resources ordered after that resource
-//! must not start while the operation runs (S9 in `docs/rules/safety.md`). Their starts wait for
-//! the result, or for confirmation that the operation never started; either triggers a new plan.
-//! Fencing, stops and unrelated actions do not wait.
+//! An operation is untracked if a previous coordinator requested it, or if this coordinator
+//! requested it just before the target node became briefly unresponsive. The policy engine does not
+//! wait for untracked operations: it may leave a stopping resource where it is, and it treats a
+//! starting resource as started. But while an operation runs on a resource, the resources ordered
+//! after it must not start (S9 in `docs/rules/safety.md`). Their starts wait for the result, or for
+//! confirmation that the operation never started. Either event triggers a new plan. Fencing, stops
+//! and unrelated actions do not wait.
 
 use super::cib_diff::resources_of;
 use super::*;
@@ -26,9 +27,9 @@ impl CoordinatorMachine {
             .collect();
     }
 
-    /// Handles a change to a resource's history on a node. Returns true if it reveals a new pending
-    /// operation of another coordinator. The history is read from the CIB because only the net
-    /// result of several simultaneous changes is visible.
+    /// Handles a change to a resource's history on a node. Returns true if the change reveals a new
+    /// pending operation of another coordinator. Several changes can arrive at once, and only their
+    /// net result is visible. The history is therefore read from the CIB.
     pub(super) fn update_foreign_operation(&mut self, node: &str, rsc: &str) -> bool {
         let states = self.cib.status();
         let state = states.and_then(|all| all.child_by_id("node_state", node));
@@ -53,10 +54,10 @@ impl CoordinatorMachine {
         })
     }
 
-    /// Tracks a command sent to a node that became unresponsive and may still execute it. Commands
-    /// for remote nodes are not tracked. A remote node is queried only about operations that the
-    /// CIB records (`daemon/remote/write.rs`), so the coordinator would wait forever for a command
-    /// that never arrived.
+    /// Tracks a command whose node became unresponsive but may still execute it. Commands for
+    /// remote nodes are not tracked, because a remote node is queried only about operations that
+    /// the CIB records (`daemon/remote/write.rs`). If a tracked command had never reached the
+    /// remote node, the coordinator would wait for its outcome forever.
     pub(super) fn track_abandoned(&mut self, action: &Action, key: &TransitionKey) {
         if let (None, Some(node), Some(op)) = (&action.router, &action.node, action.op())
             && changes_state(&op.task)
@@ -87,8 +88,9 @@ impl CoordinatorMachine {
 
     /// Returns the resources that must not be activated now because they depend on an in-flight
     /// operation. Only operations on responsive nodes count, because only their outcome is certain
-    /// to be reported. The coordinator has queried responsive members about their recorded
-    /// operations, and a remote node is queried by the member that hosts its connection.
+    /// to be reported. To obtain the outcomes, the coordinator has queried each responsive member
+    /// about its recorded operations. A remote node is queried by the member that hosts its
+    /// connection.
     pub(super) fn held_resources(&self) -> BTreeSet<String> {
         let none_in_flight = self.foreign.is_empty() && self.abandoned.is_empty();
         if none_in_flight || !matches!(self.authority, CommandAuthority::Leader(_)) {
@@ -100,7 +102,8 @@ impl CoordinatorMachine {
         with_ordered_dependents(self.cib.configuration(), in_flight.collect())
     }
 
-    /// Whether the node with this id, or its connection host, is alive.
+    /// Whether the node with this id is alive. For a remote node, checks the member that hosts its
+    /// connection.
     fn is_node_alive(&self, node: &str) -> bool {
         let alive = |id: &NodeId| matches!(self.peers.get(id), Some(PeerLiveness::Alive { .. }));
         if let Ok(id) = node.parse().map(NodeId)
@@ -117,7 +120,8 @@ impl CoordinatorMachine {
     }
 }
 
-/// Whether this operation makes the resources ordered after its resource wait until it ends.
+/// Whether an operation with this verb changes its resource's state. Resources that are ordered
+/// after that resource must wait until the operation ends.
 fn changes_state(verb: &Verb) -> bool {
     match verb {
         Verb::Start | Verb::Promote | Verb::MigrateTo | Verb::MigrateFrom => true,

@@ -11,8 +11,8 @@ impl CoordinatorMachine {
         self.ensure_nodes(effects);
     }
 
-    /// Restores `dc-uuid` and `have-quorum`, which a replaced CIB may drop or change. Without
-    /// quorum no resource would start.
+    /// Restores `dc-uuid` and `have-quorum`, because replacing the CIB may drop or change them.
+    /// Without `have-quorum`, no resource would start.
     pub(super) fn ensure_quorum(&mut self, effects: &mut Vec<Effect>) {
         let in_progress = self.writes.values().any(|p| *p == WritePurpose::Quorum);
         if in_progress || !matches!(self.authority, CommandAuthority::Leader(_)) {
@@ -33,8 +33,8 @@ impl CoordinatorMachine {
         self.ensure_nodes_where(|_, _| true, effects);
     }
 
-    /// Ensures that every live member has a `node` element. The element can be missing because an
-    /// operator removed it while the node was offline, or because a node of an earlier release
+    /// Ensures that every live member has a `node` element. An operator may have removed the
+    /// element while the node was offline. Alternatively, a node of an earlier release may have
     /// accepted a configuration that lacks this cluster's nodes.
     pub(super) fn ensure_live_nodes(&mut self, effects: &mut Vec<Effect>) {
         let alive = |peers: &BTreeMap<NodeId, PeerLiveness>, id: NodeId| {
@@ -61,9 +61,10 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Records each member that was added under this leader as never having run resources. The new
-    /// member's daemon may not be started until much later. Without a `node_state`, the state of
-    /// its resources would be unknown, so the node would be fenced before any resource could start.
+    /// For each member that was added under this leader, records that the member has never run
+    /// resources. The new member's daemon may not be started until much later. Without a
+    /// `node_state`, the state of its resources would be unknown, so the node would be fenced
+    /// before any resource could start.
     pub(super) fn record_new_members(
         &mut self,
         previous_members: &BTreeMap<NodeId, NodeName>,
@@ -145,8 +146,8 @@ impl CoordinatorMachine {
             PeerLiveness::Silent { .. } | PeerLiveness::Expired => {
                 let proven = peer == PeerLiveness::Expired && proof == LossProof::Lease
                     || state.is_some_and(|s| s.get("expected") == Some("down"));
-                // Fail the node's actions only once its lease has expired, its loss is proven, or
-                // fencing is going to prove it. Until then the node may still return a result.
+                // Fail the node's actions only if its lease has expired, its loss is proven, or it
+                // is going to be fenced. Otherwise the node may still return a result.
                 if proven || peer == PeerLiveness::Expired || proof == LossProof::Fencing {
                     self.fail_actions_on_node(id, !proven, effects);
                 }
@@ -198,8 +199,8 @@ impl CoordinatorMachine {
         self.fail_actions_where(is_affected, &name, may_still_run, effects);
     }
 
-    /// Fails the in-flight actions on a remote node whose connection was lost. They return no
-    /// result but may keep running.
+    /// Fails the in-flight actions on a remote node whose connection was lost. These actions will
+    /// not return a result, but they may keep running on the remote node.
     pub(super) fn fail_actions_on_remote(&mut self, remote: &NodeName, effects: &mut Vec<Effect>) {
         let is_affected = |a: &Action| {
             a.router.is_some() && a.node.as_ref().is_some_and(|node| node.name == *remote)
@@ -246,9 +247,9 @@ impl CoordinatorMachine {
         self.abort(Abort::restart("Node failure"), name.as_str(), effects);
     }
 
-    /// Handles missed CIB changes, which may have included results that have since been
-    /// overwritten. Commands sent in this term are still valid, so the coordinator queries their
-    /// nodes for the outcome instead of abandoning the commands.
+    /// Handles a gap in the CIB updates. The missed updates may have contained action results that
+    /// have since been overwritten. Commands sent in this term are still valid, so the coordinator
+    /// queries their nodes for the outcome instead of abandoning the commands.
     pub(super) fn on_missed_changes(&mut self, effects: &mut Vec<Effect>) {
         if let State::Executing(t) = &self.state {
             let commands = t
@@ -282,8 +283,8 @@ impl CoordinatorMachine {
     }
 
     /// Queries a node for the outcome of pending operations that no action is waiting for. The
-    /// coordinator that requested them is gone or has abandoned them, and the command may never
-    /// have arrived.
+    /// coordinator that requested these operations is gone or has abandoned them. Their commands
+    /// may never have reached the node.
     pub(super) fn query_pending_operations(&self, id: NodeId, effects: &mut Vec<Effect>) {
         let abandoned = self
             .abandoned
@@ -453,8 +454,8 @@ impl CoordinatorMachine {
         observed.or_else(|| self.incarnation_of(name))
     }
 
-    /// Marks an incarnation as dead. Its delayed messages are ignored from now on, even before the
-    /// CIB records it.
+    /// Marks an incarnation as dead. Its delayed messages are ignored from now on, even if the CIB
+    /// does not record the fencing yet.
     pub(super) fn mark_incarnation_dead(
         &mut self,
         id: NodeId,
@@ -463,7 +464,7 @@ impl CoordinatorMachine {
     ) {
         self.fenced_incarnations.insert(id, incarnation);
         effects.push(Effect::Condemn(id, incarnation));
-        // Drop undelivered commands now, because the node's lease may last much longer.
+        // Drop undelivered commands now instead of at lease expiry, which may be much later.
         if self
             .incarnations
             .get(&id)
@@ -474,10 +475,10 @@ impl CoordinatorMachine {
     }
 
     /// Denies leases to fenced incarnations that still send heartbeats, whichever leader fenced
-    /// them. Heartbeats can be delayed, a device can report false success, and a manual
-    /// confirmation can be wrong. If such a node is in fact alive, losing its lease makes it stop
-    /// its resources and rejoin with a new incarnation. The check also covers the coordinator's own
-    /// node, because no other node would deny it a lease.
+    /// them. This happens if heartbeats are delayed, a fence device reports false success, or a
+    /// manual confirmation is wrong. If the fenced node is in fact alive, losing its lease makes it
+    /// stop its resources and rejoin with a new incarnation. The check also covers the
+    /// coordinator's own node, because no other node would deny it a lease.
     fn deny_leases_to_fenced(&self, effects: &mut Vec<Effect>) {
         if seeded(Bug::CondemnForgotten) {
             return;
@@ -494,8 +495,8 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Returns a node's lease-expiry policy as reported to this leader, or else as recorded by an
-    /// earlier one.
+    /// Returns the lease-expiry policy that a node reported to this leader. Falls back to the
+    /// policy that an earlier leader recorded.
     pub(super) fn expiry_policy_of(&self, id: NodeId) -> Option<LeaseExpiryPolicy> {
         let reported = self.expiry_policies.get(&id).copied();
         reported.or_else(|| join::state_of(&self.cib, id).and_then(join::recorded_expiry_policy))
@@ -534,8 +535,8 @@ impl CoordinatorMachine {
         self.write(WritePurpose::Watchdog, command, effects);
     }
 
-    /// Returns the ids of the set and nvpair that hold a cluster option or, if the option is not
-    /// set, the ids that the command-line tools would create.
+    /// Returns the ids of the set and nvpair that hold a cluster option. If the option is not set,
+    /// returns the ids that the command-line tools would create.
     fn option_ids(&self, name: &str) -> (String, String) {
         let sets = self.cib.section("crm_config").into_iter();
         let found = sets.flat_map(|config| config.children()).find_map(|set| {
@@ -594,7 +595,8 @@ impl CoordinatorMachine {
         self.members.keys().all(|id| match self.peers.get(id) {
             None => false,
             Some(PeerLiveness::Silent { heard: false }) => grace_over || !self.has_unseen_member(),
-            // The policy engine would fence a node that it finds unclean or unknown.
+            // Wait unless the node shut down cleanly: the policy engine would fence a node whose
+            // state is unclean or unknown.
             Some(PeerLiveness::Suspect { heard: false }) => join::state_of(&self.cib, *id)
                 .is_some_and(|state| state.get("expected") == Some("down")),
             Some(_) => true,

@@ -10,8 +10,8 @@ use crate::terms::text::is_true;
 
 /// The ownership record, together with the failure detector's view of its nodes.
 pub(super) struct OwnershipCheck<'a> {
-    /// `None` if the check is disabled, which is the case below cluster level 3 (ownership
-    /// tracking) or without quorum.
+    /// `None` if the check is disabled. It is disabled without quorum, and below cluster level 3,
+    /// which introduces ownership tracking.
     pub(super) cib: Option<&'a Cib>,
     pub(super) peers: &'a BTreeMap<NodeId, PeerLiveness>,
 }
@@ -28,8 +28,8 @@ impl<'a> OwnershipCheck<'a> {
             return Vec::new();
         };
         let is_clone = action.meta("clone").is_some();
-        // Instances of an anonymous clone are interchangeable, and so are promoted instances. They
-        // are counted against the clone's limit instead of being matched by name.
+        // Instances of an anonymous clone are interchangeable, and so are promoted instances. Both
+        // kinds are counted against the clone's limit instead of being matched by name.
         let is_counted = is_clone && (promotes || !is_true(action.meta("globally_unique")));
         let limit = match (is_counted, promotes) {
             (false, _) => Some(1),
@@ -58,10 +58,10 @@ impl<'a> OwnershipCheck<'a> {
     fn applies(&self, cib: &Cib, owner: OwnershipEntry<'_>) -> bool {
         if owner.is_on_guest() {
             // The policy engine orders a guest node's resources after its container, which is
-            // normally enough. But it treats the containers on a lost member as stopped even before
-            // their stop budget (the time allowed for stopping after lease expiry) has elapsed. So
-            // a guest's entry blocks actions while any lost member has an entry that has yet to
-            // expire.
+            // normally enough. But the engine treats the containers on a lost member as stopped
+            // even before their stop budget (the time allowed for stopping after lease expiry) has
+            // elapsed. So a guest's entry blocks actions while any lost member has an entry that
+            // has yet to expire.
             let on_lost_member = |it: OwnershipEntry<'_>| self.is_lost(it) && self.expires(it);
             return ownership::owners(cib).any(on_lost_member);
         }
@@ -82,8 +82,8 @@ impl<'a> OwnershipCheck<'a> {
         )
     }
 
-    /// Whether the entry expires automatically, once its node's run lease has expired and the
-    /// resource's stop budget has elapsed.
+    /// Whether the entry expires automatically. An entry of that kind expires once its node's run
+    /// lease has expired and the resource's stop budget has elapsed.
     pub(super) fn expires(&self, owner: OwnershipEntry<'_>) -> bool {
         let is_unresponsive = self
             .peer(owner)
@@ -119,8 +119,8 @@ impl CoordinatorMachine {
     }
 
     /// Reports actions that the ownership record still blocks at the end of a transition. If the
-    /// owning node is online, its history disagrees with the record, so the resource is probed
-    /// there once more.
+    /// owning node is online, its operation history must be in conflict with the ownership record.
+    /// The resource is then probed once more on that node.
     pub(super) fn report_blocked(&mut self, effects: &mut Vec<Effect>) {
         let (State::Executing(t), Some(cib)) = (&self.state, self.ownership_cib()) else {
             return;

@@ -1,10 +1,11 @@
-//! Recovery without a fence device: a node's ownership of a resource expires once its run lease and
-//! then the resource's stop budget (the time allowed for stopping it) have passed.
+//! Recovery without a fence device. A node's ownership of a resource expires in two steps. First
+//! the node's run lease expires. Then the resource's stop budget (the time allowed for stopping it)
+//! elapses.
 //!
 //! Independent addresses (IP addresses that are tied to no other kind of resource) have a shorter
 //! lease and are released while their node is only suspected. The policy engine still sees the node
-//! as online. To make it move these addresses, the coordinator removes their operation history on
-//! the node and bans them from the node until the node responds again or is lost.
+//! as online. To make the engine move these addresses, the coordinator removes their operation
+//! history on the node. It also bans them from the node until the node responds again or is lost.
 
 use super::*;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
@@ -69,8 +70,8 @@ impl CoordinatorMachine {
                     .is_some_and(|it| it.short_lease_ms.is_some())
             };
             due = owners().filter(is_short).collect();
-            // Release all of the addresses or none: the policy engine would stop the rest of a
-            // group before moving part of it.
+            // Release all of the addresses or none. If only part of a group were released, the
+            // policy engine would stop the rest of the group before moving that part.
             let is_due = |it: &OwnershipEntry<'_>| {
                 lapse.short_lease_exceeds_stop_budget(*it) && !it.is_pending()
             };

@@ -50,8 +50,8 @@ impl CoordinatorMachine {
         }
     }
 
-    /// Whether an action of this graph takes the node down, so that the removal of its history is
-    /// expected.
+    /// Whether an action of this graph takes the node down. If so, the removal of the node's
+    /// history is expected.
     fn takes_node_down(&self, node: &str) -> bool {
         matches!(&self.state, State::Executing(t) if t.downed.iter().any(|d| d == node))
     }
@@ -68,8 +68,8 @@ impl CoordinatorMachine {
         })
     }
 
-    /// Handles a removed history entry, which is how the cancellation of a recurring action is
-    /// confirmed.
+    /// Handles a removed history entry. Removing the entry is how the cancellation of a recurring
+    /// action is confirmed.
     fn on_op_removed(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
         self.update_foreign_operation(node, entry.op.rsc.as_str());
         if let State::Executing(t) = &self.state {
@@ -140,8 +140,8 @@ impl CoordinatorMachine {
                     t.execution.confirm(id);
                 }
             }
-            // A successful result for an action that has already ended is a repeat, such as a later
-            // result of a recurring operation or the last_failure copy of an entry. Ignore it.
+            // Ignore a successful result for an action that has already ended. It is a repeat, such
+            // as a later result of a recurring operation or the last_failure copy of an entry.
             Some(id) if t.execution.has_ended(id) && !failed => {}
             _ => self.abort(
                 Abort::restart(unexpected_result_reason(entry, &self.uuid)),

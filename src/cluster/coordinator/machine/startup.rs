@@ -38,24 +38,25 @@ impl CoordinatorMachine {
         self.startups.get(&id).copied().unwrap_or_default()
     }
 
-    /// Whether a node's transient attributes carry over to its new incarnation, as they do when the
-    /// daemon is reloaded.
+    /// Whether a node's transient attributes carry over to its new incarnation. They carry over
+    /// when the daemon is reloaded.
     pub(super) fn keeps_attributes(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| {
             NodeState::read(state).is_active() && self.startup_of(id).has_stayed_up(state)
         })
     }
 
-    /// Whether a node must not rejoin before it reboots: fabric fencing left its resources running,
-    /// and unfencing would give them their storage back.
+    /// Whether a node must reboot before it may rejoin. Fabric fencing leaves a node's resources
+    /// running, and unfencing would restore their access to the storage.
     pub(super) fn awaits_reboot(&self, id: NodeId) -> bool {
         let fenced =
             join::state_of(&self.cib, id).and_then(|state| state.get(FENCED_BOOT_ID_ATTRIBUTE));
         fenced.and_then(|boot| boot.parse().ok()) == Some(self.startup_of(id).boot)
     }
 
-    /// Returns the additional writes for a joining node: its boot id, the release of its ownership
-    /// entries after a reboot, and the removal of tickets after a full cluster restart.
+    /// Returns the additional writes for a joining node. The writes record the node's boot id,
+    /// release its ownership entries if it has rebooted, and remove tickets if the whole cluster
+    /// has restarted.
     pub(super) fn join_commands(&self, id: NodeId) -> Vec<Command> {
         let startup = self.startup_of(id);
         let mut commands = Vec::new();
@@ -96,8 +97,8 @@ impl CoordinatorMachine {
         tickets.is_some_and(Element::has_children)
     }
 
-    /// Whether joins must be delayed. While the whole cluster appears to have been down, a member
-    /// whose state is still unknown may turn out to have stayed up.
+    /// Whether joins must wait until the state of every member is known. The whole cluster may
+    /// appear to have been down, but a member whose state is still unknown may have stayed up.
     pub(super) fn awaits_all_peers(&self) -> bool {
         self.cluster_was_down() && !self.members.keys().all(|id| self.peers.contains_key(id))
     }

@@ -1,5 +1,6 @@
-//! Agent lookup. System agents take precedence and built-in agents are the fallback, so a
-//! configuration that uses `ocf:heartbeat:IPaddr2` works without the package that provides it.
+//! Agent lookup. Agents installed on the system take precedence, and built-in agents are the
+//! fallback. For example, `ocf:heartbeat:IPaddr2` works even if the package that provides it is not
+//! installed.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -62,8 +63,8 @@ pub fn find_fence(agent_env: &AgentEnvironment, agent: &str) -> Result<PathBuf, 
 }
 
 fn ocf_candidates(agent_env: &AgentEnvironment, provider: &str, kind: &str) -> Vec<PathBuf> {
-    // The providers are either under `ocf/`, where `agents::install` puts them, or directly in the
-    // built-in agent directory.
+    // The provider directories are either under `ocf/`, where `agents::install` puts them, or
+    // directly in the built-in agent directory.
     let builtin = [
         agent_env.own_agents.join("ocf"),
         agent_env.own_agents.clone(),

@@ -52,8 +52,8 @@ const WITHHELD_NAMES: [&str; 23] = [
     "CREDENTIALS_DIRECTORY",
 ];
 
-/// Returns the variables that agents inherit from this process. `PATH` is `path`, followed by the
-/// remaining absolute directories of this process's `PATH`.
+/// Returns the variables that agents inherit from this process. The agents' `PATH` begins with the
+/// `path` argument. The remaining absolute directories of this process's `PATH` are appended.
 pub fn environment(path: &str) -> Vec<(String, String)> {
     let all = std::env::vars_os();
     let all = all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));

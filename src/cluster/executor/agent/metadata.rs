@@ -84,8 +84,9 @@ pub(super) fn generate(
     format!("<?xml version=\"1.0\"?>\n{}", write::pretty(&root))
 }
 
-/// Returns the required parameters that are not set. Fence agents mark both the deprecated and the
-/// current name as required: either is accepted, and the current one is reported.
+/// Returns the required parameters that are not set. Fence agents mark both the deprecated name and
+/// the current name of a parameter as required. Setting either name is enough. If neither is set,
+/// the current name is returned.
 pub fn missing<'a>(metadata: &'a Metadata, given: &[&str]) -> Vec<&'a str> {
     let parameters = &metadata.parameters;
     let is_deprecated = |name: &str| {

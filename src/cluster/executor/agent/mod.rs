@@ -1,5 +1,5 @@
-//! Agent calling conventions: maps a resource action to a process, and its termination to an
-//! outcome.
+//! Agent calling conventions: maps a resource action to a process, and maps the process's
+//! termination to an outcome.
 //!
 //! Inputs: `Invocation`s, and an `AgentEnvironment` with this node's paths of agents, tools and
 //! secrets.
@@ -56,9 +56,9 @@ impl AgentEnvironment {
         format!("{tools}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
     }
 
-    /// Returns a copy with a different node name, for the emergency stop of an IP address. The
-    /// executor is killing all processes marked with the real node name at that moment, and the
-    /// different name keeps the stop's own process alive.
+    /// Returns a copy with a different node name, for the emergency stop of an IP address. During
+    /// an emergency stop, the executor kills all processes that are marked with the real node name.
+    /// The different name protects the process that stops the address.
     pub fn for_emergency_stop(&self) -> Self {
         Self {
             node: NodeName::from(format!("{} lets go", self.node)),

@@ -52,14 +52,14 @@ trait Unit {
     fn condition_result(&self) -> zbus::Result<bool>;
 }
 
-/// Internal action that kills a unit that does not stop. No agent implements it; it is used only at
-/// the stop deadline.
+/// Internal action that kills a unit if the unit has not stopped by the stop deadline. No agent
+/// implements this action.
 pub const KILL: &str = "kill";
 
 const SIGKILL: i32 = 9;
 
-/// Whether an agent is a systemd unit. For class `service`, an init script of that name takes
-/// precedence.
+/// Whether an agent is a systemd unit. An agent of class `service` is not a unit if an init script
+/// with the same name exists.
 pub fn is_unit(agent: &AgentName) -> bool {
     let script = || std::path::Path::new("/etc/init.d").join(&agent.kind);
     match agent.standard() {
@@ -141,10 +141,11 @@ async fn run_action(
             Ok(outcome)
         }
         Verb::Stop => {
-            // The drop-in orders the unit's stop after that of the cluster service. If the cluster
-            // service is stopping too, the two stops would deadlock, so remove the drop-in first.
+            // The drop-in makes the unit stop after the cluster service. If the cluster service is
+            // stopping too, the two stops would deadlock, so remove the drop-in first.
             remove_drop_in(agent_env, &manager, unit).await?;
-            // A unit stays active when its file is broken or removed, and can still be stopped.
+            // An active unit stays active when its unit file is broken or removed. The unit can
+            // still be stopped in that case.
             let proxy = self::unit_proxy(&bus, &manager, unit).await?;
             if load_error(&proxy, unit).await?.is_some()
                 && UnitActivity::from_active_state(&proxy.active_state().await?)
@@ -203,7 +204,8 @@ fn unit_name(kind: &str) -> String {
     }
 }
 
-/// Returns the failure for a start skipped by an unmet condition, which systemd reports as success.
+/// Returns the failure to report when systemd skips a start because a unit condition is not met.
+/// systemd itself reports a skipped start as a success.
 fn skipped_start_outcome(unit: &str) -> Outcome {
     let reason = format!(
         "systemd did not start {unit}: a condition in its unit file is not met; `systemctl status \
@@ -242,8 +244,8 @@ async fn unit_proxy<'a>(
     UnitProxy::builder(bus).path(path)?.build().await
 }
 
-/// Returns the failure to report if the unit's file is missing or invalid. Such a unit may still be
-/// active.
+/// Returns the failure to report if the unit's file is missing or invalid. The unit may be active
+/// despite this failure.
 async fn load_error(unit: &UnitProxy<'_>, name: &str) -> zbus::Result<Option<Outcome>> {
     let reason = match unit.load_state().await?.as_str() {
         "not-found" => format!("unit {name} does not exist: check with `systemctl cat {name}`"),
@@ -373,10 +375,10 @@ async fn install_drop_in(
     }
 }
 
-/// Removes the drop-in if the cluster service begins to stop during a start. The drop-in makes the
-/// unit's start wait until the cluster service has stopped, while the cluster service waits for
-/// that start. Removing the drop-in makes systemd re-evaluate the ordering, which breaks the
-/// deadlock. Returns only on error.
+/// Removes the drop-in if the cluster service begins to stop during a start. Otherwise there is a
+/// deadlock: the drop-in makes the unit's start wait until the cluster service has stopped, and the
+/// cluster service waits for the unit's start. Removing the drop-in makes systemd re-evaluate the
+/// ordering, which breaks the deadlock. Returns only on error.
 async fn remove_drop_in_on_shutdown(
     agent_env: &AgentEnvironment,
     bus: &zbus::Connection,

@@ -141,7 +141,7 @@ fn restarted_daemon_trusts_only_a_recorded_verdict() {
     host.run("db", Verb::Start, || {
         host.spawn(20, "postgres", 1_001, "db")
     });
-    // Without extended attributes in the temporary directory nothing can be recorded.
+    // The result can be recorded only if the temporary directory supports extended attributes.
     let is_recorded = containment::is_verified(&host.cgroup("db"));
     host.spawn(21, "nginx", 500, "adopted");
     host.restart_daemon();

@@ -9,9 +9,9 @@ pub(super) fn is_reported_pending(command: &OperationCommand) -> bool {
         && !seeded(Bug::StartUnrecorded)
 }
 
-/// Reports an operation as pending, and returns whether it must wait for that entry to be
-/// committed. The entry carries the report time, so that readers can see how long it has been
-/// pending.
+/// Reports an operation as pending, and returns whether the operation must wait until its pending
+/// entry is committed. The entry carries the report time, so that readers can see how long the
+/// operation has been pending.
 pub(super) fn report_pending(
     command: &OperationCommand,
     call_id: i64,
@@ -26,8 +26,8 @@ pub(super) fn report_pending(
     execution.ticket = call_id;
     execution.digests = digests::digests(command, None);
     effects.push(Effect::Report(Box::new(Report::Pending(execution))));
-    // The pending entry prevents a resource from becoming active twice. A stop cannot cause that,
-    // so it does not wait.
+    // The pending entry prevents a resource from becoming active twice. A stop cannot activate a
+    // resource, so it does not wait for its pending entry.
     command.changes_state() && command.op.task != Verb::Stop
 }
 
@@ -40,8 +40,8 @@ pub(super) fn withdrawal_report(op: OpKey, key: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Withdrawn { op, key }))
 }
 
-/// Reports the cancellation of an operation without a recorded result. Any CIB entry with its id
-/// belongs to an earlier operation and is removed too.
+/// Reports the cancellation of an operation that has no recorded result. If the CIB has a history
+/// entry with this operation's id, that entry belongs to an earlier operation and is removed too.
 pub(super) fn unrecorded_cancellation_report(op: OpKey, by: TransitionKey) -> Effect {
     Effect::Report(Box::new(Report::Cancelled {
         op,
@@ -122,8 +122,8 @@ fn recorded_op(command: &OperationCommand, status: ExecStatus, rc: OcfExit) -> O
     }
 }
 
-/// A successful stop and a probe that finds the resource stopped keep the shutdown lock; any other
-/// result clears it.
+/// The shutdown lock is kept after a successful stop, and after a probe that finds the resource
+/// stopped. Any other result clears the lock.
 fn shutdown_lock(command: &OperationCommand, rc: OcfExit) -> Option<i64> {
     match (&command.op.task, rc.0) {
         (Verb::Stop, 0) => command.shutdown_lock,

@@ -36,8 +36,8 @@ pub(super) struct QueuedOp {
 /// State of a queued operation's pending entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingEntryState {
-    /// To be reported once all earlier operations have finished. Their results use the same CIB id
-    /// and would overwrite the entry.
+    /// The pending entry is reported once all earlier operations have finished. Their results use
+    /// the same CIB id and would overwrite the pending entry.
     Due,
     /// Reported, and must be committed before the operation starts.
     Awaited,
@@ -132,7 +132,7 @@ impl Resource {
     }
 
     /// Adds a recurring operation, or merges it into the existing one. Returns true if it was
-    /// merged and may be due now.
+    /// merged, in which case the operation may be due now.
     pub(super) fn add_recurring(
         &mut self,
         now: Now,

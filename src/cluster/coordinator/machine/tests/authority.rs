@@ -1,5 +1,5 @@
-//! Tests that effects identify, in decision order, the authority and the target incarnation of each
-//! command.
+//! Tests that the effects are emitted in the order of the decisions, and that they identify the
+//! authority and the target incarnation of each command.
 
 use super::*;
 use crate::cib::status::node_state::MembershipUpdate;
@@ -69,8 +69,8 @@ fn authority_event_is_acknowledged_before_other_effects() {
     }
 }
 
-/// The state of h3 in an earlier term says nothing about it now: it may have rejoined and be
-/// running recovered resources.
+/// The state of h3 in an earlier term says nothing about its current state: h3 may have rejoined
+/// and be running recovered resources.
 #[test]
 fn regaining_leadership_discards_peer_states() {
     let mut w = World::new(&[("stonith-enabled", "false")]);

@@ -202,8 +202,8 @@ fn dependent_waits_for_abandoned_start() {
     assert_eq!(w.commanded_resources_from(1), ["other", "web"]);
 }
 
-/// h2 is briefly unresponsive while a stop of `vip` is in flight there, and the next plan leaves
-/// `vip` on h2.
+/// Sets up an abandoned stop: h2 becomes briefly unresponsive while it is stopping `vip`. The next
+/// plan leaves `vip` on h2.
 fn abandoned_stop() -> (World, Arc<ActionCommand>) {
     let mut w = vip_then_web();
     w.plan(vec![run(1, "start", 2, &[])]);

@@ -127,7 +127,8 @@ fn is_unclean(w: &World, name: &str) -> bool {
     facts.nodes[node].unclean
 }
 
-/// h4 has just joined a cluster with fencing, and its daemon has not started yet.
+/// Returns a cluster with fencing enabled that h4 has just joined. The daemon on h4 has not started
+/// yet.
 fn h4_joins() -> World {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();

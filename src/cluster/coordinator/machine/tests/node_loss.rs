@@ -126,7 +126,8 @@ fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
     assert_eq!(w.state("2", "proof").as_deref(), Some("watchdog"));
 }
 
-/// The last reported disks apply while the node is lost, but not after its daemon restarts.
+/// The SBD disks that a node last reported still apply while the node is lost. They no longer apply
+/// once its daemon restarts.
 #[test]
 fn sbd_disks_apply_only_to_reporting_incarnation() {
     let mut w = World::new(&[("stonith-enabled", "true")]);

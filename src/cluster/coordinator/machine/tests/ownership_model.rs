@@ -1,9 +1,10 @@
-//! Explores every kind of ownership entry under every sequence of three events, none of which is a
-//! fencing, a reboot or a manual confirmation.
+//! Explores every kind of ownership entry under every sequence of three events. The events exclude
+//! fencing, reboots and manual confirmations.
 //!
 //! Safety property S3: a start or promotion is dispatched only if the owner is a member that has
-//! committed to stopping or demoting the resource, and its stop budget has elapsed. An entry
-//! without a commitment (a remote node or a migration target) and a failed stop always block.
+//! committed to stopping or demoting the resource, and the resource's stop budget has elapsed. Two
+//! kinds of entry always block the action: entries without a commitment (for a remote node or a
+//! migration target), and entries with a failed stop.
 
 use super::*;
 use crate::coordinator::ownership::{self, ExpiryCommitment, LeaseExpiryAction};
@@ -32,7 +33,7 @@ const STEPS: [Step; 5] = [
 
 #[derive(Debug, Clone, Copy)]
 struct Case {
-    /// The owner's node id: that of member 2 or of a remote node.
+    /// The owner's node id, which identifies either member 2 or a remote node.
     node_id: &'static str,
     on_loss: Option<LeaseExpiryAction>,
     stop_failed: bool,
@@ -106,7 +107,8 @@ impl Case {
         synapse
     }
 
-    /// Returns how many steps had happened when the competing action was dispatched.
+    /// Returns the number of steps applied before the competing action was dispatched, or `None` if
+    /// it was never dispatched.
     fn dispatched_after(self, steps: [Step; 3]) -> Option<usize> {
         let mut w = self.world();
         for (done, step) in (1..).zip(steps) {

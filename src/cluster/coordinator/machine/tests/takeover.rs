@@ -96,8 +96,8 @@ fn kept_or_unstoppable_resource_is_blocked_until_operator_confirms() {
         );
         let (target, by) = ("h2".into(), join::OPERATOR_DELEGATE.into());
         w.step(Event::FencedOutside { target, by });
-        // The first plan may have been requested before the confirmation was written, in which case
-        // it is discarded.
+        // Plan repeatedly: the first plan is discarded if it was requested before the confirmation
+        // was written.
         while w.commands.is_empty() && w.machine.status().busy {
             w.plan(vec![run(1, "start", 3, &[])]);
         }

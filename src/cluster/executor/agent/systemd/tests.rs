@@ -28,7 +28,8 @@ impl Drop for Bus {
     }
 }
 
-/// Starts a bus. If `dbus-daemon` is missing, prints a skip notice, or fails in CI.
+/// Starts a bus. If `dbus-daemon` is missing, panics in CI; elsewhere, prints a skip notice and
+/// returns `None`.
 fn bus() -> Option<Bus> {
     #[expect(clippy::disallowed_methods, reason = "a bus needs no process group")]
     let mut command = Command::new("dbus-daemon");
@@ -335,7 +336,7 @@ async fn starts_monitors_and_stops_unit() {
     );
 }
 
-/// The start and the cluster's stop would otherwise deadlock.
+/// Unless the drop-in is removed, the unit's start and the cluster's stop deadlock.
 #[tokio::test]
 async fn start_completes_while_cluster_is_stopping() {
     let Some(fixture) = Fixture::new().await else {
