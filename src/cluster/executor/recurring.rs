@@ -22,7 +22,8 @@ pub(super) struct RecurringOp {
     pub(super) due: Option<Mono>,
 }
 
-/// A start delay longer than this does not hold up the transition. // rules/cluster §13.2
+/// The transition does not wait for an operation whose start delay is longer than this.
+/// // rules/cluster §13.2
 const MAX_AWAITED_START_DELAY_MS: u64 = 5 * 60 * 1000;
 
 impl RecurringOp {
@@ -52,8 +53,9 @@ impl RecurringOp {
         self.last_reported.is_some()
     }
 
-    /// Merges a duplicate command. The next result is reported under the new key. If the operation
-    /// was waiting for its interval, it runs immediately with the new command.
+    /// Merges a duplicate command. The next result is reported under the new command's key. If the
+    /// operation was waiting for its interval to elapse, it now runs immediately with the new
+    /// command.
     pub(super) fn merge(&mut self, command: OperationCommand, call_id: i64, now: Mono) {
         // Adopt the new parameters and timeout too. If the result were recorded with the old ones,
         // the policy engine would reschedule the operation forever.

@@ -28,7 +28,7 @@ pub enum Command {
         key: TransitionKey,
     },
     /// Report the outcome of an operation that the CIB records as pending here. If the executor is
-    /// not in fact working on it, the CIB is corrected.
+    /// not working on the operation, it corrects the CIB.
     Account {
         /// The coordinator's term.
         term: Term,
@@ -77,7 +77,7 @@ pub struct OperationCommand {
     pub params: Vec<(String, String)>,
     /// How the pending entry is written.
     pub pending: PendingWriteMode,
-    /// For a stop at shutdown: the time since which the resource is locked to this node.
+    /// For a stop during node shutdown: the time at which the resource was locked to this node.
     pub shutdown_lock: Option<i64>,
 }
 
@@ -95,15 +95,15 @@ impl fmt::Debug for OperationCommand {
     }
 }
 
-/// How an operation's pending entry is written. It must be on disk on a majority before the agent
-/// runs, because a new coordinator knows only the CIB and would otherwise start the resource a
-/// second time.
+/// How an operation's pending entry is written. The entry must be on disk on a majority before the
+/// agent runs. A new coordinator knows only the CIB, so without the entry it would start the
+/// resource a second time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PendingWriteMode {
     /// The coordinator wrote the entry before sending the command.
     Written,
     /// The executor reports the entry and waits for [`Event::PendingWritten`]. A stop does not
-    /// wait, since it only deactivates.
+    /// wait, because it cannot activate a resource.
     Report,
     /// The operation is not recorded as pending.
     None,
@@ -214,8 +214,8 @@ pub enum Event {
     /// A newer term was seen, for example in a vote request. Older commands are rejected from now
     /// on.
     TermSeen(Term),
-    /// The pending entry of this call is on disk on a majority, or, on a node without quorum, is in
-    /// its local CIB (the overlay).
+    /// The pending entry of this call has been written to disk on a majority. On a node without
+    /// quorum, it has been written to the node's local CIB (the overlay) instead.
     PendingWritten(i64),
     /// The pending entry of this call could not be written: the operation must not run.
     PendingLost(i64),
@@ -223,7 +223,7 @@ pub enum Event {
     Ended(RunId, Outcome),
     /// Metadata was read, or reading it failed.
     Metadata(AgentName, Option<Arc<Metadata>>),
-    /// The lease expiry, until which this node may start resources.
+    /// The expiry time of the lease. This node may start resources until that time.
     Lease(Mono),
     /// The node now acts without quorum. Its local CIB may lack recent results, so the executor
     /// reports all known results again. It also drops the queued commands that need a lease.
@@ -233,8 +233,8 @@ pub enum Event {
     /// The stop deadline of a node without quorum has passed: kill all resource processes and drop
     /// recurring operations.
     KillAll,
-    /// Stop these IP addresses without a coordinator's command and report the result, because their
-    /// short lease has expired.
+    /// The short lease of these IP addresses has expired. Stop them without waiting for a
+    /// coordinator's command, and report the results.
     StopNow(Vec<RscId>),
     /// The lease has expired: kill running operations that activate these resources. The ids have
     /// no instance number.
@@ -264,7 +264,8 @@ pub enum Effect {
     ReadMetadata(AgentName),
     /// A report to write to the status section or to forward.
     Report(Box<Report>),
-    /// A command was rejected. This is only logged, since its coordinator is deposed.
+    /// A command was rejected. The rejection is only logged, because the coordinator that sent the
+    /// command is deposed.
     Refused(OpKey, CommandRejection),
     /// Kill all processes that a resource's agents left behind.
     KillGroup(RscId),
@@ -279,8 +280,8 @@ pub enum Effect {
 /// A report for the daemon. Reports are written in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
-    /// An operation is about to run. Acknowledge with [`Event::PendingWritten`] or
-    /// [`Event::PendingLost`] and the call id.
+    /// An operation is about to run. Acknowledge this report by sending [`Event::PendingWritten`]
+    /// or [`Event::PendingLost`] with the operation's call id.
     Pending(Execution),
     /// A result for the history. An unexpected result also updates the fail count.
     Result(Execution),
@@ -327,8 +328,8 @@ pub enum Report {
 pub struct Execution {
     /// The agent (for `<lrm_resource>`).
     pub agent: AgentName,
-    /// Resource, task and interval. A `reload` is already mapped to the task that it is recorded
-    /// as.
+    /// Resource, task and interval. For a `reload`, this field already holds the task that the
+    /// history records instead of `reload`.
     pub op: OpKey,
     /// The requesting action and the expected exit code.
     pub key: TransitionKey,
@@ -342,7 +343,8 @@ pub struct Execution {
     pub rc: OcfExit,
     /// The agent's exit reason; empty on success.
     pub exit_reason: String,
-    /// Unix time in seconds of the run or, for recurring operations, of the last result change.
+    /// When the operation ran, as Unix time in seconds. For a recurring operation, when its result
+    /// last changed.
     pub last_rc_change_s: Option<i64>,
     /// How long the agent ran.
     pub exec_ms: Option<u64>,
@@ -539,8 +541,8 @@ pub struct Metadata {
 pub struct Parameter {
     /// The parameter name.
     pub name: String,
-    /// The `unique` flag. It properly means that the value must differ between resources, but older
-    /// agents use it to mean that a change requires a restart.
+    /// The `unique` flag. By definition it means that the value must differ between resources, but
+    /// older agents use it to mean that a change requires a restart.
     pub unique: bool,
     /// Whether a change can be applied without a restart.
     pub reloadable: bool,
@@ -548,7 +550,8 @@ pub struct Parameter {
     pub private: bool,
     /// Whether the parameter must be set.
     pub required: bool,
-    /// The deprecated name of this parameter, which is also listed as a parameter.
+    /// The deprecated name of this parameter. The metadata also lists the deprecated name as a
+    /// separate parameter.
     pub obsoletes: Option<String>,
 }
 

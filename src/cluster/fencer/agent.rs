@@ -78,8 +78,8 @@ pub(super) async fn run_until(
     (result, output)
 }
 
-/// Runs the `fence_sbd` safety check and returns the reason why the agent must not run, if any. The
-/// check may read disks; a hung disk counts as unreadable.
+/// Runs the `fence_sbd` safety check. If the agent must not run, returns the reason. The check may
+/// read disks; a hung disk counts as unreadable.
 async fn reason_not_to_run(run: &AgentRun) -> Option<String> {
     if run.agent != sbd_check::AGENT || run.target.is_none() {
         return None;
@@ -149,8 +149,8 @@ fn find_agent(agent_env: &FenceAgentEnv, agent: &str) -> std::result::Result<Pat
     }
     let all = agent_env.agents.iter().map(|dir| dir.join(agent));
     let installed: Vec<PathBuf> = all.filter(|path| path.exists()).collect();
-    // The distribution's fence_sbd needs the `sbd` binary, which is in another package. Without it,
-    // fall back to the built-in agent, which is last in the search order.
+    // The distribution's fence_sbd needs the `sbd` binary, which is in another package. If that
+    // binary is missing, fall back to the built-in agent, which is last in the search order.
     let is_usable =
         |path: &&PathBuf| agent != sbd_check::AGENT || path.with_file_name("sbd").exists();
     let found = installed
@@ -168,7 +168,8 @@ fn find_agent(agent_env: &FenceAgentEnv, agent: &str) -> std::result::Result<Pat
     })
 }
 
-/// Returns the value, resolving it if it refers to a secret. // rules/cluster §16.13
+/// Returns a parameter's value. If the value refers to a secret, returns the secret.
+/// // rules/cluster §16.13
 fn resolve_secret(
     agent_env: &FenceAgentEnv,
     run: &AgentRun,
@@ -187,7 +188,8 @@ fn resolve_secret(
 /// The action that only validates parameters.
 const VALIDATE_ACTION: &str = "validate-all";
 
-/// Placeholder target for parameter validation, because agents require a target there too.
+/// Placeholder target for parameter validation. Agents require a target even when they only
+/// validate parameters.
 const PLACEHOLDER_TARGET: &str = "node1";
 
 /// Runs a device action that does not fence a node.

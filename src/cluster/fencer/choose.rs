@@ -26,7 +26,8 @@ pub(super) struct PeerSelector<'a> {
 }
 
 impl PeerSelector<'_> {
-    /// Selects a peer for this device, or for any device if none is given.
+    /// Selects a peer that can use the given device. If `device` is `None`, the peer may use any
+    /// device.
     pub(super) fn select_peer(&self, device: Option<&RscId>) -> Option<(NodeName, Capability)> {
         let mut peers: Vec<(&NodeName, Vec<&Capability>)> = self
             .responses

@@ -32,7 +32,8 @@ impl Device {
         self.param(&format!("pcmk_{action}_{suffix}"))
     }
 
-    /// Returns the host check, or `None` if it depends on metadata that has not been read yet.
+    /// Returns the host check, or `None` if the choice of check depends on agent metadata that has
+    /// not been read yet.
     pub(super) fn host_check(&self, features: Option<&FenceAgentFeatures>) -> Option<HostCheck> {
         let configured = match self
             .param("pcmk_host_check")
@@ -60,7 +61,8 @@ impl Device {
         })
     }
 
-    /// Whether `pcmk_host_check` is unset, which allows a fallback to another kind of host check.
+    /// Whether `pcmk_host_check` is unset. If it is unset, the fencer may fall back to another kind
+    /// of host check.
     pub(super) fn has_default_host_check(&self) -> bool {
         self.param("pcmk_host_check").is_none()
     }
@@ -221,8 +223,9 @@ fn is_agent_parameter(name: &str) -> bool {
     !is_reserved && !name.starts_with("pcmk_") && !name.starts_with("CRM_meta_")
 }
 
-/// `NODE:VALUE` or `NODE=VALUE`, separated by `;`, blank or tab. A backslash escapes the next
-/// character, except before a letter or digit, where it is literal (`DOMAIN\guest`).
+/// Parses a list of `NODE:VALUE` or `NODE=VALUE` entries, separated by `;`, space or tab. A
+/// backslash escapes the next character. Before a letter or digit, however, the backslash is
+/// literal (`DOMAIN\guest`).
 fn parse_node_values(text: &str) -> impl Iterator<Item = (String, String)> {
     let mut entries = Vec::new();
     let (mut name, mut field) = (None, String::new());

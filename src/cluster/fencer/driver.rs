@@ -46,8 +46,8 @@ pub enum FencerOutput {
         /// Exit code 0 or 7, or the failure.
         result: Result<i32, Failure>,
     },
-    /// The power devices report this node as off. That is a reason to fence it now, but not proof
-    /// that it is down.
+    /// The power devices report this node as off. The report is a reason to fence the node now, but
+    /// it does not prove that the node is down.
     PoweredOff(NodeName),
     /// This node must reset itself at once.
     Panic(String),
@@ -120,12 +120,12 @@ impl PendingReplies {
 /// Capacity of the event queue. Senders wait when it is full.
 const EVENT_QUEUE_CAPACITY: usize = 1024;
 
-/// Starts the fencer and returns a receiver for its requests to the daemon. That channel is
-/// unbounded: it holds a few messages per operation and peer, and the loop must not block on the
-/// daemon while the daemon blocks on the loop.
+/// Starts the fencer and returns a receiver for its requests to the daemon. The channel has no
+/// capacity limit, because the fencer and the daemon could otherwise block on each other. In
+/// practice, it holds a few messages per operation and peer.
 ///
-/// `newest_term` is the newest Raft term that this node knows. The node raises it before responding
-/// to a vote request for that term.
+/// `newest_term` is the newest Raft term that this node knows. The node raises this value before
+/// responding to a vote request for that term.
 pub fn start_with_term(
     config: Config,
     newest_term: Arc<AtomicU64>,

@@ -6,7 +6,7 @@ use crate::terms::NodeName;
 
 use super::types::{OpId, Record, State};
 
-/// Number of entries above which the older half of the completed ones is dropped.
+/// When the history exceeds this many entries, the older half of the completed entries is dropped.
 const MAX_HISTORY_ENTRIES: usize = 500;
 
 /// All known operations.
@@ -60,8 +60,8 @@ impl History {
         self.records.values().cloned().collect()
     }
 
-    /// The entries that tools show. Withdrawn operations are kept only so that a late notice cannot
-    /// reopen them.
+    /// Returns the entries that tools show, which exclude withdrawn operations. A withdrawn
+    /// operation stays in the history only so that a late update cannot reopen it.
     pub(super) fn visible(&self) -> Vec<Record> {
         let records = self.records.values();
         records.filter(|it| !it.is_withdrawn()).cloned().collect()

@@ -29,7 +29,7 @@ use super::types::{
 const LIST_CACHE_TTL_MS: u64 = 60_000;
 /// Initial and maximum backoff before retrying a metadata read.
 const METADATA_BACKOFF_MS: (u64, u64) = (10_000, 160_000);
-/// An attempt that ends after this percentage of the timeout is not retried.
+/// A job is not retried once it has used this percentage of its timeout.
 const RETRY_WITHIN_PERCENT: u64 = 70;
 /// Initial and maximum backoff before a retry. It doubles with each failure.
 const RETRY_BACKOFF_MS: (u64, u64) = (1_000, 8_000);
@@ -46,7 +46,7 @@ pub(super) struct Jobs {
     pub(super) slots: BTreeMap<NodeName, (u64, Disks)>,
     devices: BTreeMap<RscId, RegisteredDevice>,
     features: BTreeMap<String, Option<FenceAgentFeatures>>,
-    /// Metadata reads that are in progress (no retry time) or scheduled for a retry.
+    /// Metadata reads that are in progress or awaiting a retry. Only the latter have a retry time.
     metadata_reads: BTreeMap<String, MetadataRead>,
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
@@ -377,8 +377,8 @@ impl Jobs {
         });
     }
 
-    /// Drops fencing jobs of older terms that have not started, and disables retries for running
-    /// ones: the node may have rejoined since. // rules/safety S4
+    /// Drops queued fencing jobs of older terms, and disables retries for running jobs of older
+    /// terms. Their target may have rejoined since they were requested. // rules/safety S4
     pub(super) fn on_term_seen(&mut self, newest: Term, out: &mut StepOutput) {
         self.jobs.retain_mut(|job| match &job.kind {
             JobKind::Fence {
@@ -400,7 +400,7 @@ impl Jobs {
         });
     }
 
-    /// Drops a fencing job whose agent is not running. A running agent is not retried.
+    /// Cancels a fencing job. If its agent is running, the job continues but is not retried.
     pub(super) fn cancel(
         &mut self,
         operation: &OpId,
@@ -480,8 +480,8 @@ impl Jobs {
         self.finish(now, job, result, output, out);
     }
 
-    /// Whether the target of an SBD job has since reported that it no longer reads the shared
-    /// disks. The agent's success then proves nothing.
+    /// Whether the target of an SBD job has reported in the meantime that it no longer reads the
+    /// shared disks. If so, the agent's success does not prove that the target was fenced.
     fn has_target_lost_disks(&self, job: usize) -> bool {
         let Job {
             device,
@@ -644,7 +644,7 @@ impl Jobs {
             return HostCheckResult::Wait;
         }
         let Some(check) = check else {
-            // An agent whose metadata cannot be read fences no node.
+            // A device cannot fence any node if its agent's metadata cannot be read.
             return HostCheckResult::No;
         };
         let status = || match query.status.get(id) {
@@ -741,8 +741,8 @@ impl Jobs {
             let job = &mut self.jobs[at];
             job.fenced_target.clone_from(&fenced_target);
             let began = *job.began.get_or_insert(now.mono);
-            // Limit a fencing run to the time that the requester still waits: 120% of the device's
-            // timeout, measured from the request.
+            // The run must end before the requester stops waiting. The requester waits for 120% of
+            // the device's timeout, measured from the request.
             let remaining_ms = match job.kind {
                 JobKind::Fence { .. } => {
                     let until = job.not_before.plus(job.timeout_ms * 6 / 5);
@@ -771,8 +771,8 @@ impl Jobs {
         self.fail_orphaned_jobs(out);
     }
 
-    /// Fails fencing jobs that waited too long for their device. The requester has moved on to
-    /// another node, and the target may have rejoined.
+    /// Fails fencing jobs that waited too long for their device. The requester has already tried
+    /// another peer, and the target may have rejoined.
     fn fail_expired_jobs(&mut self, now: Now, out: &mut StepOutput) {
         let is_late = |job: &mut Job| {
             let fences = matches!(job.kind, JobKind::Fence { .. });

@@ -1,6 +1,6 @@
 //! The fencer state machine. It owns the operations requested on this node and runs devices for
-//! other nodes' operations. It sends itself the same messages as its peers, so there is only one
-//! code path.
+//! other nodes' operations. It sends the same messages to itself as to its peers, so local and
+//! remote requests share one code path.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,8 +19,8 @@ use super::types::{
     OpId, OperationUpdate, Outcome, PeerRequestId, PriorityDelay, Record, Request, State,
 };
 
-/// The [`Request::client`] names whose operations fence an unresponsive node. [`Event::Withdraw`]
-/// cancels only the operations of these clients.
+/// The clients ([`Request::client`]) that request fencing because a node is unresponsive.
+/// [`Event::Withdraw`] cancels only the operations of these clients.
 const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = ["coordinator", "two-node"];
 
 /// The fencer of one node.
@@ -323,8 +323,8 @@ impl Machine {
 
     fn on_peers_changed(&mut self, now: Now, peers: BTreeSet<NodeName>, out: &mut StepOutput) {
         let all = self.history.all();
-        // On first contact, also request the peers' history, which covers the time before this
-        // daemon started.
+        // The first time a peer is reachable, also request the peers' history. It covers the time
+        // before this daemon started.
         let is_first_contact = self.peers.len() == 1;
         for new in peers
             .difference(&self.peers)
@@ -368,8 +368,8 @@ impl Machine {
                 if self.reject_if_stale_term(&from, query.ask, query.term, out) {
                     return;
                 }
-                // If this node is the target, the requester needs only this node's fencer
-                // incarnation, so respond at once, without a device lookup.
+                // If this node is the target, respond at once without a device lookup. The
+                // requester needs only this node's fencer incarnation.
                 if query.target == self.me && query.action.kills() {
                     let response = FencerResponse::Capable(self.jobs.incarnation, Vec::new());
                     return out.send(&from, Message::Answer(query.ask, response));
@@ -451,8 +451,9 @@ impl Machine {
         if self.is_own(&record) || !self.history.store(record.clone()) || record.is_withdrawn() {
             return;
         }
-        // An operator may have confirmed the fencing on another node. A confirmation made before an
-        // operation began refers to an earlier loss and does not count.
+        // An operator may have confirmed the fencing on another node. A confirmation does not apply
+        // to an operation that began after it, because the confirmation refers to an earlier loss
+        // of the target.
         let is_manual_confirmation = record.delegate.as_deref()
             == Some(MANUAL_CONFIRMATION_DELEGATE)
             && record.state == State::Done;
@@ -477,7 +478,8 @@ impl Machine {
         }
     }
 
-    /// Whether this fencer owns the operation, in which case its local state is authoritative.
+    /// Whether this fencer owns the operation. If so, this fencer's state of the operation is
+    /// authoritative.
     fn is_own(&self, record: &Record) -> bool {
         record.op.owner == self.me && record.op.incarnation == self.incarnation
     }

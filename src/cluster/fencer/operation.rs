@@ -29,9 +29,9 @@ pub const WATCHDOG_AGENT: &str = "fence_watchdog";
 /// Factor applied to peers' timeouts, in percent.
 const MARGIN_PERCENT: u64 = 120;
 
-/// Unfencing immediately follows the configuration change that adds a device, which peers may not
-/// have applied yet. Peers are queried again this many times, at this interval, before the
-/// unfencing fails.
+/// Number of times that peers are queried again before an unfencing fails, and the interval between
+/// the queries. Unfencing immediately follows the configuration change that adds a device, so peers
+/// may not have applied that change yet.
 const MAX_REQUERIES: u32 = 8;
 const REQUERY_INTERVAL_MS: u64 = 250;
 
@@ -60,7 +60,7 @@ pub(super) struct Operation {
     pub(super) waiters: Vec<Request>,
     phase: Phase,
     responses: PeerCapabilities,
-    /// The fencer incarnation of each peer's response.
+    /// The fencer incarnation that each peer sent in its response.
     incarnations: BTreeMap<NodeName, FencerIncarnation>,
     unanswered: BTreeMap<NodeName, PeerRequestId>,
     query_until: Mono,
@@ -79,7 +79,7 @@ pub(super) struct Operation {
     watchdog_ms: u64,
     /// The query for the target's fencer incarnation, which watchdog self-fencing needs.
     target_query_id: Option<PeerRequestId>,
-    /// The self-fence command has yet to be sent, or is due again.
+    /// Whether the self-fence command must be sent, either for the first time or as a repeat.
     self_fence_due: bool,
     /// The target's run lease is still being renewed.
     pub(super) target_renews: bool,
@@ -288,7 +288,8 @@ impl Operation {
 
     /// Queries the target again for its fencer incarnation. The target accepts a self-fence command
     /// only if it carries that incarnation. The query is skipped if the target has already
-    /// responded and no longer renews its lease, because it may have been reset since.
+    /// responded and no longer renews its lease. The target may have been reset by then, and its
+    /// new incarnation must not receive the command.
     fn query_target(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         let is_unanswered =
@@ -302,8 +303,8 @@ impl Operation {
         out.send(target, query_message(&self.request, request_id));
     }
 
-    /// Sends the self-fence command. A reachable target must reset immediately, or it would keep
-    /// running while considered dead. // rules/cluster §16.9
+    /// Sends the self-fence command. If the target is reachable, it must reset itself immediately.
+    /// Otherwise it would keep running while the cluster considers it dead. // rules/cluster §16.9
     fn send_self_fence(&mut self, out: &mut StepOutput) {
         let target = &self.request.target;
         if let Some(incarnation) = self.incarnations.get(target).copied()
@@ -564,7 +565,8 @@ impl Operation {
                 self.last_failure.get_or_insert(Failure::Failed(text));
                 self.steps.clear();
             }
-            // Failing to restore one of several power supplies does not undo the fencing.
+            // The fencing still counts as successful if one of several power supplies cannot be
+            // switched back on.
             None => self.finish_if_complete(),
         }
     }
@@ -693,7 +695,7 @@ impl Operation {
             return self.finish_if_complete();
         }
         if is_node_failure && self.select_peer_for_step(&step).is_some() {
-            // The node failed, not the device, so another node may try it.
+            // The peer failed, not the device, so another peer may try the same device.
             self.steps.push_front(step);
         } else {
             self.steps.clear();
@@ -717,8 +719,8 @@ impl Operation {
 
     fn fail_exhausted(&mut self, text: &str) {
         let failure = match self.last_failure.take() {
-            // Keep a timeout as a timeout, whose result is unknown: the device may have fenced the
-            // node after all.
+            // Report a timeout as a timeout, not as a failure. The result is unknown: the device
+            // may have fenced the node after all.
             Some(Failure::TimedOut(reason)) => Failure::TimedOut(format!("{text} ({reason})")),
             Some(reason) => Failure::Failed(format!("{text} ({reason})")),
             None => Failure::Failed(text.to_owned()),

@@ -1,5 +1,5 @@
 //! Safety check for `fence_sbd`. The agent writes a poison pill to shared disks, waits, and reports
-//! success. That proves the node dead only if the node reads those disks.
+//! success. This success proves that the target node is dead only if the node reads those disks.
 
 use std::path::PathBuf;
 
@@ -12,9 +12,9 @@ use crate::terms::Disks;
 /// The agent's name.
 pub const AGENT: &str = "fence_sbd";
 
-/// Returns why the agent's success would prove nothing. Returns `None` for other agents and for
-/// actions that fence no node. `read_uuids` returns the UUID of each disk, or `None` for one that
-/// cannot be read here.
+/// If a successful `fence_sbd` run would not prove that the target is dead, returns the reason.
+/// Always returns `None` for other agents and for actions that fence no node. `read_uuids` returns
+/// the UUID of each disk, or `None` for a disk that cannot be read here.
 pub(super) fn rejection_reason(
     run: &AgentRun,
     read_uuids: impl Fn(&[&str]) -> Vec<Option<Uuid>>,

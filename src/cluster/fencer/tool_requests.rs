@@ -1,5 +1,5 @@
-//! Handles tool requests to the local fencer other than fencing: device queries, manual
-//! registration of devices and levels, and the history.
+//! Handles the requests that tools send to the local fencer, except fencing requests: device
+//! queries, manual registration of devices and levels, and history requests.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ impl ToolRequests {
         }
     }
 
-    /// Handles the result of a local device query. Returns true if a tool requested it.
+    /// Handles the result of a local device query. Returns true if a tool requested the query.
     pub(super) fn on_capabilities(
         &mut self,
         request_id: PeerRequestId,
@@ -137,8 +137,8 @@ impl Machine {
                 Reply::Done
             }
             FencerToolRequest::Level(mut level) => {
-                // Entries with the same target and index form one level. Skip devices that it
-                // already has, so that repeating a command changes nothing.
+                // Entries with the same target and index form one level. Skip devices that the
+                // level already contains, so that repeating a command changes nothing.
                 for existing in &self.manual_levels {
                     if existing.target == level.target && existing.index == level.index {
                         level.devices.retain(|id| !existing.devices.contains(id));

@@ -45,7 +45,8 @@ pub struct Request {
     pub allow_self: bool,
     /// Returned with the result. The coordinator uses the transition key.
     pub tag: String,
-    /// Skip the request if the same action succeeded on the node within this time; 0 never skips.
+    /// Skip the request if the same action succeeded on the node within this time. A value of 0
+    /// disables skipping.
     #[serde(default)]
     pub tolerance_ms: u64,
 }
@@ -85,8 +86,8 @@ pub struct PeerRequestId(pub u64);
 
 /// A fencer incarnation. A new incarnation begins when the daemon starts and when the node loses
 /// its run lease. A fencer's response to a device query is valid only within the incarnation that
-/// sent it. Each request to run a device names that incarnation, and a fencer with a different
-/// incarnation rejects the request, so that a delayed request cannot run.
+/// sent it. Each request to run a device names that incarnation. The fencer rejects the request if
+/// its incarnation has changed since, so a delayed request cannot run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencerIncarnation(pub u64);
 
@@ -176,7 +177,7 @@ pub struct Capability {
     pub timeout_ms: BTreeMap<Action, u64>,
     /// Maximum delay per action.
     pub delay_ms: BTreeMap<Action, u64>,
-    /// Whether this device must unfence the node before it may run resources.
+    /// Whether this device must unfence the node before the node may run resources.
     pub unfences: bool,
     /// Whether the device supports `on`.
     pub supports_on: bool,
@@ -218,8 +219,8 @@ pub enum Failure {
     NoSecret(String),
 }
 
-/// The failure reason of a withdrawn operation. It is a string rather than a new [`Failure`]
-/// variant, which older peers could not decode.
+/// The failure reason of a withdrawn operation. It is a string because older peers could not decode
+/// a new [`Failure`] variant.
 const WITHDRAWN_REASON: &str = "fencing was cancelled because the node responds again";
 
 impl Failure {
@@ -469,11 +470,13 @@ pub enum FencerToolRequest {
     Targets(RscId, u64),
     /// Check that a device works, with a timeout.
     Status(RscId, u64),
-    /// Register a device outside the configuration, until the daemon exits.
+    /// Register a device that is not in the configuration. The registration lasts until the daemon
+    /// exits.
     Register(Device),
     /// Remove a manually registered device.
     Deregister(RscId),
-    /// Register a level outside the configuration, until the daemon exits.
+    /// Register a level that is not in the configuration. The registration lasts until the daemon
+    /// exits.
     Level(Level),
     /// Remove a level, or all levels for this target if the index is 0.
     Unlevel(LevelTarget, u32),
@@ -531,12 +534,12 @@ pub enum Event {
     /// valid.
     LeaseLost,
     /// Asks the local power devices whether a suspected node is off; see [`Effect::PoweredOff`].
-    /// May be sent at any rate: the fencer starts at most one query per second and node.
+    /// May be sent at any rate: the fencer starts at most one query per second for each node.
     QueryPower(NodeName),
     /// The node is responding again: cancel the coordinator's operations against it. An agent that
-    /// is already running finishes and its result is reported, but it is not retried. Fencing
-    /// continues in two cases: to complete a topology level in which a device has already acted,
-    /// and when another client also waits for the operation.
+    /// is already running finishes and its result is reported, but the agent is not retried. An
+    /// operation continues if a device in its current topology level has already acted; that level
+    /// is then completed. It also continues if another client is waiting for it.
     Withdraw(NodeName),
     /// The nodes whose run lease is still being renewed. They feed their watchdog, so watchdog
     /// fencing does not succeed for them.
@@ -567,8 +570,8 @@ pub enum Effect {
     Run(RunId, AgentRun),
     /// Kill a running agent whose result is no longer needed.
     Kill(RunId),
-    /// The power devices report this node as off. That is a reason to fence it now, but not proof
-    /// that it is down.
+    /// The power devices report this node as off. The report is a reason to fence the node now, but
+    /// it does not prove that the node is down.
     PoweredOff(NodeName),
     /// Read the metadata of an agent.
     ReadFeatures(String),

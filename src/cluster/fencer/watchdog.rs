@@ -1,12 +1,13 @@
 //! The timers of watchdog fencing. // rules/cluster §16.9
 //!
-//! A node feeds its watchdog while its run lease is renewed, so waiting proves a reset only if the
-//! lease was not renewed at any time during the wait.
+//! A node feeds its watchdog while its run lease is renewed. Waiting for the watchdog timeout
+//! therefore proves that the node was reset only if the lease was not renewed at any time during
+//! the wait.
 
 use crate::clock::Mono;
 
-/// How long a target may keep renewing its lease beyond the watchdog wait time before the fencing
-/// operation fails.
+/// Grace period added to the watchdog wait time. If the target still renews its lease after both
+/// have elapsed, the fencing operation fails.
 const RENEWAL_GRACE_MS: u64 = 15_000;
 /// Interval at which the self-fence command is repeated.
 const RESEND_INTERVAL_MS: u64 = 1_000;

@@ -1,5 +1,5 @@
-//! Derives the coordinator's authority from the lease, the Raft leadership, and whether this node
-//! has applied all entries from before its term.
+//! Derives the coordinator's authority from three inputs: the lease, the Raft leadership, and
+//! whether this node has applied all log entries of earlier terms.
 
 use crate::clock::Mono;
 use crate::coordinator::CommandAuthority;
@@ -14,8 +14,8 @@ pub(crate) struct AuthorityInputs {
     pub(crate) started: Mono,
     /// Whether the lease is held; `None` before the first lease.
     pub(crate) held: Option<bool>,
-    /// The incarnation of the newest lease, to which results are attributed; `None` before the
-    /// first lease.
+    /// The incarnation that holds the newest lease. Results are attributed to this incarnation.
+    /// `None` before the first lease.
     pub(crate) incarnation: Option<u64>,
     /// The Raft leadership.
     pub(crate) leadership: Leadership,
@@ -28,8 +28,8 @@ pub(crate) struct AuthorityInputs {
     pub(crate) runs_resources: bool,
     /// Whether this node is shutting down and cannot request a graceful shutdown from the cluster.
     pub(crate) leaving_without_cluster: bool,
-    /// Two-node mode: it is unknown which node is down, so local resources keep running and nothing
-    /// is scheduled.
+    /// Set in two-node mode while it is unknown which node is down. Local resources then keep
+    /// running, and nothing is scheduled.
     pub(crate) undecided: bool,
 }
 
@@ -40,8 +40,8 @@ impl AuthorityInputs {
         let is_isolated = match self.held {
             Some(held) => !held,
             // This daemon has never held a lease. Once the timeout has passed, any lease of an
-            // earlier daemon has expired, so the resources that it left running are no longer
-            // covered.
+            // earlier daemon has expired. The resources that the earlier daemon left running are
+            // then no longer covered by a lease.
             None => now.since(self.started) >= self.first_lease_timeout_ms,
         };
         if is_isolated && self.undecided && !self.leaving_without_cluster {

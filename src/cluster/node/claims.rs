@@ -26,8 +26,8 @@ impl OwnershipClaims<'_> {
             Report::Result(execution) => {
                 self.command_for_result(execution, "").into_iter().collect()
             }
-            // These results are being reported again and may predate a pending start, whose
-            // ownership entry they must not change.
+            // These results are being reported again, so they may be older than a pending start.
+            // They must not change the ownership entry of that start.
             Report::Known(all) => {
                 let is_settled = |it: &&Execution| {
                     !self
@@ -136,8 +136,8 @@ impl OwnershipClaims<'_> {
     }
 }
 
-/// Returns the claims in `write` that are made on behalf of a migration target with a watchdog, as
-/// (node id, resource).
+/// Returns the claims in `write` that are made on behalf of a migration target, as (node id,
+/// resource). Only targets that have a watchdog are included.
 #[doc(hidden)]
 pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String, String)> {
     if let Op::CommitTransaction(parts) = &write.op {

@@ -47,8 +47,8 @@ pub(crate) fn lease_expiry_policy(cib: &Cib, watchdog_ms: u64, disks: Disks) -> 
 }
 
 /// Whether the local CIB shows that this incarnation has joined. Until then, the node's history
-/// describes an earlier incarnation, which may have been fenced and had its resources recovered
-/// elsewhere.
+/// describes an earlier incarnation. That incarnation may have been fenced, and its resources may
+/// have been recovered elsewhere.
 pub fn has_joined(cib: &Cib, me: NodeId, incarnation: Option<u64>) -> bool {
     let Some(incarnation) = incarnation.map(|incarnation| incarnation.to_string()) else {
         return false;
@@ -70,9 +70,9 @@ pub(crate) fn no_quorum_overlay(cib: &Cib, me: NodeId, may_keep: bool) -> Cib {
     }
 }
 
-/// Returns the states of all nodes for a coordinator with a new authority. This node is included:
-/// the coordinator has discarded its earlier peer states and plans nothing until it knows every
-/// node.
+/// Returns the states of all nodes for a coordinator with a new authority. This node's own state is
+/// included, because the coordinator has discarded its earlier peer states and plans nothing until
+/// it knows every node.
 pub(crate) fn all_peer_states(me: NodeId, view: &LeaseSnapshot) -> Vec<(NodeId, PeerState)> {
     let own = PeerState::Alive {
         incarnation: view.incarnation,
@@ -156,7 +156,8 @@ pub(crate) fn executor_command(
             key: action_command.key.clone(),
         });
     }
-    // A new coordinator must know which operations may have started. Monitors change nothing.
+    // A new coordinator must know which operations may have started. Monitors and notifications
+    // change nothing, so they need no pending entry.
     let pending = match action.task {
         Task::Resource(Verb::Monitor | Verb::Notify) => PendingWriteMode::None,
         _ => PendingWriteMode::Report,

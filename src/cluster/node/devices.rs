@@ -71,7 +71,8 @@ fn usable_devices(
     })
 }
 
-/// Whether another node can use a fence device that lists this node or has no fixed target list.
+/// Whether another node can use a fence device against this node. A device qualifies if it lists
+/// this node as a target or has no fixed target list.
 pub(crate) fn can_be_fenced_by_peer<'a>(
     cib: &Cib,
     me: &NodeName,
@@ -87,10 +88,11 @@ pub(crate) fn can_be_fenced_by_peer<'a>(
 }
 
 /// Returns, per node, the maximum time from becoming unresponsive to being reset by its watchdog.
-/// That time is the rest of the node's lease plus the longer of the configured timeout and the
-/// node's own watchdog timeout. Nodes without a watchdog are excluded. So are nodes that keep their
-/// resources running without a lease, because they keep feeding their watchdog. Empty while
-/// `stonith-watchdog-timeout` is disabled. // rules/cluster §16.9; rules/safety §2
+/// That time is the rest of the node's lease plus a timeout. The timeout is the configured one or
+/// the node's own watchdog timeout, whichever is longer. Nodes without a watchdog are excluded. So
+/// are nodes that keep their resources running without a lease, because they keep feeding their
+/// watchdog. The result is empty while `stonith-watchdog-timeout` is disabled.
+/// // rules/cluster §16.9; rules/safety §2
 pub(crate) fn watchdog_deadlines(
     cib: &Cib,
     lease_ms: impl Fn(&NodeName) -> u64,
@@ -120,8 +122,8 @@ pub(crate) fn watchdog_deadlines(
         .collect()
 }
 
-/// Returns each node's incarnation and the shared disks on which it watches its SBD slot. For a
-/// lost node, its last report applies.
+/// Returns each node's incarnation and the shared disks on which the node watches its SBD slot. For
+/// a lost node, returns the values that it last reported.
 pub(crate) fn sbd_slots(cib: &Cib) -> BTreeMap<NodeName, (u64, Disks)> {
     let states = cib.status().into_iter();
     states

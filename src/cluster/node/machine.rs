@@ -185,8 +185,8 @@ impl Machine {
                 if now.index >= self.index {
                     self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
-                // The missed changes may include a result that has since been overwritten. Tell the
-                // coordinator, or it could wait for that result forever.
+                // The missed changes may include a result that has since been overwritten. Notify
+                // the coordinator; otherwise it could wait for that result forever.
                 if !self.uses_overlay {
                     effects.push(Effect::Coordinator(coordinator::Event::Missed));
                 }
@@ -320,9 +320,9 @@ impl Machine {
         effects.push(Effect::Shown(self.cib.clone()));
     }
 
-    /// Returns a function that gives how long a fencing target may still hold a lease, including
-    /// the clock drift margin. If `now` is given, the function uses the lease module's current
-    /// estimate; otherwise it uses the maximum lease length.
+    /// Returns a function that maps a fencing target to the time for which the target may still
+    /// hold a lease. That time includes the clock drift margin. If `now` is given, the function
+    /// uses the lease module's current estimate; otherwise it uses the maximum lease length.
     fn remaining_lease_lookup<'a>(
         &'a self,
         now: Option<&'a Now>,
@@ -377,8 +377,9 @@ impl Machine {
         effects.push(Effect::Fencer(event));
     }
 
-    /// Tells the fencer which peers are reachable: those that renew their lease. Only the leader
-    /// knows that, so other nodes list all members.
+    /// Tells the fencer which peers are reachable. A peer counts as reachable if it renews its
+    /// lease. Only the leader sees the renewals, so the other nodes report all members as
+    /// reachable.
     fn update_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
         let alive = |id: NodeId| {
             let is_alive = |(peer, state, _): &(NodeId, PeerState, u64)| {
@@ -400,8 +401,8 @@ impl Machine {
         if authority == self.authority {
             return;
         }
-        // Peer states are resent under each authority, so the coordinator must get the authority
-        // first.
+        // Send the new authority to the coordinator first. The coordinator discards its peer states
+        // when the authority changes, so the states are resent afterwards.
         let previous = std::mem::replace(&mut self.authority, authority);
         let is_isolated = matches!(authority, CommandAuthority::Alone(_));
         if is_isolated && !matches!(previous, CommandAuthority::Alone(_)) {
@@ -459,11 +460,13 @@ impl Machine {
         }
     }
 
-    /// Stops the local resources for a shutdown without the cluster. An overlay that is already in
-    /// use is updated too, because its `no-quorum-policy` might let the resources keep running.
+    /// Stops the local resources for a shutdown without the cluster. If the node already uses an
+    /// overlay, the overlay is updated too, because its `no-quorum-policy` might let the resources
+    /// keep running.
     fn shut_down_without_cluster(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         self.authority_inputs.leaving_without_cluster = true;
-        // If the cluster becomes reachable again, it must not start anything here.
+        // If the cluster becomes reachable again, its coordinator must not start anything on this
+        // node.
         effects.push(Effect::TakeOrders(false));
         if self.uses_overlay {
             let stopping = coordinator::with_all_resources_stopped(&self.cib);

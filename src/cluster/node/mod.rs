@@ -1,6 +1,6 @@
-//! The node state machine. It turns each component's effects into commands for the others, locally
-//! and on other nodes, and determines the authority under which this node acts. Both the daemon and
-//! the simulation run it.
+//! The node state machine. It turns each component's effects into commands for the other
+//! components, on this node and on other nodes. It also determines the authority under which this
+//! node acts. Both the daemon and the simulation run it.
 //!
 //! Inputs: effects of the lease module, coordinator, executor and fencer; CIB changes; the Raft
 //! leadership; the time.

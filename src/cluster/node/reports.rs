@@ -1,5 +1,5 @@
-//! Turns executor reports into writes to the status section: batches them, and separates those
-//! meant only for the coordinator. The coordinator sees a result only as a CIB change.
+//! Turns executor reports into batched writes to the status section. Reports that are meant only
+//! for the coordinator are separated out. The coordinator sees a result only as a CIB change.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct ReportBatch {
 
 impl ReportBatch {
     /// Takes the next reports that can be written together from the front of the queue. Returns
-    /// `None` if it is empty.
+    /// `None` if the queue is empty.
     pub fn take_next(waiting: &mut VecDeque<Report>, me: NodeId, name: &NodeName) -> Option<Self> {
         Self::take_next_for(waiting, &NodeIdentity::new(me, name.clone()))
     }
@@ -48,8 +48,8 @@ impl ReportBatch {
     }
 
     /// Returns the write for this batch, or `None` if no report affects the CIB. The write is
-    /// rejected if the `node_state` has another incarnation: a late result must not apply to a node
-    /// that has since been fenced or reprobed. // rules/safety S10
+    /// rejected if the `node_state` records a different incarnation. This keeps a late result from
+    /// applying to a node that has since been fenced or reprobed. // rules/safety S10
     pub fn command(&self, cib: &Cib, incarnation: Option<u64>) -> Option<Command> {
         let rules = FailCountOffsets::from_cib(cib);
         let identity = &self.identity;
@@ -61,8 +61,8 @@ impl ReportBatch {
                 Report::Result(execution) => {
                     record::result(identity, &to_history_record(execution), rules)
                 }
-                // A recurring operation cancelled implicitly by a stop or promotion keeps its
-                // entry: no action requested the cancellation.
+                // If a stop or promotion cancelled the recurring operation implicitly, keep its
+                // history entry, because no action requested the cancellation.
                 Report::Cancelled { by: None, .. } => return None,
                 Report::Cancelled {
                     op, call_id, key, ..
@@ -121,7 +121,7 @@ impl ReportBatch {
 pub type ReportIncarnation = (u64, Option<u64>);
 
 /// Queue of unwritten reports from one incarnation. Reports of an earlier incarnation are
-/// discarded, since a new one is probed again.
+/// discarded, because the node's resources are probed again for each new incarnation.
 #[derive(Debug)]
 pub struct ReportQueue {
     identity: NodeIdentity,
@@ -183,8 +183,8 @@ impl ReportQueue {
     }
 }
 
-/// Whether adding this report to a batch could overwrite a result in it. `with_results` lists the
-/// resources that have a result in the batch.
+/// Whether adding this report to a batch could overwrite a result that is already in the batch.
+/// `with_results` lists the resources that have a result in the batch.
 fn would_hide_result(report: &Report, with_results: &BTreeSet<crate::terms::RscId>) -> bool {
     match report {
         Report::Pending(e) | Report::Result(e) => with_results.contains(&e.op.rsc),

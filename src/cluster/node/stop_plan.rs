@@ -2,8 +2,9 @@
 //! ownership record. Pure.
 //!
 //! The majority relies on the recorded commitments, so the guard's plan is at least as strict as
-//! every commitment that is recorded or being written. The guard therefore receives a stricter
-//! commitment before that commitment is written, and a weaker commitment only after it is written.
+//! every commitment that is recorded or being written. When a commitment becomes stricter, the
+//! guard therefore receives it before it is written. When a commitment becomes weaker, the guard
+//! receives it only after it is written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +32,8 @@ pub struct StopStep {
     /// run, so only a watchdog reset is certain to stop the resource.
     #[serde(default)]
     pub is_incoming: bool,
-    /// Whether the step was derived from a CIB that may lag behind the ownership record. Such a
-    /// step must not weaken a step that the guard received from an earlier daemon.
+    /// Whether the step was derived from a CIB that may lag behind the ownership record. A
+    /// provisional step must not weaken a step that the guard received from an earlier daemon.
     #[serde(default)]
     pub is_provisional: bool,
 }
@@ -63,9 +64,9 @@ pub(super) struct StopPlanner {
     /// Commitments that were proposed to Raft and may already be in the log, by resource.
     unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
     is_writing: bool,
-    /// Whether the local CIB includes this daemon's join, and therefore everything that earlier
-    /// daemons recorded. After a restart the log is applied only up to the commit index that had
-    /// reached the disk.
+    /// Whether the local CIB includes this daemon's join. If so, it also includes everything that
+    /// earlier daemons recorded. The CIB can lag after a restart, because the log is then applied
+    /// only up to the commit index stored on disk.
     pub(super) has_caught_up: bool,
 }
 
@@ -131,8 +132,8 @@ impl StopPlanner {
         changed
     }
 
-    /// Returns the writes that bring the ownership record up to date, or none while a batch is in
-    /// flight. Call it after [`Self::recompute`].
+    /// Returns the writes that bring the ownership record up to date. Returns no writes while an
+    /// earlier batch is in flight. Call this after [`Self::recompute`].
     pub(super) fn next_writes(&mut self, cib: &Cib, node_id: &str) -> Vec<Command> {
         if self.is_writing {
             return Vec::new();

@@ -12,8 +12,8 @@ use crate::policy::{Input, RscIdx, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Verb, span};
 
-/// The meta attribute that sets how long a contained resource (one that can be stopped by killing
-/// its cgroup) may take to stop cleanly before it is killed.
+/// The meta attribute that sets how long a contained resource may take to stop cleanly before it is
+/// killed. A resource is contained if killing its cgroup stops it.
 const STOP_GRACE_ATTRIBUTE: &str = "stop-grace";
 const DEFAULT_GRACE_MS: u64 = 2_000;
 /// The time at the end of each stop budget that is reserved for killing leftover processes.
@@ -43,8 +43,8 @@ pub const NEVER_CONTAINED_AGENTS: [&str; 17] = [
     "ZFS",
 ];
 
-/// The resources that may be running on a node, each with whether it is contained: its processes
-/// are in a cgroup that can be killed.
+/// The resources that may be running on a node. The value says whether the resource is contained,
+/// meaning that its processes are in a cgroup that can be killed.
 pub type LocalResources = BTreeMap<RscId, bool>;
 
 /// The inputs to a node's stop rules other than the configuration.
@@ -81,8 +81,8 @@ pub(super) struct StopRule {
     pub(super) stop_ms: u64,
     /// The total timeout of the notifications around demote and stop.
     notify_ms: u64,
-    /// Whether the resource is an address that is not grouped, colocated or ordered with any
-    /// resource that must wait for the run lease.
+    /// Whether the resource is an independent IP address. An address is independent unless it is
+    /// grouped, colocated or ordered with a resource that must wait for the run lease to expire.
     is_independent: bool,
     /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
@@ -95,7 +95,7 @@ pub struct StopRules {
     /// The resources in stop order.
     order: Vec<RscId>,
     short_lease_ms: Option<u64>,
-    /// The Unix time in seconds at which a time-based CIB rule may change these rules.
+    /// The Unix time in seconds at which a time-based CIB rule may change these stop rules.
     pub(super) recheck_by: Option<i64>,
 }
 
@@ -248,7 +248,8 @@ fn build_rule(
     } else {
         Containment::IfObserved
     };
-    // An invalid value was probably meant to give the resource more time, so do not kill it early.
+    // If the value is invalid, do not kill the resource early. The operator probably meant to give
+    // the resource more time.
     let grace = rsc.meta.get(STOP_GRACE_ATTRIBUTE);
     let grace = grace.map(|text| span::parse_ms(text).unwrap_or(u64::MAX));
     let rounds = 2 * u64::from(rsc.flags.notify) * (1 + u64::from(rsc.flags.promotable));
@@ -377,8 +378,8 @@ fn mark_independent_addresses(
     }
 }
 
-/// Sorts the resources topologically. Orderings in or after a cycle are dropped, so that every
-/// resource is eventually stopped.
+/// Sorts the resources topologically. Orderings that form a cycle, or that come after a cycle, are
+/// dropped so that every resource is eventually stopped.
 fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
     let known: BTreeSet<RscId> = rules.keys().cloned().collect();
     let mut followers: BTreeMap<RscId, Vec<RscId>> = BTreeMap::new();

@@ -100,9 +100,9 @@ pub fn raft_fencing_result(
     ))
 }
 
-/// Whether a node keeps its resources running without a lease: while it is unknown which of the two
-/// nodes is down, and while it is the only voter. The peer does not take over any resource until it
-/// has fenced this node.
+/// Whether this node keeps its resources running without a lease. It does so while it is unknown
+/// which of the two nodes is down, and while this node is the only voter. This is safe because the
+/// peer does not take over any resource until it has fenced this node.
 pub(crate) fn keeps_resources_running(phase: Phase) -> bool {
     matches!(
         phase,

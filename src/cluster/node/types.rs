@@ -25,14 +25,14 @@ pub struct Settings {
     pub me: NodeId,
     /// This node's name.
     pub name: NodeName,
-    /// Whether this node runs resources, unlike a witness.
+    /// Whether this node runs resources. False for a witness.
     pub runs_resources: bool,
     /// Lease lengths and the timeouts derived from them.
     pub timing: presence::Timing,
 }
 
-/// A snapshot of the other components at the start of a step. Their effects may be older, because
-/// each arrives through its own queue.
+/// A snapshot of the other components at the start of a step. A component's effects may be older
+/// than this snapshot, because they arrive through that component's own queue.
 #[derive(Debug, Clone)]
 pub struct Now {
     /// Monotonic time.
@@ -60,7 +60,7 @@ pub struct Member {
     pub id: NodeId,
     /// The node's name.
     pub name: NodeName,
-    /// Whether the node runs resources, unlike a witness.
+    /// Whether the node runs resources. False for a witness.
     pub runs_resources: bool,
 }
 
@@ -82,8 +82,8 @@ pub enum Event {
     Began,
     /// The membership changed.
     Members(Vec<Member>),
-    /// The leadership and the voter sets: one, or two during joint consensus, when a majority of
-    /// each is required.
+    /// The leadership and the voter sets. There is normally one set. During joint consensus there
+    /// are two, and a majority of each is required.
     Leadership(Leadership, Vec<BTreeSet<NodeId>>),
     /// This node leads in this term and has applied all earlier entries.
     CaughtUp(Term),
@@ -122,8 +122,8 @@ pub enum Event {
     /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches
     /// its SBD slot.
     Watchdog(u64, Disks),
-    /// This node is shutting down although the cluster does not respond, so it stops its resources
-    /// itself.
+    /// This node is shutting down and the cluster does not respond. The node must stop its
+    /// resources itself.
     LeaveAlone,
     /// The periodic timer expired.
     Tick {
@@ -149,8 +149,8 @@ pub enum Effect {
     Attributes(attributes::Event),
     /// A lease update for the guard.
     Guard(Lease),
-    /// The stop plan for the guard, and the stop rules for the ownership claims of resources that
-    /// start from now on.
+    /// The stop plan for the guard process, and the stop rules. The rules apply to the ownership
+    /// claims of resources that start from now on.
     StopPlan(Arc<StopPlan>, Arc<StopRules>),
     /// Two-node mode: how long the peer may be unresponsive before it is fenced, in milliseconds.
     LossTimeout(u64),
@@ -160,9 +160,11 @@ pub enum Effect {
     TermForRemotes(Term),
     /// Sets whether commands from other nodes are accepted.
     TakeOrders(bool),
-    /// Sets the incarnation that later commands to this node target; `None` if the node is down.
+    /// Sets the given node's target incarnation, to which all later commands are addressed. `None`
+    /// means that the node is down.
     Life(NodeId, Option<u64>),
-    /// A command for another member, or for a remote node connected to it. Retried until accepted.
+    /// A command for another member, or for a remote node connected to that member. Retried until
+    /// accepted.
     Order {
         /// The member.
         to: NodeId,
@@ -190,8 +192,8 @@ pub enum Effect {
         /// Whether this node acts without quorum.
         alone: bool,
     },
-    /// Write through Raft, only in this term if one is given. The result returns as
-    /// [`Event::Written`].
+    /// Write through Raft. If a term is given, the write may happen only in that term. The result
+    /// returns as [`Event::Written`].
     Write(WriteId, Option<Term>, Command),
     /// Write through Raft for the attribute manager.
     WriteAttributes(attributes::WriteId, Command),
@@ -217,10 +219,11 @@ pub enum Effect {
     Say(tracing::Level, String),
 }
 
-/// The lease as sent to the guard: its expiry, and what happens then.
+/// The lease as sent to the guard process: when the lease expires, and what the guard does on
+/// expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// End of the run lease, in milliseconds since boot; 0 until this daemon has held one.
+    /// End of the run lease, in milliseconds since boot; 0 if this daemon has never held a lease.
     pub until: u64,
     /// The deadline by which all resources must be stopped.
     pub stop_by: u64,

@@ -1,7 +1,7 @@
-//! Wire encoding of lease messages. Below cluster level 2 (quorum leases) they are postcard frames,
-//! which older releases understand. Quorum lease messages are protobuf (`proto/lease.proto`) in
-//! flagged frames. Both may share one connection, because nodes learn of a new level at different
-//! times.
+//! Wire encoding of lease messages. Below cluster level 2 (quorum leases), the messages are
+//! postcard frames, which older releases understand. Quorum lease messages are protobuf
+//! (`proto/lease.proto`) in flagged frames. Both encodings may appear on one connection, because
+//! nodes learn of a new level at different times.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,6 +1,7 @@
-//! Heartbeats as UDP datagrams. After an interruption TCP waits for its retransmission timer or for
-//! a new handshake; a datagram gets through at once. Whenever the previous heartbeat is unanswered,
-//! the next one is sent as a datagram as well as over TCP. Where UDP is blocked, TCP alone works.
+//! Heartbeats as UDP datagrams. After a network interruption, TCP waits for its retransmission
+//! timer or for a new handshake, whereas a datagram gets through at once. Whenever the previous
+//! heartbeat is unanswered, the next one is sent as a datagram as well as over TCP. Where UDP is
+//! blocked, heartbeats still work over TCP alone.
 //!
 //! The keys are exported from a TLS connection between the same two nodes, and remain valid for a
 //! while after that connection closes. A datagram is the session id, a counter, and the message
@@ -22,7 +23,8 @@ use super::driver::Tls;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// How long a session outlives its TLS connection: more than the longest lease.
+/// How long a session remains valid after its TLS connection closes. This exceeds the longest
+/// lease.
 const SESSION_LINGER: Duration = Duration::from_secs(30);
 /// Maximum message size. Longer messages go over TCP only, so that no datagram is fragmented.
 const MAX_DATAGRAM_BYTES: usize = 1_200;
@@ -233,7 +235,7 @@ impl Client {
         let reader = tokio::task::spawn_local(async move {
             let mut buffer = [0; MAX_DATAGRAM_BYTES + 32];
             loop {
-                // An error is the ICMP reply to an earlier datagram.
+                // Ignore receive errors: they only report an ICMP reply to an earlier datagram.
                 let length = from.recv(&mut buffer).await.unwrap_or(0);
                 let response: Option<LeaseResponse> =
                     opener.borrow_mut().open(&mut buffer[..length]);

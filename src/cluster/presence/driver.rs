@@ -285,8 +285,8 @@ fn record_lease_metrics(before: &LeaseSnapshot, after: &LeaseSnapshot, now: Mono
     }
 }
 
-/// Writes a voter record, retrying until it succeeds: the disk may be full or stalled. Leases are
-/// renewed meanwhile.
+/// Writes a voter record and retries until the write succeeds, because the disk may be full or
+/// stalled. Leases continue to be renewed in the meantime.
 async fn persist_voter_record(
     store: VoterRecordStore,
     record: VoterRecord,

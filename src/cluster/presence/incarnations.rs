@@ -36,8 +36,8 @@ impl SeenIncarnations {
                 return false;
             }
             // Reject a slightly lower incarnation number, which belongs to an earlier incarnation
-            // of the same process. `former` is empty if this node has just restarted, but delayed
-            // heartbeats may still arrive by another path.
+            // of the same process. Checking `former` is not enough: that list is empty if this node
+            // has just restarted, but delayed heartbeats may still arrive by another path.
             if self.newest.wrapping_sub(incarnation) < INCARNATIONS_PER_PROCESS && self.newest != 0
             {
                 return false;

@@ -21,8 +21,8 @@ pub struct VoterRecordStore {
 }
 
 impl VoterRecordStore {
-    /// Returns the store in a node's data directory. `incarnation` was generated when the node
-    /// joined.
+    /// Returns the store in a node's data directory. `incarnation` is the UUID that was generated
+    /// when the node joined the cluster.
     pub fn new(data: &Path, incarnation: Uuid) -> Self {
         Self {
             path: data.join("promises"),
@@ -30,8 +30,8 @@ impl VoterRecordStore {
         }
     }
 
-    /// Reads the previous daemon's voter record. If it is missing or unreadable, the voter assumes
-    /// the worst case.
+    /// Reads the previous daemon's voter record. If the record is missing or unreadable, the voter
+    /// assumes the worst case.
     pub(super) fn read(&self) -> Option<VoterRecord> {
         let sealed = match std::fs::read(&self.path) {
             Ok(sealed) => sealed,

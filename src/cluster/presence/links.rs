@@ -1,6 +1,6 @@
-//! Lease protocol connections: outgoing to each address of the leader or voters, and incoming from
-//! their peers. Requests and responses are sent over all of them, so the loss of one network does
-//! not delay any renewal. The state machine discards duplicates.
+//! Lease protocol connections. A node connects to each address of the leader or of the voters, and
+//! these nodes accept the connections. Requests and responses are sent over all connections, so the
+//! loss of one network does not delay any renewal. The state machine discards duplicates.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub(super) fn send_response(to: NodeId, response: &LeaseResponse) {
     datagrams::send_response(to, response);
     INCOMING.with_borrow(|incoming| {
         for connection in incoming.get(&to).into_iter().flatten() {
-            // A stalled path drops this response; the next one supersedes it.
+            // If the connection is stalled, drop this response. The next response supersedes it.
             let _ = connection.try_send(response.clone());
         }
     });
@@ -50,8 +50,8 @@ pub(super) struct LeaseListeners {
 }
 
 impl LeaseListeners {
-    /// Takes listeners that are already bound, so that a daemon that cannot listen on any address
-    /// fails at startup.
+    /// Takes listeners that are already bound. Binding them beforehand lets the daemon fail at
+    /// startup if it cannot listen on any address.
     pub(super) fn new(
         tls: Tls,
         events: mpsc::Sender<Event>,
@@ -209,8 +209,8 @@ async fn serve(
             }
         }
     };
-    // Finish on a read or write error. Nothing arrives on a broken path, so only a failed write can
-    // detect it.
+    // Finish on a read or write error. Nothing arrives on a broken path, so only a failed write
+    // reveals that the path is broken.
     let result = tokio::select! {
         result = reading => result,
         result = writing => result,
@@ -309,8 +309,8 @@ pub(super) fn spawn_link(
     link
 }
 
-/// Whether the peer's kernel closed the connection. That shows that the machine is up: one without
-/// power or network sends nothing.
+/// Whether the peer's kernel closed the connection. If so, the peer's machine is up, because a
+/// machine without power or network sends nothing.
 fn is_closed_by_peer(e: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(e.kind(), UnexpectedEof | ConnectionReset)

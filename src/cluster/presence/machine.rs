@@ -1,12 +1,12 @@
 //! State machine for failure detection and run leases. From cluster level 2 on, the voters promise
 //! leases directly (`quorum_lease/`, used in `machine/voter_leases.rs`). Below that level, and with
-//! nodes of older releases, the leader grants them as follows.
+//! nodes of older releases, the leader grants leases as follows.
 //!
-//! Every lease in the cluster derives from one point in time: the last at which the leader *knows*
-//! that a majority of voters still followed it. A node requests a renewal. The leader grants
-//! `lease_ms` minus the time elapsed since that point, and the node counts the granted duration
-//! from when it *sent* the request. So every lease of a term ends at most `lease_ms` after that
-//! point.
+//! Every lease in the cluster derives from one reference time: the latest time at which, as the
+//! leader *knows*, a majority of voters still followed it. A node requests a renewal. The leader
+//! grants `lease_ms` minus the time elapsed since the reference time. The node counts the granted
+//! duration from when it *sent* the request. So every lease of a term ends at most `lease_ms` after
+//! the reference time.
 //!
 //! ```text
 //!   voter    ask(echo 7) ----------.            the voter still followed us when it got grant 7,
@@ -68,7 +68,7 @@ pub struct Machine {
     /// This node's lease-expiry policy.
     expiry_policy: Option<LeaseExpiryPolicy>,
     /// Sequence number of the newest heartbeat that promised to stop resources on lease expiry. A
-    /// receiver may rely on it even if no response arrived.
+    /// receiver may rely on that promise even if its response never reached this node.
     last_stop_promise_seq: u64,
     /// Sequence number of the newest heartbeat that was answered with a lease.
     last_granted_seq: u64,
@@ -119,7 +119,7 @@ struct Peer {
     /// The peer's fenced incarnation.
     fenced_incarnation: Option<u64>,
     last_heard: Mono,
-    /// Whether this daemon has ever seen the peer. One that was never seen may just be starting
+    /// Whether this daemon has ever seen the peer. A peer that was never seen may just be starting
     /// late.
     ever_heard: bool,
     /// Upper bound on the expiry of the peer's leases.
@@ -204,8 +204,9 @@ impl Machine {
                 self.voters = voters;
                 self.members = members;
                 self.adopt_term(now, term);
-                // A term has only one leader. Keep sending renewals even if Raft briefly loses
-                // contact with it, or the leader would consider this node dead.
+                // A term has only one leader. Keep sending renewals to that leader even if Raft
+                // briefly loses contact with it. Otherwise the leader would consider this node
+                // dead.
                 let deposed = leader.is_none() && self.leader == Some(self.me);
                 if term == self.term && leader != self.leader && (leader.is_some() || deposed) {
                     self.leader = leader;
@@ -265,8 +266,8 @@ impl Machine {
         self.assert_invariants(now, before);
     }
 
-    /// Checks the invariants after a step. `term` is the term before the step, and `holder` the
-    /// incarnation that held a lease then.
+    /// Checks the invariants after a step. `term` is the term before the step, and `holder` is the
+    /// incarnation that held a lease before the step.
     fn assert_invariants(&self, now: Mono, (term, holder): (Term, Option<u64>)) {
         assert!(self.term >= term, "terms never decrease");
         assert!(
@@ -397,9 +398,9 @@ impl Machine {
         }
     }
 
-    /// Adopts a newer term. This node sends the old leader no more renewal requests and so gets no
-    /// more responses. Only the time without a response up to now therefore counts toward
-    /// suspecting the old leader.
+    /// Adopts a newer term, and records how long the old leader has been unresponsive so far. Later
+    /// silence does not count toward suspecting the old leader: this node stops sending it renewal
+    /// requests, so no more responses can arrive.
     fn adopt_term(&mut self, now: Mono, term: Term) {
         if term > self.term {
             if let Some(leader) = self.leader {
@@ -553,9 +554,9 @@ impl Machine {
         else {
             return;
         };
-        // Grants also arrive over every path, possibly late. A duplicate gives the same expiry,
-        // since the lease counts from when the request was sent, but it does not show that the
-        // leader is still alive.
+        // A grant arrives once over each path, and a copy may be late. A duplicate gives the same
+        // expiry, because the lease counts from when the request was sent. However, a duplicate
+        // does not show that the leader is still alive.
         if self.echo.is_some_and(|newest| grant.grant <= newest) {
             self.extend_lease(sent_at, &grant);
             return;
@@ -586,9 +587,9 @@ impl Machine {
         }
     }
 
-    /// Whether this node may act on a policy of keeping its resources running without a lease. That
-    /// requires that the leader knew the policy when it granted the lease, and that no later
-    /// heartbeat promised to stop the resources.
+    /// Whether this node may keep its resources running without a lease, if its lease-expiry policy
+    /// says so. Two conditions apply. The leader must have known the policy when it granted the
+    /// lease, and no later heartbeat may have promised to stop the resources.
     fn may_run_without_lease(&self) -> bool {
         if self.leader == Some(self.me) && !self.uses_quorum_leases {
             // A leader uses its own current policy. The next leader waits for this node's lease to
@@ -614,8 +615,8 @@ impl Machine {
         self.check_lease(now, effects);
     }
 
-    /// Returns when the short lease (see `timing.rs`) lapses, unless that has been reported
-    /// already.
+    /// Returns the time at which the short lease (see `timing.rs`) lapses. Returns `None` if the
+    /// lapse has already been reported.
     fn short_lease_expiry(&self) -> Option<Mono> {
         let is_open = self.loss_ms > 0 && self.held && self.renewed_at > self.lapsed_after;
         is_open.then(|| self.renewed_at.plus(self.timing.lease_ms))
@@ -653,9 +654,9 @@ impl Machine {
 
     /// Ends an incarnation that has not obtained its first lease in time. A leader may have sent
     /// commands to the incarnation, stopped hearing from it, and declared it lost. The incarnation
-    /// must not obtain a lease later and then execute such a delayed command. It ends early enough,
-    /// because every leader waits at least the same timeout after the last heartbeat before it
-    /// declares a loss.
+    /// must not obtain a lease later and then execute one of those commands. The incarnation ends
+    /// before it can be declared lost, because every leader waits at least the same timeout after
+    /// the last heartbeat.
     fn expire_unleased_incarnation(&mut self, now: Mono) {
         let timeout_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= timeout_ms;
@@ -775,8 +776,8 @@ impl Machine {
     }
 }
 
-/// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
-/// restart.
+/// Returns a peer's suspicion timeout. If the peer's daemon exited but its machine is still up, the
+/// timeout allows time for a restart.
 fn suspicion_timeout_ms(timing: &Timing, daemon_exits: &BTreeMap<NodeId, Mono>, id: NodeId) -> u64 {
     if daemon_exits.contains_key(&id) {
         timing.lease_ms
@@ -785,8 +786,8 @@ fn suspicion_timeout_ms(timing: &Timing, daemon_exits: &BTreeMap<NodeId, Mono>, 
     }
 }
 
-/// Returns when an unresponsive peer has stopped its resources or been reset by its watchdog,
-/// including the clock drift margin.
+/// Returns the time by which an unresponsive peer has stopped its resources or been reset by its
+/// watchdog. The time includes the clock drift margin.
 fn peer_stop_deadline(timing: &Timing, peer: &Peer) -> Mono {
     if seeded(Bug::StopDeadlineForgotten) {
         return peer.lease_bound;

@@ -1,7 +1,7 @@
 //! Power status queries for suspected nodes.
 //!
-//! Unlike jobs, they do not count against `pcmk_action_limit`, are not retried, and are killed when
-//! fencing needs their device.
+//! Unlike jobs, power queries do not count against `pcmk_action_limit` and are not retried. A query
+//! is killed when fencing needs its device.
 
 use std::collections::VecDeque;
 
@@ -23,7 +23,7 @@ const POWER_CALL_TIMEOUT_MS: u64 = 10_000;
 pub(super) struct PowerQuery {
     began: Mono,
     /// Devices still to be queried, by topology level. The node is off once all devices of one
-    /// level report that.
+    /// level report it as off.
     levels: VecDeque<VecDeque<RscId>>,
     /// The running call of the first device of the first level.
     call: Option<(RunId, PowerCall)>,
@@ -87,8 +87,8 @@ impl Jobs {
         }
     }
 
-    /// Returns the next agent call for a device, or `None` if it cannot report this node's power
-    /// state.
+    /// Returns the next agent call for a device, or `None` if the device cannot report this node's
+    /// power state.
     fn next_power_call(&self, now: Now, id: &RscId, target: &NodeName) -> Option<PowerCall> {
         let registered = self.devices.get(id)?;
         let (device, target) = (&registered.device, target.as_str());
@@ -107,7 +107,8 @@ impl Jobs {
         }
     }
 
-    /// Whether fencing, or the device lookup that precedes it, uses the device or is about to.
+    /// Whether the device is in use, or is about to be used, for fencing or for the device lookup
+    /// that precedes fencing.
     fn is_needed_for_fencing(&self, now: Now, id: &RscId) -> bool {
         let fences = |job: &Job| {
             matches!(

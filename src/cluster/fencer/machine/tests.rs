@@ -157,7 +157,7 @@ impl Network {
         self.finish_run_with(Ok(rc), "");
     }
 
-    /// The oldest run fails, and the pause before its retry passes.
+    /// Fails the oldest agent run and advances time past its retry backoff.
     fn fail_and_pause(&mut self) {
         self.finish_run(1);
         self.advance_to(self.ms + 1_000);

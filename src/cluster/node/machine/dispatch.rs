@@ -30,9 +30,9 @@ impl Machine {
             CoordinatorEffect::Heard => {
                 self.unacknowledged_authorities = self.unacknowledged_authorities.saturating_sub(1)
             }
-            // Forward the incarnation here, in order with the coordinator's other effects. If it
-            // came directly from the failure detector, it could overtake queued commands that were
-            // meant for the previous incarnation.
+            // Forward the incarnation here, so that it stays in order with the coordinator's other
+            // effects. If the incarnation came directly from the failure detector, it could
+            // overtake queued commands that were meant for the previous incarnation.
             CoordinatorEffect::Life(node, incarnation) => {
                 effects.push(Effect::Life(node, incarnation))
             }

@@ -28,8 +28,8 @@ impl Machine {
                 self.lost_at = None;
                 self.killed = false;
                 self.on_ownership_changed();
-                // Send the new lease to the guard before any resource starts under it, or the guard
-                // would enforce the previous lease.
+                // Send the new lease to the guard before any resource starts under that lease.
+                // Otherwise the guard would enforce the previous lease.
                 self.lease_until = self.lease_until.max(until);
                 self.send_lease_to_guard(now, effects);
                 let lease = executor::Event::Lease(self.lease_until);
@@ -124,14 +124,16 @@ impl Machine {
         self.send_lease_to_guard(now, effects);
     }
 
-    /// Publishes this node's lease-expiry policy if it has changed. The guard is told first,
-    /// because a frozen daemon could not tell it later.
+    /// Publishes this node's lease-expiry policy if it has changed. The guard process receives the
+    /// policy before the leader does, because the daemon might freeze and be unable to notify the
+    /// guard later.
     pub(super) fn publish_expiry_policy(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         if self.uses_overlay {
             return;
         }
-        // A fence device allows a long lease, except when recovery must wait for the lease to
-        // expire, as with watchdog fencing and in two-node mode.
+        // A node that is protected by a fence device may hold a long lease. The exception is when
+        // recovery must wait for the lease to expire, as it must with watchdog fencing and in
+        // two-node mode.
         let recovery_waits =
             self.two_node_phase(now).is_some() || self.watchdogs.contains_key(&self.settings.name);
         let has_fence_protection = self.has_device && !recovery_waits;
@@ -180,8 +182,8 @@ impl Machine {
                 .is_some_and(two_node::keeps_resources_running)
     }
 
-    /// Returns the two-node phase if two-node mode is active and fencing, which it requires, is
-    /// enabled.
+    /// Returns the two-node phase, or `None` unless both two-node mode and fencing are enabled.
+    /// Two-node mode requires fencing.
     pub(super) fn two_node_phase(&self, now: &Now) -> Option<TwoNodePhase> {
         let phase = now.two_node?;
         devices::fencing_enabled(&self.cib).then_some(phase)
@@ -207,8 +209,8 @@ impl Machine {
             &member.name,
             attempt,
         );
-        // Give the fencer only this node as a peer and no watchdogs: no other node can run the
-        // device, and watchdog fencing does not apply in two-node mode.
+        // Configure the fencer with this node as its only peer, because no other node can run the
+        // device. Configure no watchdogs, because watchdog fencing does not apply in two-node mode.
         let me = [self.settings.name.clone()].into_iter().collect();
         effects.push(Effect::Fencer(fencer::Event::Peers(me)));
         self.configure_fencer(now, effects);

@@ -1,6 +1,6 @@
-//! Safe takeover of resources, used from cluster level 3 (ownership tracking) on. Covers the loss
-//! timeout, this node's stop plan, and the evidence that a leader needs before it recovers another
-//! node's resources.
+//! Safe takeover of resources, used at cluster level 3 (ownership tracking) and higher. Covers the
+//! loss timeout, this node's stop plan, and the evidence that a leader needs before it recovers
+//! another node's resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,8 +44,8 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
 pub(super) struct TakeoverState {
     loss_ms: u64,
     planner: StopPlanner,
-    /// The inputs of the current stop rules besides the configuration: the node's protection and
-    /// its transient `maintenance` attribute.
+    /// The node's protection and its transient `maintenance` attribute. The current stop rules were
+    /// computed from these two values and the configuration.
     rules_inputs: Option<(NodeProtection, Option<String>)>,
     /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
@@ -61,8 +61,8 @@ pub(super) struct TakeoverState {
 /// lease.
 #[derive(Debug, Default)]
 pub(super) struct FencingContext {
-    /// Open operations, each with its target and the target's boot id when the operation was first
-    /// seen.
+    /// Open fencing operations. Each entry holds the target and the boot id that the target had
+    /// when the operation was first seen.
     pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
     renewing: BTreeSet<NodeName>,
 }
@@ -85,7 +85,7 @@ impl Machine {
     }
 
     /// Applies configuration changes. A node without a lease keeps its current stop plan, because
-    /// the majority relies on it.
+    /// the majority relies on that plan.
     pub(super) fn update_takeover_config(
         &mut self,
         now: &Now,
@@ -161,8 +161,9 @@ impl Machine {
         self.on_ownership_changed();
     }
 
-    /// Recomputes the stop plan and updates the ownership record. The guard must get the plan
-    /// first, because other nodes rely on whatever is recorded.
+    /// Recomputes the stop plan and updates the ownership record. The guard process must receive
+    /// the plan before the record is updated, because other nodes rely on the record as soon as it
+    /// is written.
     fn update_stop_plan(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         let Some(TakeoverState { planner, .. }) = &mut self.takeover else {
             return;
@@ -237,8 +238,8 @@ impl Machine {
         self.query_power(now, effects);
     }
 
-    /// Two-node mode: withdraws a fencing request that is no longer needed. While it waits out its
-    /// delay, the peer may restart and must then not be fenced.
+    /// Two-node mode: withdraws a fencing request that is no longer needed. The peer may restart
+    /// during the request's fencing delay, and must not be fenced in that case.
     fn withdraw_obsolete_fencing(&mut self, now: &Now, effects: &mut Vec<Effect>) {
         use crate::raft::TwoNodePhase::{Alone, Deciding, Fencing};
         let Some(takeover) = &mut self.takeover else {
@@ -251,8 +252,8 @@ impl Machine {
         }
     }
 
-    /// Tells the coordinator about each node that has been without a lease for longer than the stop
-    /// budget of at least one of its resources.
+    /// Tells the coordinator how long a node has been without a lease. A node is reported once that
+    /// time exceeds the stop budget of at least one of its resources.
     fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
@@ -308,8 +309,8 @@ impl Machine {
         }
     }
 
-    /// Handles a power device reporting a node as off: its fencing need not wait for the loss
-    /// timeout.
+    /// Handles a report from a power device that a node is off. The node can then be fenced without
+    /// waiting for the loss timeout.
     pub(super) fn on_powered_off(&mut self, now: &Now, name: &NodeName, effects: &mut Vec<Effect>) {
         let Some(id) = self
             .members
@@ -353,8 +354,8 @@ impl Machine {
         }
     }
 
-    /// Kills running starts and promotions of resources that must stop on lease expiry. Stop
-    /// budgets leave no time for them to finish.
+    /// Kills the running start and promote operations of resources that must stop on lease expiry.
+    /// Stop budgets do not include time for these operations to finish.
     pub(super) fn interrupt_starts(&self, now: &Now, effects: &mut Vec<Effect>) {
         if let Some(takeover) = self
             .takeover
@@ -396,8 +397,8 @@ impl Machine {
     }
 
     /// Tells the fencer which nodes may still be renewing their lease. These are the nodes that the
-    /// CIB shows as online: a node is marked lost only after a majority has refused it a lease, and
-    /// until then it may be feeding its watchdog.
+    /// CIB shows as online. A node is marked lost only after a majority has refused it a lease.
+    /// Until then, the node may be feeding its watchdog.
     pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
         let mut renewing = BTreeSet::new();
         if !self.watchdogs.is_empty() {

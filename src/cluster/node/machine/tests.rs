@@ -83,8 +83,8 @@ impl Node {
         self
     }
 
-    /// Makes the node the leader of term 4, acknowledged by its coordinator, with node 2 alive and
-    /// node 3 expired.
+    /// Makes the node the leader of term 4. Its coordinator has acknowledged the new authority.
+    /// Node 2 is alive, and the lease of node 3 has expired.
     fn into_leader(self) -> Self {
         let mut node = self.with_lease();
         let alive = PeerState::Alive { incarnation: 3 };

@@ -1,9 +1,9 @@
-//! Explores every interleaving of two migrations to a node with that node's stop planning and one
-//! restart of its daemon.
+//! Explores every interleaving of these activities: two migrations to a node, that node's stop
+//! planning, and one restart of its daemon.
 //!
-//! Safety property S21: the coordinator may rely on a migration target's watchdog to release the
-//! target's ownership only if the target's guard stops the watchdog keepalives when the lease
-//! expires.
+//! Safety property S21: the coordinator may release a migration target's ownership with the
+//! target's watchdog as proof. It may do so only if the target's guard stops the watchdog
+//! keepalives when the lease expires.
 
 use super::super::stop_rules::NodeProtection;
 use super::*;
@@ -147,7 +147,7 @@ impl World {
 }
 
 /// Returns the number of states in which the target's ownership is released with its watchdog as
-/// proof, or the steps that lead to a violation.
+/// proof. If S21 is violated, returns the steps that lead to the violation as the error.
 fn explore() -> Result<usize, Vec<Step>> {
     let mut open = vec![(World::new(), Vec::new())];
     let (mut seen, mut releases) = (BTreeSet::new(), 0);

@@ -1,19 +1,20 @@
 //! The leader's failure detector: decides when a peer is suspect, lost, or past its lease.
 //!
-//! Suspicion is the leader's own opinion and permits only reversible actions. A loss requires the
-//! loss timeout, counted only while the leader is in contact with a majority. In addition, a
-//! majority of the voters must have lost contact with the node too, and refuse to renew its lease.
+//! Suspicion is the leader's own opinion and permits only reversible actions. A node is lost only
+//! after it has been unresponsive for the loss timeout. That time counts only while the leader is
+//! in contact with a majority. In addition, a majority of the voters must have lost contact with
+//! the node too, and must refuse to renew its lease.
 
 use super::voter_leases::DetectorState;
 use super::*;
 use crate::presence::types::{LeaseLapseProof, QuorumHeartbeat};
 
-/// Grace period for a node that other voters can reach but the leader cannot. Such a node receives
-/// no commands, so once the loss timeout and this period have passed, it is declared lost without
-/// the other voters' agreement.
+/// Grace period for a node that other voters can reach but the leader cannot. The node cannot
+/// receive commands. Once the loss timeout and this period have passed, the leader therefore
+/// declares the node lost without the other voters' agreement.
 const UNREACHABLE_GRACE_MS: u64 = 15_000;
 
-/// A [`LeaseLapseProof`] stays valid for this long: more than the time between two lease snapshots.
+/// How long a [`LeaseLapseProof`] stays valid. This exceeds the time between two lease snapshots.
 const LAPSE_VALID_MS: u64 = 250;
 
 fn is_lost(state: PeerState) -> bool {
@@ -150,8 +151,8 @@ impl Machine {
         }
     }
 
-    /// Recovery relies on the lost node getting no new lease, so a loss is reported only once a
-    /// majority refuses to renew its lease.
+    /// Reports a node as lost only once a majority refuses to renew the node's lease. Recovery is
+    /// safe only if the lost node cannot get a new lease.
     fn confirmed_peer_state(
         &self,
         now: Mono,
@@ -171,7 +172,8 @@ impl Machine {
     }
 
     /// Returns how long a voter must have gone without a heartbeat from the node before it refuses
-    /// the node a lease. 0 means that it must refuse at once, and `None` that it must not refuse.
+    /// the node a lease. 0 means that the voter must refuse at once. `None` means that the voter
+    /// must not refuse.
     fn refusal_threshold_ms(
         &self,
         now: Mono,
@@ -204,7 +206,8 @@ impl Machine {
         }
     }
 
-    /// Returns when a peer's short lease lapses, if it holds IP addresses under one.
+    /// Returns the time at which a peer's short lease lapses, or `None` if the peer holds no IP
+    /// addresses under a short lease.
     fn peer_short_lease_expiry(&self, id: NodeId, detector: &DetectorState) -> Option<Mono> {
         let heard = self.quorum.last_heartbeat(id, detector.since);
         let holds = self.quorum.short_leases.contains(&id);
@@ -270,8 +273,8 @@ impl Machine {
         lost.max(self.suspect_at(id, detector))
     }
 
-    /// Returns the longer of this node's loss timeout and the peer's, which may have a slower
-    /// profile.
+    /// Returns this node's loss timeout or the peer's loss timeout, whichever is longer. The peer
+    /// may use a slower timing profile.
     fn loss_timeout(&self, id: NodeId) -> u64 {
         if self.loss_ms == 0 || seeded(Bug::SuspectIsLost) {
             return 0;
@@ -285,8 +288,8 @@ impl Machine {
             .max(advertised.map_or(0, |(policy, _)| policy.loss_ms))
     }
 
-    /// Returns a peer's suspicion timeout. A daemon that exited on a running machine gets time to
-    /// restart.
+    /// Returns a peer's suspicion timeout. If the peer's daemon exited but its machine is still up,
+    /// the timeout allows time for a restart.
     fn suspicion_timeout_for(&self, id: NodeId) -> u64 {
         let tracker = self.quorum.peers.get(&id);
         let suspect_ms = tracker.map_or(0, |tracker| tracker.suspicion_timeout_ms(&self.timing));
@@ -315,7 +318,8 @@ impl Machine {
         refusals.lease_free_from(now, id, &self.voters, self.voter_config_ids())
     }
 
-    /// Returns proofs of lease expiry for the nodes that the leader has asked the voters to refuse.
+    /// Returns proofs of lease expiry. Covers the nodes whose leases the leader has asked the
+    /// voters not to renew.
     pub(super) fn lapse_proofs(&self, now: Mono) -> Vec<LeaseLapseProof> {
         let valid_until = now.plus(LAPSE_VALID_MS);
         let lapse = |&node: &NodeId| {
@@ -347,10 +351,10 @@ impl Machine {
             .collect()
     }
 
-    /// Returns when the last lease of each other node ends. The time is proven for a node that a
-    /// majority refuses. For any other node it is estimated from this voter's own promise, on the
-    /// assumption that all voters answered the same heartbeats and will receive the leader's
-    /// refusal request in time.
+    /// Returns, for each other node, the time at which its last lease ends. The time is proven if a
+    /// majority refuses to renew the node's lease. Otherwise it is estimated from this voter's own
+    /// promise. The estimate assumes that all voters answered the same heartbeats and will receive
+    /// the leader's refusal request in time.
     pub(super) fn peer_lease_expiries(&self, now: Mono) -> Vec<(NodeId, Mono)> {
         if !self.uses_quorum_leases {
             return Vec::new();
@@ -364,7 +368,8 @@ impl Machine {
         others.map(|id| (*id, end(*id))).collect()
     }
 
-    /// Returns when a node that a majority refuses is past its lease and its stop deadline.
+    /// Returns the time by which a node's lease and stop deadline have both passed. Returns `None`
+    /// unless a majority refuses to renew the node's lease.
     fn stop_deadline(&self, now: Mono, id: NodeId) -> Option<Mono> {
         let free = self.lease_free_from(now, id)?;
         let Some(tracker) = self.quorum.peers.get(&id) else {

@@ -222,8 +222,8 @@ fn old_result_does_not_overwrite_newer_pending_entry() {
     );
 }
 
-/// The other nodes hold elections while this one stops its resources: their terms rise, and its own
-/// does not.
+/// The other nodes hold elections while this node stops its resources. Their terms rise, but this
+/// node's term stays the same.
 #[test]
 fn node_without_quorum_can_always_stop_its_resources() {
     let mut harness = Harness::new();

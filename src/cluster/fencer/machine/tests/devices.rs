@@ -54,7 +54,7 @@ fn a_device_is_not_used_before_its_metadata_is_read() {
         random: 0,
     };
     let device = crate::fencer::device::example("f", ALL);
-    // Bypasses `Net`, which would deliver the metadata at once.
+    // Step the machine directly, because `Network` would deliver the metadata at once.
     let machine = net.nodes.get_mut("h1").expect("a node");
     machine.step(
         now,

@@ -214,7 +214,8 @@ fn the_self_fence_command_is_repeated() {
         net.advance_to(ms);
         assert_eq!(net.log(), "h3: panic");
     }
-    // After its reset the node is another incarnation, which the command does not affect.
+    // After its reset, the node has a new incarnation. The fencing command does not affect that
+    // incarnation.
     net.nodes.insert("h3".into(), Machine::new("h3".into(), 77));
     net.advance_to(3_000);
     assert_eq!(net.log(), "");
