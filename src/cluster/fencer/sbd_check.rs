@@ -49,8 +49,8 @@ pub(super) fn rejection_reason(
     let written = read_uuids(&devices);
     (!disks_match(*disks, &written)).then(|| {
         format!(
-            "{} writes to {}, which are not the disks on which {node} watches its slot ({disks}): \
-             list the same disks in its `devices` parameter and in systole.toml",
+            "{} writes to {}. These are not the disks that {node} watches ({disks}). List the same \
+             disks in the fence device's `devices` parameter and in the node's systole.toml",
             run.device,
             devices.join(", ")
         )
