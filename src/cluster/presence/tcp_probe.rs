@@ -1,6 +1,7 @@
-//! TCP probe that distinguishes a daemon exit from a machine failure. When a daemon exits, its
-//! kernel closes its connections and refuses new ones; such a node gets time to restart. A machine
-//! that is shutting down may also close them, but then stops responding entirely.
+//! TCP probe that distinguishes a daemon exit from a machine failure. When a daemon exits, the
+//! kernel closes its connections and refuses new ones. The node then gets time to restart the
+//! daemon. A machine that is shutting down may also close its connections, but then stops
+//! responding entirely.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,11 +16,12 @@ use super::timing::Timing;
 use super::types::Event;
 use crate::terms::NodeId;
 
-/// Connection attempts per wait. TCP itself retransmits a SYN only after a second.
+/// Number of connection attempts in one reachability check. TCP itself retransmits a SYN only after
+/// a second.
 const CONNECT_ATTEMPTS: u32 = 3;
 
-/// Probes a node whose kernel has closed a connection, for as long as the node gets extra time to
-/// restart its daemon. Sends `Event::Gone` if the machine stops responding.
+/// Probes a node whose kernel has closed a connection. Probing continues during the extra time that
+/// the node gets to restart its daemon. Sends `Event::Gone` if the machine stops responding.
 pub(super) async fn probe_node(
     node: NodeId,
     addresses: Vec<SocketAddr>,

@@ -38,7 +38,8 @@ impl Timing {
         stop_deadline_ms: 400,
     };
 
-    /// The default: safe on a loaded virtual machine, suspicion in well under a second.
+    /// The default profile. It is safe on a loaded virtual machine and still suspects an
+    /// unresponsive node in well under a second.
     pub const NORMAL: Self = Self {
         renew_ms: 100,
         suspect_ms: 350,

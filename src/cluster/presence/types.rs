@@ -15,15 +15,15 @@ pub struct RenewalRequest {
     pub term: Term,
     /// The sender.
     pub node: NodeId,
-    /// Chosen at random when the daemon starts, and changed when it loses its lease. A change
-    /// invalidates what was known about the node.
+    /// The sender's incarnation. It is chosen at random when the daemon starts and changes when the
+    /// node loses its lease. A change invalidates what was known about the node.
     pub incarnation: u64,
     /// Sequence number of this request.
     pub ask: u64,
     /// The newest grant received in this term, which proves to the leader that its responses
     /// arrive.
     pub echo: Option<u64>,
-    /// The sender's policy for when the requested lease expires. Older versions do not send it.
+    /// What the sender will do when the requested lease expires. Older versions do not send this.
     #[serde(default)]
     pub pledge: Option<LeaseExpiryPolicy>,
 }
@@ -51,8 +51,8 @@ pub struct QuorumHeartbeat {
     pub life: u64,
     /// Sequence number of this heartbeat, the same for all voters.
     pub number: u64,
-    /// The sequence number of the newest heartbeat to which the sender has received this voter's
-    /// response, or 0 if none. It proves to the voter that its responses arrive.
+    /// The sequence number of the newest heartbeat for which the sender has received a response
+    /// from this voter, or 0 if there is none. It proves to the voter that its responses arrive.
     pub heard: u64,
     /// The newest term that the sender has seen.
     pub term: Term,
@@ -66,8 +66,8 @@ pub struct QuorumHeartbeat {
     pub doubts: Vec<NodeId>,
     /// From the leader: incarnations that are proven dead.
     pub dead: Vec<(NodeId, u64)>,
-    /// From the leader: nodes to refuse if they have been unresponsive to the voter too for this
-    /// many milliseconds.
+    /// From the leader: nodes, each with a threshold in milliseconds. The voter must refuse a node
+    /// if the voter has not heard from it for that long either.
     pub suspects: Vec<(NodeId, u64)>,
 }
 
@@ -98,7 +98,8 @@ pub struct LeaseLapseProof {
 /// A node's self-reported lease-expiry policy and timing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AdvertisedPolicy {
-    /// Whether the node stops its resources, and its watchdog timeout; `None` until the node knows.
+    /// Whether the node stops its resources when its lease expires, and the node's watchdog
+    /// timeout. `None` until the node has determined them.
     pub pledge: Option<LeaseExpiryPolicy>,
     /// Its margin for clock drift and late thread wake-ups.
     pub drift_ms: u64,
@@ -128,7 +129,8 @@ pub struct VoterResponse {
     pub refusals: Vec<LeaseRefusal>,
     /// The voter configuration that the voter uses.
     pub roll: VoterConfigId,
-    /// The voter sets of that configuration, if it is newer than the one in the heartbeat.
+    /// The voter sets of the voter's configuration. Sent only if that configuration is newer than
+    /// the one named in the heartbeat.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
@@ -154,7 +156,8 @@ pub enum Event {
         term: Term,
         /// The leader of that term, if known.
         leader: Option<NodeId>,
-        /// The voter sets: one, or two during joint consensus, when a majority of each is required.
+        /// The voter sets. There is normally one. During joint consensus there are two, and a
+        /// majority of each is required.
         voters: Vec<BTreeSet<NodeId>>,
         /// Every node of the cluster.
         members: BTreeSet<NodeId>,
@@ -165,9 +168,9 @@ pub enum Event {
     /// Identifies the voter configuration of the last [`Event::Leadership`]. Always sent after that
     /// event.
     Roll(VoterConfigId),
-    /// The newest voter configuration in this node's log. As with a new term, it is sent before the
-    /// entry is acknowledged to the leader. From now on this voter promises nothing to nodes that
-    /// know only older configurations.
+    /// The newest voter configuration in this node's log. Like a new term, it is reported before
+    /// the entry is acknowledged to the leader. From now on this voter promises nothing to nodes
+    /// that know only older configurations.
     RollSeen(VoterConfigId),
     /// The last [`Effect::Note`] is on disk.
     Noted,
@@ -195,10 +198,10 @@ pub enum Event {
         /// The response.
         grant: LeaderGrant,
     },
-    /// A peer's kernel closed a connection: its daemon exited, but its machine is up. Its guard
-    /// process stops its resources when the lease expires, unless a new daemon is running by then.
-    /// If the daemon is in fact still running, the event only extends the suspicion timeout until
-    /// the next heartbeat arrives on another connection.
+    /// A peer's kernel closed a connection: the peer's daemon exited, but its machine is up. The
+    /// peer's guard process stops the resources when the lease expires, unless a new daemon is
+    /// running by then. If the old daemon is in fact still running, this event only extends the
+    /// suspicion timeout. The extension ends when the next heartbeat arrives on another connection.
     HungUp(NodeId),
     /// After a closed connection, the peer's kernel no longer responds to TCP probes: the machine
     /// itself is down.
@@ -217,7 +220,8 @@ pub enum Event {
     /// On the leader: nodes that hold IP addresses under the short lease
     /// ([`super::Timing::lease_ms`]).
     ShortLeases(BTreeSet<NodeId>),
-    /// On the leader: a fence device reports this node as off, so the loss timeout need not pass.
+    /// On the leader: a fence device reports this node as off, so the leader need not wait for the
+    /// loss timeout.
     PoweredOff(NodeId),
     /// A timer expired.
     Tick,
@@ -234,8 +238,8 @@ pub enum Effect {
     Question(NodeId, QuorumHeartbeat),
     /// Respond to a heartbeat.
     Reply(NodeId, VoterResponse),
-    /// Replace the voter record on disk and confirm with [`Event::Noted`]; no other record is
-    /// emitted before that. The next daemon reads it at startup.
+    /// Replace the voter record on disk and confirm with [`Event::Noted`]. No other record is
+    /// emitted before the confirmation. The next daemon reads the record at startup.
     Note(VoterRecord),
     /// This node may run resources in this incarnation until the given time, or longer if the lease
     /// is renewed.
@@ -268,8 +272,8 @@ pub enum PeerState {
         /// False if this daemon has never seen the node.
         heard: bool,
     },
-    /// Unresponsive for the loss timeout, and refused by a majority. It may be fenced, and may
-    /// still run its resources.
+    /// The node has been unresponsive for the loss timeout, and a majority refuses it. It can now
+    /// be fenced. Its resources may still be running.
     Lost {
         /// False if this daemon has never seen the node, which may just be starting late.
         heard: bool,
@@ -291,7 +295,7 @@ pub struct LeaseSnapshot {
     #[serde(default)]
     pub heard: Mono,
     /// Whether this node may keep its resources running after the lease expires. True only if the
-    /// lease was granted with knowledge of that policy.
+    /// grantor of the lease knew that the node would keep them running.
     pub may_keep: bool,
     /// Milliseconds left of the lease at the time of the snapshot.
     pub left_ms: u64,
@@ -303,7 +307,7 @@ pub struct LeaseSnapshot {
     pub peers: Vec<(NodeId, PeerState, u64)>,
     /// On the leader: the lease-expiry policies of all nodes, including this one.
     pub pledges: Vec<(NodeId, LeaseExpiryPolicy)>,
-    /// When the last lease of each other node ends, as far as this voter knows.
+    /// For each other node, the time at which its last lease ends, as far as this voter knows.
     pub lease_ends: Vec<(NodeId, Mono)>,
     /// Maximum lease length in the cluster.
     pub longest_lease_ms: u64,

@@ -1,5 +1,5 @@
 //! Validation of member addresses. They are checked on input and again when the change is applied,
-//! because another member may have taken one in the meantime.
+//! because another member may have taken one of the addresses in the meantime.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +26,7 @@ pub fn validate_node_addresses(addresses: &[SocketAddr]) -> Result<(), String> {
         if address.ip().is_unspecified() || address.ip().is_multicast() || broadcast {
             return Err(format!("{address} is not the address of one machine"));
         }
-        // Lease traffic uses this port + 1, which must be valid too.
+        // Lease traffic uses the next port (port + 1), which must be valid too.
         if address.port() == 0 || address.port() == u16::MAX {
             return Err(format!("{address}: use a port from 1 to {}", u16::MAX - 1));
         }

@@ -91,8 +91,8 @@ impl AffectedObject {
     }
 }
 
-/// Returns the objects that are added when `element` is created under `parent`: the element itself
-/// or, if it is a section or an option set, its contents.
+/// Returns the objects that are added when `element` is created under `parent`. For a section or an
+/// option set, these are its contents. Otherwise the object is the element itself.
 fn objects_in<'a>(parent: &str, element: &'a Element) -> Vec<(String, &'a Element)> {
     let child_path = format!("{parent}/{}", element.tag());
     let is_section = parent == CONFIGURATION_PATH || child_path == CONFIGURATION_PATH;

@@ -32,8 +32,8 @@ pub struct LevelUpgradeStatus {
     pub ours: Level,
     /// The value of `level-limit`, if it blocks the upgrade.
     pub limit: Option<Level>,
-    /// Members that support a lower level than this node, or have not reported one since this node
-    /// started.
+    /// Members that support a lower level than this node does, and members that have not reported
+    /// their level since this node started.
     pub behind: Vec<(NodeId, Option<Level>)>,
 }
 
@@ -63,7 +63,7 @@ impl State {
     }
 }
 
-/// Applies a level upgrade. The entry lists each member's supported level, so the upgrade is
+/// Applies a level upgrade. The entry lists the level that each member supports. The upgrade is
 /// rejected if a member has joined since the leader collected that list.
 pub(super) fn apply_level_upgrade(
     state: &mut State,

@@ -1,5 +1,6 @@
-//! Log compaction by size. openraft takes snapshots by entry count only, but checking and replaying
-//! hundreds of large entries would make a restart take longer than the node's lease.
+//! Log compaction by size. openraft triggers snapshots by entry count only, so hundreds of large
+//! entries could accumulate. Checking and replaying them would make a restart take longer than the
+//! node's lease.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,8 +2,9 @@
 //! change is part of the replicated state, so the rollback happens even if the shell, node or
 //! leader that started it is gone.
 //!
-//! A rollback keeps other changes made in the meantime. If those depend on the rolled-back change,
-//! it restores the whole previous configuration instead, except for the `<nodes>` section.
+//! A rollback keeps other changes made in the meantime. If those changes depend on the unconfirmed
+//! change, the rollback restores the whole previous configuration instead, except for the `<nodes>`
+//! section.
 
 use serde::{Deserialize, Serialize};
 
@@ -41,8 +42,8 @@ impl UnconfirmedChange {
         self.until_s.saturating_sub(self.since_s)
     }
 
-    /// Returns the commands that roll the change back in this CIB, best first. Each is tried if the
-    /// previous one fails.
+    /// Returns alternative commands that roll the change back in this CIB, in order of preference.
+    /// Each is tried only if the previous one fails.
     pub(crate) fn rollback_commands(&self, cib: &Cib) -> Vec<Command> {
         let with = |configuration: &Element| {
             let mut root = Element::new("cib");

@@ -90,8 +90,8 @@ impl Dedup {
     }
 }
 
-/// Returns the outcome truncated to a bounded size. Older releases cache more details of a rejected
-/// write, but the same exit status and reason.
+/// Returns the outcome truncated to a bounded size. For a rejected write, older releases cache more
+/// details than this one does. The exit status and the reason are the same in all releases.
 fn truncate_outcome(outcome: &Outcome) -> Outcome {
     let is_too_long = |element: &Element| compact(element).len() > MAX_RESPONSE_BYTES;
     match outcome {

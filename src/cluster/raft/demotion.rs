@@ -5,9 +5,10 @@
 //! expect this node to campaign instead. openraft does not let a non-voter campaign, so nobody
 //! would be elected.
 //!
-//! The node therefore votes for any candidate that has the joint entry. This is safe: that entry
-//! was committed before the final one was appended, and from the joint entry on, every commit and
-//! every election needs a majority of the new voters. Those majorities intersect without this node.
+//! The node therefore votes for any candidate whose log has the entry with the joint configuration.
+//! This is safe. The joint entry was committed before the entry with the final configuration was
+//! appended. From the joint entry on, every commit and every election needs a majority of the new
+//! voters. Those majorities intersect without this node.
 
 use super::handle::Inner;
 use super::type_config::{LogId, Membership};

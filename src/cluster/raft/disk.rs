@@ -56,8 +56,8 @@ impl DiskProgress {
         self.state.borrow().failed.clone()
     }
 
-    /// Waits for the failure of a write that was reported to openraft as successful. openraft's
-    /// next append is then rejected.
+    /// Waits until a write fails after it was reported to openraft as successful. After such a
+    /// failure, openraft's next append is rejected.
     pub(crate) async fn wait_for_failure(&self) {
         let mut state = self.state.subscribe();
         let _ = state.wait_for(|state| state.failed.is_some()).await;

@@ -1,6 +1,6 @@
 //! Heartbeat and election timers with pre-vote. openraft 0.9 has no pre-vote: a disconnected node
-//! would raise its term indefinitely and depose a healthy leader on its return. Its timers are
-//! therefore disabled and replaced by this state machine.
+//! would raise its term indefinitely and depose a healthy leader on its return. openraft's timers
+//! are therefore disabled and replaced by this state machine.
 //!
 //! When leadership flaps because nodes are overloaded, each election makes it worse. A node that
 //! has recently started several terms therefore backs off, in both its election timeout and its
@@ -147,8 +147,9 @@ impl ElectionTimers {
 }
 
 /// Returns whether to grant a pre-vote. This node grants it only if it has not heard from a leader
-/// recently, and has not recently granted a pre-vote to another node or itself. Without the latter
-/// condition, the second voter to time out would depose the first, which has just become leader.
+/// recently, and has not recently granted a pre-vote to another node or to itself. The second
+/// condition matters when two voters time out in quick succession. Without it, the later voter
+/// would depose the earlier one, which has just become leader.
 pub(crate) fn should_grant_pre_vote(
     timing: &Timing,
     now: Mono,

@@ -46,13 +46,13 @@ const MAX_BATCH_BYTES: usize = 8 << 20;
 const LEADER_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lowest assumed network throughput; extends the timeout for large writes.
 const MIN_BYTES_PER_MS: u64 = 1000;
-/// During a leadership transfer, the leader resumes heartbeats after this time if no node has taken
-/// over.
+/// How long a leader waits for another node to take over during a leadership transfer. If none
+/// does, the leader resumes heartbeats.
 pub(super) const TRANSFER_TIMEOUT_MS: u64 = 3000;
 /// Timeout for sending and installing a snapshot.
 const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
-/// Number of entries kept before a snapshot, so that a briefly absent follower can catch up from
-/// the log.
+/// Number of entries that stay in the log although a snapshot covers them. They let a briefly
+/// absent follower catch up from the log.
 const RETAINED_LOG_ENTRIES: u64 = 500;
 
 /// Startup configuration of Raft.
@@ -411,9 +411,9 @@ impl Raft {
         self.inner.log.highest_term()
     }
 
-    /// Returns the term and index of the latest membership entry in this node's log, updated before
-    /// the entry is acknowledged. Both are zero if the membership came from a snapshot or was
-    /// present at startup.
+    /// Returns the term and index of the latest membership entry in this node's log. The value is
+    /// updated before the entry is acknowledged. Both numbers are zero if the membership came from
+    /// a snapshot or was present at startup.
     pub fn newest_voters(&self) -> Arc<std::sync::Mutex<(u64, u64)>> {
         self.inner.log.latest_membership_position()
     }
@@ -536,9 +536,9 @@ pub(super) fn openraft_config(config: &Config) -> Result<openraft::Config, Error
     let timing = config.timing;
     let core = openraft::Config {
         cluster_name: config.cluster_name.clone(),
-        // Heartbeats and elections are driven by `election.rs`. openraft still uses
-        // `heartbeat_interval` as the timeout of one message to a follower, and
-        // `election_timeout_max` as the leader lease, during which a voter rejects other
+        // Heartbeats and elections are driven by `election.rs`, but openraft still uses two of
+        // these settings. `heartbeat_interval` is the timeout of one message to a follower.
+        // `election_timeout_max` is the leader lease, during which a voter rejects other
         // candidates.
         heartbeat_interval: timing.lease_ms.saturating_sub(50).max(50),
         election_timeout_min: timing.lease_ms.saturating_sub(1),

@@ -10,8 +10,8 @@ use super::changed_objects::AffectedObject;
 
 /// Maximum number of changes in the history.
 const MAX_HISTORY_ENTRIES: usize = 500;
-/// The latest entries also keep the full configuration (for `rollback`), up to this count and total
-/// size.
+/// Limits on the number and total size of the entries that also keep the full configuration, which
+/// `rollback` needs. Only the latest entries keep it.
 const MAX_FULL_CONFIG_ENTRIES: usize = 50;
 const MAX_FULL_CONFIG_BYTES: usize = 4 << 20;
 /// Maximum size of one patch, and of all patches together. The oldest patches are dropped first.

@@ -1,6 +1,6 @@
 //! Holder of the running openraft instance. The instance is restarted in-process when this node
-//! becomes the sole voter, because openraft cannot be reconfigured that way while it runs
-//! (`two_node`).
+//! becomes the sole voter (see `two_node`), because a running openraft instance cannot be forced to
+//! drop its peer.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -51,8 +51,9 @@ impl InstanceSlot {
         }
     }
 
-    /// Waits for the instance that replaces generation `stopped`, if that generation is being
-    /// replaced.
+    /// Returns the instance that replaces a stopped one, waiting for the restart to finish.
+    /// `stopped` is the generation number of the stopped instance. Returns `None` if no restart has
+    /// begun since that generation.
     pub(super) async fn wait_for_successor(&self, stopped: u64) -> Option<(RaftInstance, u64)> {
         let mut generation = self.generation.subscribe();
         let now = generation

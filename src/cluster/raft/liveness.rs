@@ -1,5 +1,5 @@
-//! Probes of other members, made before a change of membership. Any node can run them, whereas only
-//! the leader's failure detector watches every member.
+//! Probes of other members, made before a change of membership. Any node can run these probes. The
+//! failure detector is no substitute, because it watches every member only on the leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

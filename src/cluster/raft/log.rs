@@ -3,8 +3,8 @@
 //!
 //! A leader's own entries are reported as flushed immediately, so that its disk write runs in
 //! parallel with replication; otherwise openraft would wait for the disk first. An entry still
-//! cannot commit before it is on the leader's disk: follower acknowledgements are held back until
-//! then (`network.rs`), and a majority needs at least one.
+//! cannot commit before it is on the leader's disk: a majority needs at least one follower's
+//! acknowledgement, and `network.rs` holds those back until the leader's write is durable.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -52,8 +52,8 @@ struct Shared {
     /// The size of each entry in the log, cached or not.
     sizes: BTreeMap<u64, usize>,
     /// Index of the latest membership entry, and whether every quorum of that membership includes a
-    /// follower. `None` if unknown: the leader then waits for its own disk before it replicates,
-    /// which is slower but safe.
+    /// follower. `None` if unknown. In that case the leader waits for its own disk before it
+    /// replicates, which is slower but safe.
     latest_membership: Option<(u64, bool)>,
 }
 
@@ -104,8 +104,8 @@ impl Log {
         self.shared().last
     }
 
-    /// Adds up entry sizes from `last` back to `first`, and returns the index at which the sum
-    /// exceeds `limit`, if it does.
+    /// Adds up entry sizes from `last` back to `first`. Returns the index at which the sum exceeds
+    /// `limit`, or `None` if the sum stays within the limit.
     pub(crate) fn index_exceeding_size(&self, first: u64, last: u64, limit: usize) -> Option<u64> {
         let shared = self.shared();
         let sizes = shared.sizes.range(..=last).rev();
@@ -134,9 +134,9 @@ impl Log {
         Ok(())
     }
 
-    /// Appends an entry that makes this node the sole voter, atomically with a vote and the proof
-    /// that the peer is down. openraft must be stopped. Existing entries are kept, since they
-    /// include every acknowledged write. Used only in two-node mode.
+    /// Appends an entry that makes this node the sole voter. The entry, a vote and the proof that
+    /// the peer is down are written atomically. The caller must stop openraft first. Existing
+    /// entries are kept, since they include every acknowledged write. Used only in two-node mode.
     pub(crate) async fn force_sole_voter(
         &self,
         membership: openraft::Membership<NodeId, openraft::EmptyNode>,

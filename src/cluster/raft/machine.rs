@@ -26,8 +26,8 @@ const MAX_SUBSCRIBER_LAG: usize = 1024;
 /// The state machine. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Machine {
-    /// Identifies the openraft instance that this clone serves, so that a stopped instance cannot
-    /// apply entries that its successor also applies.
+    /// Identifies the openraft instance that this clone serves. It prevents a stopped instance and
+    /// its successor from both applying the same entries.
     epoch: u64,
     store: Store,
     shared: Arc<Mutex<Shared>>,

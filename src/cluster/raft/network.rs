@@ -34,10 +34,11 @@ use crate::terms::NodeId;
 const UNREACHABLE_BACKOFF_MS: u64 = 100;
 
 /// A message of at least this size is not cancelled when openraft's timeout (one lease period)
-/// expires. Otherwise a slow transfer would never complete, and would block all later entries.
+/// expires. Otherwise a slow transfer would never complete and would block all later entries.
 const LARGE_MESSAGE_BYTES: usize = 128 << 10;
 
-/// Delay before resending a rejected snapshot, for example to a node that must be upgraded first.
+/// Delay before resending a rejected snapshot. For example, a node rejects a snapshot that it
+/// cannot read until it is upgraded.
 const REJECTED_SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
 
 /// Heartbeat interval while a large message is in flight.
@@ -251,7 +252,7 @@ pub(crate) struct PeerConnection {
     acks: Acks,
     log: Log,
     max_disk_stall_ms: u64,
-    /// The large request in flight, kept when openraft times out and retries.
+    /// The large request in flight. It stays in flight when openraft times out and retries.
     large: Option<LargeAppend>,
     /// The latest entry that the follower has acknowledged.
     matched: Option<LogId>,
@@ -326,8 +327,8 @@ impl PeerConnection {
         (sent_at, last, reply)
     }
 
-    /// Tracks the follower's progress. A follower that lacks an entry it acknowledged was restored
-    /// to an older state.
+    /// Tracks the follower's progress. If the follower lacks an entry that it has acknowledged, its
+    /// disk must have been restored to an older state.
     fn track_follower_progress(
         &mut self,
         response: &AppendEntriesResponse<NodeId>,

@@ -16,9 +16,9 @@ use super::types::Error;
 use crate::terms::Term;
 
 impl Store {
-    /// Returns the state after the last entry in the log of the node in `dir`. That includes
-    /// entries not known to be committed, because the stored commit index lags behind acknowledged
-    /// writes.
+    /// Returns the state after the last entry in the log of the node in `dir`. Entries that are not
+    /// known to be committed are applied too, because the stored commit index lags behind
+    /// acknowledged writes.
     ///
     /// Opening a store writes to it, so its files are first copied to the directory `scratch`.
     ///

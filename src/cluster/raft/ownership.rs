@@ -1,8 +1,9 @@
 //! Write protection for the ownership record, the `<ownership>` element of the status section.
 //!
-//! The record says where resources may be active. Only the coordinator, whose writes carry a term,
-//! and the executors may change it. The checks run when a write is applied, because the effect of
-//! an XPath or a patch depends on the state at that point of the log.
+//! The record says where resources may be active. Only the coordinator and the executors may change
+//! it. The coordinator's writes are recognized by the term that they carry. The checks run when a
+//! write is applied, because the effect of an XPath or a patch depends on the state at that point
+//! of the log.
 
 use super::state::State;
 use super::types::{ClientWrite, Level, WriteBody};

@@ -25,10 +25,10 @@ const META_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(super) const LOG_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const SNAPSHOT_TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("snapshot");
 
-/// Key of an empty record that is added to every upgraded store as a warning after a downgrade. The
-/// first release cannot read an upgraded store. It reports the key of the first unreadable record
-/// and wrongly advises deleting the data. This key sorts first, so that error message also shows
-/// the correct advice.
+/// Key of an empty record that is added to every upgraded store. The key's text is a warning for an
+/// operator who has downgraded to the first release, which cannot read an upgraded store. That
+/// release reports the key of the first unreadable record and wrongly advises deleting the data.
+/// This key sorts first, so the error message also shows the correct advice.
 const DOWNGRADE_NOTICE_KEY: &str = "UPGRADE THIS PROGRAM: these data are sound, and newer than it. Keep them, whatever follows here";
 
 /// Size of redb's page cache. `log.rs` caches recent log entries separately.
@@ -340,8 +340,8 @@ fn chunk_label(number: u64) -> String {
     format!("piece {number} of the snapshot")
 }
 
-/// Returns the error for a record that has a valid digest but cannot be decoded, which means that
-/// this release is too old.
+/// Returns the error for a record that has a valid digest but cannot be decoded. The valid digest
+/// rules out corruption, so a newer release must have written the record.
 fn newer_format_error(path: &Path, record: &str, detail: &str) -> Error {
     Error::Newer {
         path: path.display().to_string(),
@@ -373,9 +373,9 @@ fn classify_read_error(path: &Path, e: &redb::Error) -> Error {
     }
 }
 
-/// Returns whether the operating system, not the file's content, caused an error. redb reports bad
-/// content as I/O errors without an errno, and a corrupt offset or length causes `EINVAL`, `EFBIG`
-/// or `EOVERFLOW`.
+/// Returns whether an error was caused by the operating system rather than by the file's content.
+/// Bad content shows up in two ways: redb reports an I/O error without an errno, or a corrupt
+/// offset or length causes `EINVAL`, `EFBIG` or `EOVERFLOW`.
 fn is_system_error(error: &std::io::Error) -> bool {
     let errno = Errno::from_io_error(error);
     errno.is_some_and(|errno| ![Errno::INVAL, Errno::FBIG, Errno::OVERFLOW].contains(&errno))

@@ -239,8 +239,9 @@ impl State {
     }
 }
 
-/// Applies a change that must be confirmed. Only one such change may be pending: the configuration
-/// to which a second change would roll back is unknown until the first is confirmed or rolled back.
+/// Applies a change that must be confirmed. Only one unconfirmed change may be pending at a time. A
+/// second change would have no known configuration to roll back to until the first is confirmed or
+/// rolled back.
 fn apply_unconfirmed(
     state: &mut State,
     command: &Command,
@@ -478,8 +479,9 @@ fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<
     apply_cib(state, &command)
 }
 
-/// Returns the command that creates a new member's node entry in the CIB. An existing entry with
-/// the same name but another id is reused, so its configuration applies to the new node.
+/// Returns the command that creates a new member's node entry in the CIB. If an entry with the same
+/// name but another id exists, the command reuses it, so that the entry's configuration applies to
+/// the new node.
 fn node_entry_command(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let id = member.id.to_string();
     let nodes = cib.section("nodes").into_iter().flat_map(Element::children);

@@ -4,8 +4,8 @@
 //! After an unclean shutdown, redb rolls back the latest commit if it fails verification. That is
 //! correct for a torn commit that was never acknowledged. For an acknowledged commit that was
 //! corrupted later, it would silently lose a vote or an entry. The tail file distinguishes the two
-//! cases: it is written, without a sync, after each commit is durable. A database with fewer
-//! commits than its tail file has lost data.
+//! cases: it is written, without a sync, after each commit is durable. If the tail file records a
+//! later commit than the database contains, the database has lost data.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -37,8 +37,8 @@ pub(super) const TAIL_FILE: &str = "raft.tail";
 /// Maximum number of queued writes per group commit.
 const MAX_GROUP_COMMIT_WRITES: usize = 64;
 
-/// Identity of a data directory. A directory copied from another node, or assembled from two, is
-/// rejected.
+/// Identity of a data directory. It is used to reject a directory that was copied from another node
+/// or assembled from the files of two directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The cluster's UUID.
@@ -115,8 +115,8 @@ struct Inner {
     db: Mutex<Option<Arc<Database>>>,
     jobs: Mutex<Option<mpsc::Sender<(Write, WriteCallback)>>>,
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
-    /// The Raft commit index, persisted with the next database commit. Losing it only delays
-    /// startup.
+    /// The Raft commit index, persisted with the next database commit. If a crash loses the latest
+    /// value, the only effect is a slower startup.
     committed: Arc<Mutex<Option<LogId>>>,
     /// Whether records are encoded as protobuf, now or from the next commit on.
     uses_protobuf: Arc<AtomicBool>,
@@ -455,8 +455,8 @@ impl Writer {
             .wait_or_fail()
             .map_err(|e| disk_error("write to", &self.path, &e))?;
         let committed = *self.committed.lock().expect("no panic while held");
-        // Entries are encoded when appended, so the store is upgraded no later than its first
-        // protobuf entry.
+        // Entries are encoded when they are appended, before they reach this thread. The store is
+        // therefore upgraded no later than in the commit that writes its first protobuf entry.
         let encoding = match self.uses_protobuf.load(Ordering::SeqCst) {
             true => RecordEncoding::Protobuf,
             false => RecordEncoding::Json,
@@ -517,7 +517,8 @@ fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()
     file.write_all_at(&add_checksum("tail", &content), 0)
 }
 
-/// Reads the tail file. Returns `None` if it is corrupt, since it is only additional evidence.
+/// Reads the tail file. Returns `None` if the file is corrupt. That is not an error, since the file
+/// serves only as an extra check on the database.
 fn read_tail(file: &File) -> Option<Tail> {
     let mut bytes = [0; TAIL_BYTES];
     file.read_exact_at(&mut bytes, 0).ok()?;

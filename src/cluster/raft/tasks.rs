@@ -93,8 +93,8 @@ pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
         _ = stop.wait_for(|stop| *stop) => false,
     };
     if failed {
-        // A failed append stops a leader, and a failed vote write stops any other node. Errors are
-        // ignored: they mean that Raft has already stopped.
+        // Either write stops Raft when it fails: the append on a leader, the vote on any other
+        // node. Errors are ignored because they mean that Raft has already stopped.
         let _ = inner.core().client_write(Request(Vec::new())).await;
         let _ = inner.core().trigger().elect().await;
     }
@@ -208,8 +208,8 @@ impl Inner {
         *self.last_vote_grant.lock().expect("no panic while held") = Some((to, Mono::now()));
     }
 
-    /// Returns the time of this node's latest pre-vote grant, if `to` returns true for the node
-    /// that received it.
+    /// Returns the time at which this node last granted a pre-vote, provided that the predicate
+    /// `to` accepts the recipient of that pre-vote.
     fn last_pre_vote_grant(&self, to: impl Fn(NodeId) -> bool) -> Option<Mono> {
         let last_grant = *self.last_vote_grant.lock().expect("no panic while held");
         last_grant.filter(|(id, _)| to(*id)).map(|(_, at)| at)
@@ -295,7 +295,8 @@ impl Inner {
         }
     }
 
-    /// Runs a pre-vote. Returns true once a majority, including this node, would vote for it.
+    /// Runs a pre-vote. Returns true once a majority would vote for this node. This node counts
+    /// towards the majority.
     async fn run_pre_vote(&self) -> bool {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();

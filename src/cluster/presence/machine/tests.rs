@@ -573,8 +573,8 @@ fn promise_to_stop_binds_until_lease_is_granted_under_new_policy() {
     assert!(w.when(1, &policy_reported(false)).is_some(), "{:?}", w.log);
     let may_keep = |w: &World| w.nodes[2].snapshot(w.now).may_keep;
     assert!(may_keep(&w));
-    // The node cannot know whether the leader received this promise, so it is bound by it from now
-    // on.
+    // The node cannot know whether the leader received the policy that it announced, so the node
+    // must follow that policy from now on.
     w.isolate(3);
     w.step(3, policy(true));
     w.run(300);
@@ -641,8 +641,8 @@ fn renewal_request(incarnation: u64, ask: u64) -> RenewalRequest {
     }
 }
 
-/// Returns the leader of two nodes, which has a majority through its peer's echo, and its newest
-/// grant.
+/// Returns the leader of a two-node cluster and its newest grant. The leader has a majority because
+/// its peer has echoed a grant.
 fn leader_of_two(now: Mono) -> (Machine, u64) {
     let mut leader = Machine::new(NodeId(1), 100, T);
     let all: BTreeSet<NodeId> = [1, 2].map(NodeId).into();
@@ -747,8 +747,8 @@ fn delayed_request_of_earlier_incarnation_is_ignored() {
             .all(|(_, expiry_policy)| !expiry_policy.lets_go)
     );
 
-    // After a reboot the sequence numbers start low again, and are accepted only after the
-    // suspicion timeout.
+    // After a reboot, the node's sequence numbers start low again. The leader accepts them only
+    // after the suspicion timeout.
     let booted = renewal_request(9, 40);
     let mut later = now.plus(8);
     assert_eq!(deliver_renewal(&mut leader, later, &booted), []);

@@ -25,8 +25,8 @@ pub(super) struct QuorumLeaseState {
     /// The newest heartbeat that each voter has answered.
     pub(super) answered: BTreeMap<NodeId, u64>,
     pub(super) peers: BTreeMap<NodeId, PeerTracker>,
-    /// The last time at which this node had no contact with a majority. Peer silence before it does
-    /// not count.
+    /// The last time at which this node had no contact with a majority. A peer's silence before
+    /// that time does not cause suspicion.
     pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,
@@ -75,8 +75,8 @@ pub(super) struct PeerTracker {
     pub(super) last_delivered: Option<Mono>,
     /// Recently answered heartbeats.
     pub(super) replies: VecDeque<(u64, Mono)>,
-    /// The peer's lease-expiry policy and when it was reported, to this voter or to another that
-    /// relayed it.
+    /// The peer's lease-expiry policy and the time at which the peer reported it. The report came
+    /// either directly or through another voter.
     pub(super) advertised: Option<(AdvertisedPolicy, Mono)>,
     /// An incarnation of the peer that is proven dead.
     pub(super) dead_incarnation: Option<u64>,
@@ -90,8 +90,8 @@ pub(super) struct DetectorState {
     pub(super) since: Mono,
     /// Send time of the newest heartbeat that each voter answered while following this leader.
     pub(super) followed: BTreeMap<NodeId, Mono>,
-    /// Unresponsive nodes, which a voter should refuse if they have been silent to it too for this
-    /// many milliseconds.
+    /// Unresponsive nodes, each with a threshold in milliseconds. A voter should refuse a node if
+    /// the voter has not heard from it for that long either.
     pub(super) refusal_thresholds: BTreeMap<NodeId, u64>,
     /// Suspected nodes that a fence device reports as off.
     pub(super) powered_off: BTreeSet<NodeId>,
@@ -122,8 +122,8 @@ impl PeerTracker {
         timing.suspect_ms.max(advertised)
     }
 
-    /// Returns when an incarnation that sent heartbeats but never obtained a lease ends
-    /// automatically.
+    /// Returns the time at which an incarnation ends automatically if it has sent heartbeats but
+    /// never obtained a lease.
     pub(super) fn first_lease_deadline(&self, timing: &Timing) -> Mono {
         let Some((heard, _)) = self.last_heard else {
             return Mono(0);
@@ -347,8 +347,8 @@ impl Machine {
 
     /// Handles a change of the voters. Promises of the former voters may still back a lease, for up
     /// to the longest lease length that any node requested. A voter can use its own limit on
-    /// promise length as that bound: the limit covers all recent requests, and a node requests a
-    /// longer lease only after a configuration change that the leader knows of.
+    /// promise length as that bound, for two reasons. The limit covers all recent requests. And a
+    /// node requests a longer lease only after a configuration change that the leader knows of.
     pub(super) fn on_voters_changed(&mut self, now: Mono) {
         self.quorum.renewals.record_voter_change(now);
         if self.loss_ms == 0 {
@@ -550,8 +550,8 @@ impl Machine {
         }
         let previous = self.quorum.answered.insert(from, response.number);
         match previous {
-            // The voter counts this node as alive only once it knows that its responses reach this
-            // node. Send the next heartbeat, which confirms that, immediately.
+            // The voter counts this node as alive only once it knows that its responses arrive
+            // here. The next heartbeat confirms their arrival, so send it immediately.
             None => self.next_heartbeat_at = now,
             Some(newer) if newer > response.number => {
                 self.quorum.answered.insert(from, newer);

@@ -38,7 +38,7 @@ impl LeaseHolder {
         promise.seq = promise.seq.max(seq);
     }
 
-    /// Returns the time until which a majority supports this incarnation.
+    /// Returns the time until which this incarnation has promises from a majority of the voters.
     pub(crate) fn valid_until(&self, voters: &[BTreeSet<NodeId>]) -> Option<Mono> {
         majority_value(voters, |voter| Some(self.promises.get(&voter)?.until))
     }

@@ -10,14 +10,14 @@
 //!
 //! A node sends a heartbeat with a lease request to every voter. A voter responds with a *promise*
 //! not to support a takeover from that node for a given duration. The node measures the duration
-//! from when it sent the request and the voter from when the request arrived, so the promise ends
-//! on the node first. The node holds a lease while it has unexpired promises from a majority of the
-//! voters.
+//! from the time it sent the request. The voter measures it from the time the request arrived. The
+//! promise therefore ends on the node first. The node holds a lease while it has unexpired promises
+//! from a majority of the voters.
 //!
 //! A leader that receives no heartbeats from a node asks every voter to refuse that node. With a
 //! *refusal*, the voter commits to making no promise to the node for a given duration, and reports
-//! when its last promise to the node ends or ended. Refusals are short, are renewed repeatedly, and
-//! are measured in the same way.
+//! when its last promise to the node ends or ended. Refusals are short and are renewed repeatedly.
+//! Like a promise, a refusal ends on the requester first.
 //!
 //! ```text
 //!   voter 1   promises |=========|        refuses |====|====|====|
@@ -39,15 +39,15 @@
 //!   is [`LeaseDurations::longest_ms`] without a record. The voter has also forgotten its
 //!   refusals, so it promises nothing for [`LeaseDurations::refusal_ms`].
 //! - *Leader-granted leases* (the older protocol) derive from a time at which a majority followed
-//!   the leader. Once a voter switches to promises it follows no such leader, and the switch counts
-//!   as a restart: no leader-granted lease outlasts the switch by more than the maximum lease
-//!   length.
+//!   the leader. Once a voter switches to promises, it no longer follows a leader that grants
+//!   leases. The switch counts as a restart: no leader-granted lease outlasts the switch by more
+//!   than the maximum lease length.
 //! - *Voter changes.* During a change, majorities of both the old and the new voters are required,
 //!   for leases and refusals alike. The old voters are dropped only once a majority of them knows
 //!   of the change, and a voter that knows of the change makes no promise to a node that is unaware
-//!   of it. So leases backed only by the old voters end within one maximum lease length after that,
-//!   and the leader waits that long after each change that it learns of. The leader proves no loss
-//!   while its log has a newer voter configuration than the one in use.
+//!   of it. So leases backed only by the old voters end at most one maximum lease length after
+//!   those voters are dropped. The leader waits that long after each change that it learns of. The
+//!   leader proves no loss while its log has a newer voter configuration than the one in use.
 //! - *An incarnation ends with its lease.* Its promises do not count for the next incarnation, so a
 //!   node whose loss was proven does not regain its lease when the voters change. An incarnation
 //!   that does not get its first lease in time also ends.
@@ -100,7 +100,8 @@ enum Past {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct LeaseDurations {
     /// Maximum length of a promise. It is long enough to outlast a switch reboot or a storage
-    /// stall. Recovery without a fence device waits this long only after a voter change.
+    /// stall. Recovery without a fence device has to wait for this full length only after a voter
+    /// change.
     pub(super) longest_ms: u64,
     /// Length of a refusal. The leader renews it several times within this period.
     pub(super) refusal_ms: u64,

@@ -48,8 +48,8 @@ struct Bound {
     changes: bool,
     /// Whether the cluster has just switched from leader-granted leases to promises.
     leader_granted: bool,
-    /// Whether the leader persists voter records and reads them after a restart. Only the leader
-    /// restarts then.
+    /// Whether the leader persists voter records and reads them after a restart. If set, the leader
+    /// is the only node that restarts.
     records: bool,
     /// The voters that node 0 can reach, and those that the leader's refusal requests can reach.
     reached: (&'static [usize], &'static [usize]),
@@ -95,10 +95,10 @@ enum Message {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct World {
     voters: [Voter; 3],
-    /// The voter configuration that each node knows: all three, joint, or node 1 alone. A follower
-    /// uses the one in its log.
+    /// The voter configuration that each node knows: all three nodes, the joint configuration, or
+    /// node 1 alone. A follower uses the configuration in its log.
     voter_configs: [u8; 3],
-    /// The newest configuration in the leader's log, which its own lease module may learn of
+    /// The newest configuration in the leader's log. The leader's lease module may learn of it
     /// slightly later.
     newest_config: u8,
     /// Which nodes have switched to promises.

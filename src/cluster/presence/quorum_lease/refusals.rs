@@ -1,4 +1,4 @@
-//! The leader's side: determines since when an unresponsive node provably holds no lease.
+//! The leader's side: determines the time from which an unresponsive node provably holds no lease.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,9 +87,9 @@ impl RefusalTracker {
         self.refusals.remove(&node);
     }
 
-    /// Returns the time from which no incarnation of the node holds a lease, which may be in the
-    /// future. Returns `None` while no majority refuses the node, or while the configuration in use
-    /// is not the newest in the log.
+    /// Returns the time from which no incarnation of the node holds a lease. That time may be in
+    /// the future. Returns `None` while no majority refuses the node, or while the configuration in
+    /// use is not the newest in the log.
     pub(crate) fn lease_free_from(
         &self,
         now: Mono,

@@ -15,7 +15,8 @@ pub(crate) struct Voter {
     limit_ms: u64,
     /// Promises made before the restart are unknown and may last until this time.
     forgotten_until: Mono,
-    /// A leader may rely on refusals made before the restart until this time.
+    /// Until this time, a leader may still rely on refusals that this voter made before its
+    /// restart.
     startup_wait_until: Mono,
     nodes: BTreeMap<NodeId, IssuedGrant>,
 }
@@ -67,15 +68,15 @@ impl Voter {
         self.limit_ms
     }
 
-    /// Returns when the last of this voter's promises ends, or ended.
+    /// Returns the time at which the last of this voter's promises ends or ended.
     pub(super) fn last_grant_expiry(&self) -> Mono {
         let promised = self.nodes.values().map(|issued| issued.promised_until);
         promised.fold(self.forgotten_until, Mono::max)
     }
 
-    /// Promises not to support a takeover from a node, and returns the promised duration, at most
-    /// `wanted_ms`. Returns 0 while the voter refuses the node, has only just started, or knows a
-    /// newer voter configuration than the node.
+    /// Promises not to support a takeover from a node. Returns the promised duration, which is at
+    /// most `wanted_ms`. Returns 0 if the voter is refusing the node, has only just started, or
+    /// knows a newer voter configuration than the node does.
     pub(crate) fn grant(
         &mut self,
         now: Mono,
@@ -98,8 +99,8 @@ impl Voter {
         ms
     }
 
-    /// Refuses a node for one refusal length from now. Returns when the last promise to it ends, or
-    /// ended.
+    /// Starts a refusal of a node, which lasts for `refusal_ms` from now. Returns the time at which
+    /// this voter's last promise to the node ends or ended.
     pub(crate) fn refuse(&mut self, now: Mono, node: NodeId) -> Mono {
         let issued = self.nodes.entry(node).or_default();
         issued.refused_until = now.plus(self.lengths.refusal_ms);
@@ -109,7 +110,7 @@ impl Voter {
         }
     }
 
-    /// Returns when the last promise to a node ends, or ended.
+    /// Returns the time at which this voter's last promise to a node ends or ended.
     pub(crate) fn granted_until(&self, node: NodeId) -> Mono {
         let issued = self.nodes.get(&node).map(|issued| issued.promised_until);
         issued.map_or(self.forgotten_until, |until| {

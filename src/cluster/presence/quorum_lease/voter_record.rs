@@ -54,8 +54,8 @@ impl VoterRecordTracker {
         self.requested.insert(node, (wanted_ms, now));
     }
 
-    /// Returns the voter record to write now, if any. No further record is returned until this one
-    /// is on disk.
+    /// Returns the voter record to write now, if any. After returning a record, it returns `None`
+    /// until that record is on disk.
     pub(crate) fn next_to_write(
         &mut self,
         now: Mono,
@@ -88,8 +88,8 @@ impl VoterRecordTracker {
         self.writing
     }
 
-    /// Returns the length limit that recent requests need. The limit is lowered only when no
-    /// outstanding promise lasts longer.
+    /// Returns the limit on promise length that is needed to satisfy recent requests. The limit is
+    /// lowered only when no outstanding promise exceeds the lower value.
     fn required_limit_ms(&mut self, now: Mono, lengths: LeaseDurations, voter: &Voter) -> u64 {
         self.requested
             .retain(|_, (_, sent_at)| now.since(*sent_at) < lengths.longest_ms);

@@ -2,9 +2,9 @@
 //! level 2 on. Older and newer releases can both read this encoding: the Rust types may change, but
 //! the protobuf messages are only ever extended.
 //!
-//! Inputs: values of this module and of openraft to store or send; encoded bytes.
-//! Outputs: bytes; decoded values, or an error naming what this release does not know. Unknown
-//! values are never guessed.
+//! Inputs: Raft values (ours and openraft's) to encode, and bytes to decode.
+//! Outputs: encoded bytes, decoded values, or an error that names a value unknown to this release.
+//! Unknown values are never guessed.
 //! Side effects: none.
 
 mod entry;
@@ -26,7 +26,8 @@ pub(crate) trait Protobuf: Sized {
     type Message: Message + Default;
     /// Converts the value to its message.
     fn to_message(&self) -> Self::Message;
-    /// Converts a message to a value. The error names what this release does not know.
+    /// Converts a message to a value. If the message contains something unknown to this release,
+    /// the error names it.
     fn from_message(message: Self::Message) -> Result<Self, String>;
 }
 

@@ -218,7 +218,8 @@ async fn log_is_kept_until_its_replacement_snapshot_is_written() {
     assert!(text.contains("log: Some((31, 31))"), "{text}");
 }
 
-/// Earlier releases left this state after a power loss while installing a snapshot.
+/// Earlier releases left a purged log without a snapshot if the power failed while they were
+/// installing the snapshot.
 #[tokio::test]
 async fn purged_log_without_a_snapshot_is_reported() {
     let dir = TempDir::new().expect("a temporary directory");

@@ -1,6 +1,6 @@
 //! State machine that decides which of two voters may continue alone. Both have every acknowledged
-//! write, so either could. The two nodes must never both continue alone, and a node must never
-//! continue without the writes that its peer acknowledged as the sole voter.
+//! write, so either one could continue. The two nodes must never both continue alone, and a node
+//! must never continue without the writes that its peer acknowledged as the sole voter.
 //!
 //! ```text
 //!            start: both vote                      start: sole voter
@@ -48,8 +48,8 @@ pub struct Machine {
     target: (Option<u64>, u64),
     /// Whether the last fencing attempt failed and the peer has not been heard since.
     fencing_failed: bool,
-    /// Whether the peer has responded since the pending fencing request, and has not timed out
-    /// again.
+    /// Whether the peer has responded since the pending fencing request was made, and has not timed
+    /// out again.
     peer_responding: bool,
 }
 
@@ -166,8 +166,8 @@ impl Machine {
         };
     }
 
-    /// Handles a message from the peer. A response shows that the peer hears this node too; a
-    /// request shows only that it is alive.
+    /// Handles a message from the peer. A response shows that the peer also hears this node. A
+    /// request shows only that the peer is alive.
     fn on_peer_message(&mut self, hello: Hello, is_response: bool, effects: &mut Vec<Effect>) {
         self.fencing_failed = false;
         let is_new_incarnation = self.peer.replace(hello.life) != Some(hello.life);
@@ -205,8 +205,8 @@ impl Machine {
         effects: &mut Vec<Effect>,
     ) {
         if hello.state == ReportedState::Leaving {
-            // Accept the peer's shutdown notice as proof that it is down only if this node would
-            // also be allowed to fence it.
+            // Accept the peer's shutdown notice as proof that the peer is down, but only if this
+            // node would also be allowed to fence the peer.
             if self.phase == Phase::Together {
                 self.declare_peer_dead(PeerDownProof::Left, effects);
             }
@@ -352,9 +352,10 @@ impl Machine {
     }
 }
 
-/// Returns the term in which a node becomes the sole voter: a term higher than any that either node
-/// is known to have seen. If the peer has campaigned since they lost contact, the peer's term may
-/// be higher still; the sole voter then re-elects itself when it learns of that term.
+/// Returns the term in which a node becomes the sole voter. It is higher than any term that either
+/// node is known to have seen. The peer's actual term may be higher still, if the peer has
+/// campaigned since the nodes lost contact. In that case the sole voter re-elects itself when it
+/// learns of the peer's term.
 pub fn next_term(mine: u64, peers: u64) -> u64 {
     match seeded(Bug::TwoNodeOldTerm) {
         true => mine,

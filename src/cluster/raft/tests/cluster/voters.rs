@@ -14,8 +14,8 @@ fn has_membership(message: &[u8], sets: usize) -> bool {
     })
 }
 
-/// Demotes node 4 of four. The membership entry with `sets` voter sets reaches only node 4, and
-/// then the leader fails.
+/// Demotes node 4 in a four-node cluster. The membership entry that has the given number of voter
+/// sets (`sets`) reaches only node 4. Then the leader fails.
 async fn interrupt_demotion(sets: usize) {
     let cluster = Cluster::with_three_voters()
         .await
