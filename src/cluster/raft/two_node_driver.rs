@@ -23,8 +23,8 @@ use crate::terms::NodeId;
 
 /// Delay before retrying a failed fencing attempt.
 const FENCING_RETRY_DELAY_MS: u64 = 5_000;
-/// How long the peer may be unresponsive before it is fenced, until [`Raft::set_loss_timeout`] is
-/// called.
+/// How long the peer may be unresponsive before it is fenced. This initial value applies until
+/// [`Raft::set_loss_timeout`] is called.
 const INITIAL_LOSS_TIMEOUT_MS: u64 = 5_000;
 /// A peer is made a voter again only if it responded within this time.
 const RECENT_RESPONSE_MS: u64 = 1_000;
@@ -145,7 +145,7 @@ impl TwoNode {
         self.protocol.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Steps the state machine, and enables or disables Raft traffic before the lock is released.
+    /// Steps the state machine, then enables or disables Raft traffic while the lock is still held.
     fn step(&self, protocol: &mut TwoNodeState, event: Event) -> Result<(), String> {
         let before = protocol.machine.phase();
         let mut effects = Vec::new();
@@ -219,8 +219,8 @@ impl Raft {
     }
 
     /// Returns the number of the pending [`TwoNodeRequest::Fence`] if the peer has started
-    /// responding again without having restarted. The caller should cancel the request if it still
-    /// can, and then report it to [`Self::peer_fenced`] as failed.
+    /// responding again without having restarted. The caller should cancel the request if that is
+    /// still possible, and then report the request to [`Self::peer_fenced`] as failed.
     pub fn withdrawable_fencing(&self) -> Option<u64> {
         self.inner
             .two_node
@@ -247,8 +247,7 @@ impl Raft {
     /// Handles an operator's confirmation that the peer is off and has not run as the sole voter
     /// since the last contact.
     ///
-    /// # Errors
-    /// Why the confirmation does not apply, and what to do instead.
+    /// # Errors Explains why the confirmation does not apply and what to do instead.
     pub fn confirm_peer_down(&self, peer: NodeId, user: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
         let mut protocol = two_node.lock_state();
@@ -405,8 +404,9 @@ impl Inner {
         protocol.peer = peer;
         if std::mem::replace(&mut protocol.persisted, (peer, state.two_node)) != protocol.persisted
         {
-            // The commit index is persisted only with the next write, which may never come. Persist
-            // it now, so that a node that restarts alone knows which peer to wait for.
+            // The commit index is normally persisted only with the next write, which may never
+            // come. Persist it now, so that this node knows which peer to wait for if it restarts
+            // while the peer is down.
             self.store.write(Write::Committed, Box::new(|_| {}));
         }
         protocol.voting_status = (voting_status, position);

@@ -13,8 +13,8 @@ use crate::terms::NodeId;
 pub(crate) struct Request(pub(crate) Vec<ClientWrite>);
 
 impl Request {
-    /// Returns the level to which this entry raises the cluster, if this release does not support
-    /// it.
+    /// Returns the cluster level that this entry sets, if that level is higher than this release
+    /// supports.
     pub(crate) fn unsupported_level(&self) -> Option<Level> {
         self.0.iter().find_map(|write| match &write.body {
             WriteBody::Cluster(ClusterChange::Raise { level, .. }) => {

@@ -20,8 +20,8 @@ pub struct ClientWrite {
     pub client: Uuid,
     /// Sequence number of this client's writes, starting at 1.
     pub seq: u64,
-    /// The only term in which the write is valid, if any. In any other term it is rejected, however
-    /// late it arrives.
+    /// If set, the write is valid only in this term. In any other term it is rejected, however late
+    /// it arrives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<Term>,
     /// The content of the write.
@@ -100,8 +100,8 @@ pub enum ClusterChange {
         addresses: Vec<SocketAddr>,
         /// SHA-256 of the node's public key. A retry with the same key gets the same response.
         key: String,
-        /// The highest level that the node supports. The field is written and checked only if all
-        /// members run a release that knows it.
+        /// The highest level that the joining node supports. This field is written and checked only
+        /// if all members run a release that has the field.
         #[serde(default, skip_serializing_if = "Level::is_first")]
         speaks: Level,
     },
@@ -356,8 +356,8 @@ pub enum KeyChange {
 pub struct Level(pub u32);
 
 impl Level {
-    /// The initial level. It applies to releases that predate cluster levels, and to a cluster with
-    /// members of such a release until its level is raised.
+    /// The initial level. Releases that predate cluster levels support only this level. A cluster
+    /// with members on those releases stays at this level until the leader raises the level.
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
     pub const PROTOBUF: Self = Self(2);
@@ -367,7 +367,8 @@ impl Level {
     /// The highest level that this release supports.
     pub const MAX_SUPPORTED: Self = Self::OWNERSHIP;
 
-    /// Returns whether serialization may omit the level; serde requires a reference.
+    /// Returns whether this is the initial level, which serialization omits. Takes a reference
+    /// because serde requires one.
     pub(super) fn is_first(&self) -> bool {
         *self == Self::FIRST
     }
@@ -394,7 +395,8 @@ pub struct TokenRecord {
     pub expires_s: i64,
     /// The role of the node that joins with this token.
     pub role: MemberRole,
-    /// Once the token is used: the node's key and the id it was assigned.
+    /// The joining node's key and the id that the node was assigned. `None` until the token is
+    /// used.
     #[serde(default)]
     pub used: Option<(String, NodeId)>,
     /// If set, the token is for the remote node of this name and does not add a member.
@@ -437,8 +439,8 @@ pub struct Leadership {
     pub term: Term,
     /// The leader of that term, once known.
     pub leader: Option<NodeId>,
-    /// Whether this node is the leader, confirmed by a majority in this term since the daemon
-    /// started.
+    /// Whether this node is the leader. True only if a majority has confirmed its leadership in
+    /// this term, after the daemon started.
     pub mine: bool,
 }
 

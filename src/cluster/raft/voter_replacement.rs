@@ -1,7 +1,6 @@
 //! Automatic voter replacement. A permanently lost voter still counts toward every majority, so a
-//! learner replaces it in two steps: the learner is promoted, then the lost voter is demoted. An
-//! odd number of voters is the intended state; an even number means that a replacement is in
-//! progress.
+//! learner replaces it in two steps: the learner is promoted, then the lost voter is demoted. The
+//! number of voters is normally odd. An even number means that a replacement is in progress.
 
 use super::types::MemberRole;
 use crate::terms::NodeId;
@@ -19,8 +18,8 @@ pub struct ObservedMember {
     pub silent_ms: u64,
 }
 
-/// Returns the next role change, if any, to replace a voter that has been unresponsive for longer
-/// than `timeout_ms`.
+/// Returns the next role change needed to replace a voter that has been unresponsive for longer
+/// than `timeout_ms`. Returns `None` if there is no change to make.
 pub fn next_voter_replacement(
     members: &[ObservedMember],
     timeout_ms: u64,

@@ -14,8 +14,8 @@ use super::store::{Write, WriteCallback};
 use super::type_config::LogId;
 use super::types::Error;
 
-/// Defers writes that would leave a gap on disk. Tracks where the snapshot and the log will end
-/// once all writes passed on so far are complete.
+/// Defers writes that would leave a gap on disk. To detect a gap, it tracks where the snapshot and
+/// the log will end once all the writes that it has released are complete.
 #[derive(Default)]
 pub(super) struct WriteSequencer {
     /// The last entry that the stored snapshot covers.
@@ -61,8 +61,8 @@ impl WriteSequencer {
                 self.purge_if_covered(ready);
             }
             Write::Purge(upto) => {
-                // Acknowledge the purge now, so that openraft continues. It is written once a
-                // snapshot covers it.
+                // Acknowledge the purge now, so that openraft continues. The purge is written to
+                // disk later, once a snapshot covers the purged entries.
                 self.pending_purge = self.pending_purge.max(Some(*upto));
                 ready.push((Write::Committed, done));
                 self.purge_if_covered(ready);

@@ -145,8 +145,8 @@ enum AdminRejection {
 }
 
 impl Caller {
-    /// Looks up a user's name and groups, adding the connection's GID. The UID is trusted; the rest
-    /// is only as reliable as the system's user database.
+    /// Looks up a user's name and groups, and adds the connection's GID to the groups. The UID is
+    /// trusted. The name and groups are only as reliable as the system's user database.
     pub fn lookup(uid: u32, gid: Option<u32>, admin_group: &str) -> Self {
         let user = nss::User::find(&uid.to_string());
         let mut groups = user.as_ref().map(nss::User::groups).unwrap_or_default();

@@ -3,11 +3,11 @@
 //! `container_enrollment.rs`).
 //!
 //! The cluster creates the file if it is missing. Its secret is derived from the cluster CA's key.
-//! Every member that runs resources has that key, so all write the same file and nothing needs
-//! replication. The CA key cannot be recovered from the secret. The file also holds the CA
-//! certificates, so that a container can distinguish a member from other holders of the secret.
-//! After a CA rotation the next container gets the new file, and the old secret expires with the
-//! old key.
+//! Every member that runs resources has that key. These members therefore all write the same file,
+//! and nothing needs replication. The CA key cannot be recovered from the secret. The file also
+//! holds the CA certificates, so that a container can distinguish a member from other holders of
+//! the secret. After a CA rotation the next container gets the new file, and the old secret expires
+//! with the old key.
 //!
 //! A file supplied by the operator (Pacemaker users generate one with `dd` and copy it to all
 //! nodes) is used as is and never changed. It has no CA certificates, so the secret alone

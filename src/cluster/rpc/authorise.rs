@@ -132,8 +132,8 @@ pub fn authorise(
     }
 }
 
-/// Whether this is one of the read-only requests of the metrics and web UI process. That process
-/// runs as the cluster's service user, regardless of the admin group.
+/// Whether this is one of the read-only requests made by the process that serves metrics and the
+/// web UI. That process runs as the cluster's service user, which need not be in the admin group.
 fn is_monitoring_request(request: &AdminRequest) -> bool {
     match request {
         AdminRequest::Query { command, .. } => !command.op.writes(),

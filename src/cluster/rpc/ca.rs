@@ -144,8 +144,9 @@ impl ClusterCa {
         node::write_private_file(&dir.join(CA_KEY_FILE), &self.to_pem())
     }
 
-    /// Replaces the old CA's key with the new CA's key once the new CA is the only trusted one.
-    /// Writes before deleting, so that a crash leaves at least one copy.
+    /// Replaces the old CA's key with the new CA's key once the new CA is the only trusted one. The
+    /// new key is written to `CA_KEY_FILE` before `NEXT_CA_KEY_FILE` is deleted, so that a crash
+    /// leaves at least one copy.
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.
@@ -262,8 +263,8 @@ pub(super) fn csr_key_fingerprint(request: &[u8]) -> Result<String, Error> {
     Ok(fingerprint(request.public_key.der_bytes()))
 }
 
-/// Sets the validity period. It starts in the past, so that a node with a slow clock can connect,
-/// and ends at a day boundary.
+/// Sets the validity period. The period starts in the past, so that a node with a slow clock can
+/// connect. It ends at a day boundary.
 fn set_validity(params: &mut CertificateParams, until_s: Option<i64>) {
     params.not_before = rcgen::date_time_ymd(2000, 1, 1);
     let day = until_s

@@ -33,7 +33,8 @@ pub enum CallDecodeError {
     Body(#[from] serde_json::Error),
 }
 
-/// A named call carried in the request type `R`. Caller and handler share its response type.
+/// A named call carried in the request type `R`. The caller and the handler both use the call's
+/// `Answer` type for the response.
 pub trait Question<R>: Sized {
     /// The response type; `()` for a plain acknowledgement.
     type Answer: Serialize + DeserializeOwned;
@@ -91,7 +92,7 @@ calls! {
     Attributes(attributes::Message) -> () = attributes::NAME,
     /// Requests the node's health report.
     Checkup(HealthReportRequest) -> NodeHealthReport = HEALTH_REPORT_CALL,
-    /// Requests the output of these resources' failed agents.
+    /// Requests the output of the failed agent actions of these resources.
     Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::FAILURE_OUTPUT_QUERY,
     /// Requests the node's part of a report.
     Part(NodeReportPartRequest) -> ReportPartResponse = REPORT_PART_CALL,
@@ -115,7 +116,7 @@ calls! {
     Attributes(attributes::Request) -> attributes::AttributeResponse = attributes::NAME,
     /// Requests the health reports of all nodes.
     Checkup(HealthReportRequest) -> Vec<NodeHealthReport> = HEALTH_REPORT_CALL,
-    /// Requests the output of these resources' failed agents from all nodes.
+    /// Requests the output of the failed agent actions of these resources from all nodes.
     Said(Vec<String>) -> Vec<executor::FailureOutput> = executor::FAILURE_OUTPUT_QUERY,
     /// Requests one node's part of a report.
     Part(ReportPartRequest) -> ReportPartResponse = REPORT_PART_CALL,
@@ -200,7 +201,7 @@ mod tests {
         }
     }
 
-    /// The wire format of each call from tools, which may be from the previous release.
+    /// The wire format of each call from tools. A tool may be from the previous release.
     fn admin_call_json(call: &AdminCall) -> &'static str {
         match call {
             AdminCall::Attributes(_) => {

@@ -136,8 +136,8 @@ impl CommonAdminHandler {
         Some(response.unwrap_or_else(|e| AdminResponse::failed(e.exit(), e.to_string())))
     }
 
-    /// Formats a token in long form, or as a short token with the address of this node or of
-    /// another member that can resolve the short code.
+    /// Formats a token in long or short form. A short token contains the address of a member that
+    /// can resolve its short code: either this node or another member.
     fn format_token(&self, token: &JoinToken, code: Option<ShortCode>) -> String {
         let own = self.config.addresses.first();
         let own = own.filter(|own| token.addresses.contains(own));

@@ -1,8 +1,8 @@
 //! Enrollment of a container that the cluster has just started. Each start uses a fresh copy of the
 //! image, so the container has neither key nor name, only the authkey (`authkey.rs`) mounted from
 //! its host. The container generates a key and listens. The member that hosts the container's
-//! remote connection connects as it would to any remote node, but the container accepts only this
-//! protocol:
+//! remote connection connects to the container as it would to any remote node. The container,
+//! however, accepts only this protocol:
 //!
 //! ```text
 //!   member                                        container
@@ -20,9 +20,10 @@
 //!   file lists no CA. Anyone who has read it and reaches a container before the cluster does can
 //!   then command the container.)
 //! - Impersonating a *container* to a member requires having read the file and being reachable
-//!   where the cluster expects that container. Root on a host can do this, and so can root in
-//!   another of the cluster's containers if it can take over the address. The certificate is valid
-//!   only for that name. Root in a container can change the CIB through its own connection anyway.
+//!   where the cluster expects that container. Root on a host can do this. So can root in another
+//!   of the cluster's containers, if it can take over the address. The certificate obtained is
+//!   valid only for the name of the impersonated container. Root in a container can change the CIB
+//!   through its own connection anyway.
 //! - Enrolling as *another remote node* or as a member is impossible. A member enrolls only what
 //!   the cluster itself starts: bundle containers and guest nodes. A standalone machine must
 //!   present a token that an operator created for it.
@@ -52,7 +53,8 @@ use crate::policy::AUTHKEY;
 use crate::process::nss;
 use crate::terms::{CrmExit, NodeName};
 
-/// The ALPN protocol. An enrolled node uses a different one and closes the connection.
+/// The ALPN protocol for enrollment. A node that is already enrolled uses a different protocol, so
+/// it closes a connection that requests this one.
 const ALPN_PROTOCOL: &[u8] = b"systole-newcomer";
 const TLS_EXPORTER_LABEL: &[u8] = b"EXPORTER-systole-newcomer";
 /// Maximum message size in bytes.
@@ -227,8 +229,8 @@ pub async fn wait_for_enrollment(
         };
         let (mut stream, grant) = match outcome {
             Ok((_, Ok(Ok(outcome)))) => outcome,
-            // The member first connects as if this container were already enrolled. The ALPN
-            // failure tells the member to enroll it.
+            // The member first connects as if this container were already enrolled. That attempt
+            // fails with an ALPN mismatch, which tells the member to enroll the container.
             Ok((_, Ok(Err(e)))) if is_alpn_mismatch(&e) => continue,
             Ok((from, Ok(Err(e)))) => {
                 let error = tls::explain_handshake_error(&e);

@@ -12,8 +12,8 @@ pub const HEALTH_REPORT_CALL: &str = "checkup";
 /// Duration of a disk write, in milliseconds, after which the disk is considered hung.
 pub const DISK_HANGS_MS: u64 = 1_000;
 
-/// Free space in MiB below which the next snapshot may not fit. A daemon that cannot write its log
-/// exits.
+/// Threshold of free disk space, in MiB. With less space, the next snapshot may not fit, and a
+/// daemon that cannot write its log exits.
 pub const DISK_FULL_MIB: u64 = 64;
 
 /// A request for a health report.
@@ -49,7 +49,7 @@ pub struct NodeHealthReport {
     pub agents: BTreeMap<String, Option<String>>,
     /// Host names that the node could not resolve.
     pub unresolved: Vec<String>,
-    /// Interface and MTU for each address that it listens on.
+    /// The network interface and its MTU for each address on which the node listens.
     pub mtus: BTreeMap<String, (String, u64)>,
     /// Expiry of the node's certificate, in Unix seconds.
     pub certificate_until_s: Option<i64>,

@@ -52,8 +52,9 @@ impl ImpersonatedRequest {
 }
 
 impl ImpersonatedRequest {
-    /// Returns the impersonated user. Only a caller with full access may assert a local user. An
-    /// access token authenticates itself, and its scope may restrict its creator's permissions.
+    /// Returns the impersonated user. Only a caller with full access may assert a local user. Any
+    /// caller may present an access token, because the token itself is the proof. A token has its
+    /// creator's permissions, possibly restricted by its scope.
     ///
     /// # Errors
     /// Returns the reason for the denial.

@@ -216,7 +216,8 @@ pub(super) struct JoinAccepted {
     /// The node's certificate as PEM.
     certificate: String,
     /// The CA's key and certificate as PEM; `None` for a witness. Every member that runs resources
-    /// may admit nodes, because it is fully trusted anyway.
+    /// gets the key and can therefore admit nodes. This is acceptable because those members are
+    /// fully trusted anyway.
     ca_key: Option<String>,
     /// The timing profile of the admitting member. Older releases do not send it.
     #[serde(default)]
@@ -334,7 +335,8 @@ impl JoinHandler {
             key: key.clone(),
             speaks: level,
         };
-        // Cap the advertised level at the cluster's, because older members do not know higher ones.
+        // Cap the joining node's advertised level at the cluster level, because members on older
+        // releases do not know higher levels.
         let capped_level = || join_request.speaks.min(raft.local().level());
         let mut level = capped_level();
         let id = loop {
@@ -496,8 +498,9 @@ pub(super) async fn send_join_request(
             Err(e) => failed.push(describe_rpc_failure(*address, &e)),
         }
     }
-    // No member responded, and an old token's cluster may no longer exist. Mention the expiry only
-    // as a hint, because the cluster's clock decides whether a token has expired.
+    // No member responded. If the token is old, its cluster may no longer exist. Mention the
+    // token's expiry only as a hint, because the cluster's clock decides whether a token has
+    // expired.
     let late_s = clock::wall_s() - token.expires_s;
     if late_s >= 0 {
         failed.push(format!(

@@ -120,8 +120,8 @@ impl Keyring {
         tls::parse_certificate_fields(self.current().credentials.certificate()).unwrap_or_default()
     }
 
-    /// Returns the fingerprint of the CA that signed this node's certificate, if it is still
-    /// trusted.
+    /// Returns the fingerprint of the CA that signed this node's certificate, or `None` if that CA
+    /// is no longer trusted.
     pub fn issuer(&self) -> Option<String> {
         let current = self.current();
         current.credentials.issuer().map(|it| tls::fingerprint(it))
@@ -189,7 +189,7 @@ impl Keyring {
         let before = self.current();
         let pair = key.key_pem.clone() + &tls::to_pem(certificate);
         let data = &self.inner.paths.data;
-        // Validate before writing, so that the file can be loaded again.
+        // Validate before writing, so that a file that cannot be loaded is never written.
         let new = Credentials::with_key_and_certificate(
             &before.credentials,
             &pair,
@@ -230,7 +230,7 @@ impl Keyring {
 }
 
 /// Reissues this node's certificate if it expired while the node was down. This requires the CA
-/// key, with which the node could issue any certificate anyway.
+/// key. It grants no new privilege, since a node with that key can issue any certificate.
 ///
 /// # Errors
 /// Fails if a file cannot be read or written, or the CA key is missing.

@@ -19,8 +19,8 @@ pub struct MetricsResponse {
     pub admin_group: String,
     /// Time of the last configuration change in Unix seconds; `None` if the history has none.
     pub changed_s: Option<i64>,
-    /// Milliseconds since this node last heard from each node that it monitors, which may not be
-    /// all.
+    /// For each node that this node monitors, the milliseconds since it was last heard. This node
+    /// does not necessarily monitor all nodes.
     pub heard_ms_ago: Vec<(NodeName, u64)>,
     /// Counters and gauges that are not part of the status.
     pub families: Vec<MetricFamily>,

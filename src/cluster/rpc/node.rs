@@ -60,10 +60,10 @@ impl Paths {
         self.data.join("node.toml")
     }
 
-    /// Returns the agents' state directory (`HA_RSCTMP`). With the default locations this is
-    /// Pacemaker's directory, so that after a switch between Pacemaker and Systole, agents find the
-    /// resources that are already running. The node's own directory is still used if an earlier
-    /// release left state there.
+    /// Returns the agents' state directory (`HA_RSCTMP`). With the default locations, this is the
+    /// directory that Pacemaker uses. After a switch between Pacemaker and Systole, agents
+    /// therefore find the resources that are already running. The node's own directory is used
+    /// instead if an earlier release left state in it.
     pub fn agent_state(&self) -> PathBuf {
         let own = self.data.join("run/rsctmp");
         let in_use = std::fs::read_dir(&own).is_ok_and(|mut files| files.next().is_some());
@@ -73,8 +73,8 @@ impl Paths {
         }
     }
 
-    /// Returns the path of the administrator's settings file, which applies only with the default
-    /// locations.
+    /// Returns the path of the administrator's settings file. Returns `None` unless the default
+    /// locations are in use.
     pub fn settings(&self) -> Option<PathBuf> {
         self.is_default().then(|| SETTINGS_FILE.into())
     }
@@ -161,10 +161,12 @@ pub struct NodeConfig {
     /// The shared disks, if any, that this node watches for a poison pill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sbd: Option<SbdConfig>,
-    /// Access to this node's metrics, and their format. Local access only by default.
+    /// Settings for access to this node's metrics and for their format. By default only local
+    /// access is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<MetricsSettings>,
-    /// Remote access to this node's web UI, and its host names. Disabled by default.
+    /// Settings for remote access to this node's web UI, including the UI's host names. Remote
+    /// access is disabled by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web: Option<WebSettings>,
 }
@@ -475,7 +477,8 @@ pub(super) fn file_error(action: &'static str, path: &Path, e: &std::io::Error) 
 mod tests {
     use super::*;
 
-    /// Returns settings with every key set, to its default if it has one.
+    /// Returns settings in which every key is set. Keys that have a default are set to that
+    /// default.
     fn every_setting() -> Settings {
         Settings {
             profile: Some(Profile::default()),

@@ -40,11 +40,11 @@ const UNHEALTHY_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const FIRST_PROBE_DELAY: Duration = Duration::from_millis(50);
 /// Interval of further probes while the response is outstanding.
 const REPEAT_PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// The HTTP/2 flow control window. A ping queues behind this much data and must be answered within
-/// [`UNACKED_TIMEOUT`], even on a 2 Mbit/s link.
+/// The HTTP/2 flow control window. A ping may queue behind this much data. The window is small
+/// enough for the ping to be answered within [`UNACKED_TIMEOUT`], even on a 2 Mbit/s link.
 pub(super) const HTTP2_WINDOW_BYTES: u32 = 128 << 10;
-/// Size above which a message counts as large. A large message is slow and delays the messages
-/// behind it, so a late response is then no reason to try another path.
+/// Size above which a message counts as large. A large message takes long to send and delays the
+/// messages behind it. While one is in flight, a late response is no reason to try another path.
 const LARGE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// The TLS parameters for mutual authentication with a peer.
@@ -66,7 +66,7 @@ pub(super) enum RequestKind {
 #[derive(Debug)]
 pub(super) struct RequestFailure {
     pub(super) why: String,
-    /// Whether the peer returned the error, so that another path would not help.
+    /// Whether the error came from the peer itself. If so, trying another path would not help.
     pub(super) is_peer_error: bool,
     /// Whether the request was definitely not delivered.
     pub(super) unsent: bool,
@@ -337,7 +337,8 @@ pub(super) fn one_shot_channel(
     channel_with_timeout(address, name, config, UNACKED_TIMEOUT)
 }
 
-/// Creates an unmonitored channel that tolerates being unresponsive for `loss_timeout`.
+/// Creates an unmonitored channel that stays open while the peer is unresponsive for up to
+/// `loss_timeout`.
 pub(super) fn channel_with_timeout(
     address: SocketAddr,
     name: ServerName<'static>,

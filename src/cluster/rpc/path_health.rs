@@ -36,7 +36,8 @@ pub(super) enum PathCondition {
 /// A state change that should be logged.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum PathTransition {
-    /// The path came up, for the first time or after this many milliseconds of downtime.
+    /// The path came up. The value is the preceding downtime in milliseconds, or `None` if the path
+    /// is up for the first time.
     Up(Option<u64>),
     /// The path went down.
     Down,
@@ -64,8 +65,8 @@ impl PathHealth {
         }
     }
 
-    /// Records a response. `after` is the round-trip time, if the request needed no work from the
-    /// peer.
+    /// Records a response. `after` is the round-trip time. It is given only for requests that
+    /// needed no work from the peer.
     pub(super) fn record_response(
         &mut self,
         now: Mono,

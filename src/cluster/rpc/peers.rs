@@ -39,8 +39,9 @@ struct Inner {
 #[derive(Clone)]
 struct PeerPaths {
     paths: Vec<Arc<Path>>,
-    /// Number of paths at the end of `paths` that lead to previous addresses. The peer may not know
-    /// yet that its addresses changed.
+    /// Number of old paths at the end of `paths`. An old path uses this node's previous key or
+    /// leads to a previous address of the peer. Previous addresses are kept because the peer may
+    /// not know yet that its addresses changed.
     former: usize,
 }
 
@@ -53,8 +54,8 @@ impl Peers {
         }
     }
 
-    /// Re-establishes all connections with this node's current key. The old ones are used until the
-    /// new ones work.
+    /// Re-establishes all connections with this node's current key. The old connections are used
+    /// until the new ones work.
     pub fn renew(&self) {
         let mut by_node = self.inner.by_node.lock().expect("no panic while held");
         for (id, peer) in by_node.iter_mut() {
@@ -217,8 +218,8 @@ impl PeerPaths {
         matches!(best.condition(), PathCondition::Up | PathCondition::Suspect).then_some(best)
     }
 
-    /// Drops the old paths once a new one is up, because the peer then listens on all its new
-    /// addresses.
+    /// Drops the old paths once a new one is up. A working new path shows that the peer listens on
+    /// all its new addresses.
     fn drop_old_paths(&mut self) {
         let current_len = self.paths.len() - self.former;
         if self.former > 0

@@ -18,7 +18,8 @@ const MAX_PREAUTH_CONNECTIONS: usize = 16;
 const MAX_PREAUTH_BYTES: usize = 64 << 10;
 /// Time allowed for sending the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time allowed for the response, which waits for a write and a quorum read of up to 20 s each.
+/// Time allowed for the response. Producing it takes a write and a quorum read, each of which may
+/// last up to 20 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The connection slots for unauthenticated peers.
@@ -59,8 +60,8 @@ impl PreauthBudget {
         SingleRequestPermit(Arc::clone(&self.has_requested))
     }
 
-    /// Checks the deadline. Called before each read and write, so that it also fires on an idle
-    /// connection.
+    /// Checks the deadline. Called before each read and write. It also registers the task for a
+    /// wake-up at the deadline, so that an idle connection times out too.
     pub(super) fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.deadline.as_mut().poll(cx) == Poll::Ready(()) {
             if self.is_extended || !self.has_requested.load(Ordering::Acquire) {

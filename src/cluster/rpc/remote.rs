@@ -36,13 +36,13 @@ const MESSAGE_QUEUE_CAPACITY: usize = 256;
 /// The keepalive interval of an idle connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1500);
 /// Time after which an unresponsive connection counts as lost. Losing the connection causes the
-/// remote node to be fenced, so the timeout must outlast an interruption of 4 s, which TCP's
-/// retransmission backoff stretches to about 6.5 s.
+/// remote node to be fenced, so the timeout must outlast a network interruption of 4 s. TCP's
+/// retransmission backoff stretches that interruption to about 6.5 s.
 const CONNECTION_LOSS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Identifies the command that opened a connection. A remote node obeys the connection with the
-/// greater stamp, which is the newer one: each term has one DC, and its transition numbers
-/// increase.
+/// greater stamp. That connection is the newer one, because each term has one DC and that DC's
+/// transition numbers increase.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -199,8 +199,8 @@ pub async fn call_remote(
     Err(unreachable(failed.join("; ")))
 }
 
-/// Returns an error response for an unknown request from a remote node of another release, so that
-/// the tool does not wait forever.
+/// Builds the error response to a request that this release does not know. A remote node that runs
+/// another release may relay one from a tool. Without a response, the tool would wait forever.
 fn unknown_request_response(message: &serde_json::Value) -> Option<ToRemote> {
     let number = message.get("Ask")?.get(0)?.as_u64()?;
     let response = AdminResponse::Failed {
@@ -468,8 +468,8 @@ pub async fn serve_remote(
     Ok(ListenerHandle::with_addresses(bound, stop))
 }
 
-/// Performs the handshake and requires a member certificate. Other remote nodes have certificates
-/// from the same CA.
+/// Performs the handshake and requires a member certificate. Checking the CA is not enough, because
+/// other remote nodes have certificates from the same CA.
 async fn accept_member_handshake(
     stream: TcpStream,
     config: Arc<ServerConfig>,

@@ -1,6 +1,6 @@
 //! Enrollment of remote nodes. A machine presents a token issued for its name and receives a
-//! certificate that contains only that name. It has no node id, Raft log or CA key, and accepts
-//! commands from any peer with a member certificate.
+//! certificate that contains only that name. A remote node has no node id, Raft log or CA key. It
+//! accepts commands from any peer with a member certificate.
 
 use std::path::PathBuf;
 

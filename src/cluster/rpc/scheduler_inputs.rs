@@ -1,5 +1,6 @@
-//! Retrieval of saved scheduler inputs. Each node stores its own, readable only by its daemon.
-//! Clients list them and then read one in chunks, which keeps messages between nodes small.
+//! Retrieval of saved scheduler inputs. Each node stores its own inputs, and only its daemon can
+//! read them. Clients list the inputs and then read one in chunks, which keeps messages between
+//! nodes small.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! Distribution of resource secrets to all members. Each stores them in files readable only by root
-//! (`process::secrets`). They are never part of the replicated state.
+//! Distribution of resource secrets to all members. Each member stores them in files that only root
+//! can read (`process::secrets`). Secrets are never part of the replicated state.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use crate::process::secrets::Secret;
 /// The name of the call that manages resource secrets, for both peers and tools.
 pub const SECRETS: &str = "secrets";
 
-/// A request to one node, or from a tool to all nodes.
+/// A request about secrets. A node sends it to one other node; a tool's request goes to all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecretRequest {
     /// Stores a secret.

@@ -35,7 +35,8 @@ use crate::terms::NodeId;
 /// The handshake timeout.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent handshakes. At the limit, a new handshake evicts the oldest, so
-/// that idle connections cannot lock out members, whose handshakes finish quickly.
+/// that idle connections cannot lock out members. A member's handshake finishes quickly and is
+/// therefore unlikely to be evicted.
 pub(super) const MAX_CONCURRENT_HANDSHAKES: usize = 256;
 /// Keepalive interval and timeout for detecting dead connections, such as those of a machine that
 /// lost power.
@@ -65,8 +66,9 @@ impl Drop for ListenerHandle {
     }
 }
 
-/// Listens on the currently configured addresses. Unavailable ones are retried, so that a missing
-/// interface does not make the node unreachable on the others.
+/// Listens on the currently configured addresses. An address that cannot be bound is retried in the
+/// background, so that one missing interface does not make the node unreachable on its other
+/// addresses.
 ///
 /// # Errors
 /// Fails if none of the addresses can be bound.
@@ -272,7 +274,8 @@ async fn accept_handshake(
     let (_, session) = stream.get_ref();
     let certificate = session.peer_certificates().and_then(<[_]>::first);
     // A superseded certificate is rejected later, by `PeerGrpcService::authenticate_member`, which
-    // can return a reason. The handshake could only disconnect.
+    // can tell the peer the reason. Rejecting it during the handshake would disconnect the peer
+    // without a reason.
     let member = certificate
         .map(|it| keys.identify_certificate(it))
         .transpose()?;

@@ -3,9 +3,9 @@
 //! A code has 80 random bits. A slow key derivation function turns the code into the token's
 //! secret, so the cluster can store a short token like any other. A joining node that has only the
 //! code requests the rest of the token from the member at the address. Both nodes know the secret's
-//! hash, and neither sends it. The joining node authenticates its request with that hash, so an
-//! unauthenticated peer receives nothing that it could attack offline. The member authenticates its
-//! entire response, so a man in the middle cannot substitute another CA.
+//! hash, and neither sends it. The joining node authenticates its request with that hash, so a peer
+//! without the code receives nothing that it could attack offline. The member uses the same hash to
+//! authenticate its entire response, so a man in the middle cannot substitute another CA.
 
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -238,7 +238,8 @@ impl ShortToken {
             nonce,
             proof: hex::encode(compute_proof(&hash, REQUEST_PROOF_LABEL, nonce, "")),
         };
-        // Accept any certificate: the code authenticates the exchange, which contains no secrets.
+        // Accept any certificate: the exchange is authenticated by the code and contains no
+        // secrets.
         let channel = path::one_shot_channel(
             self.address,
             tls::any_node(Uuid::nil()),

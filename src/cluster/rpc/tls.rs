@@ -255,7 +255,8 @@ impl Credentials {
         Ok(Arc::new(config))
     }
 
-    /// Returns the chain including the CA, so that a joining node can check it against its token.
+    /// Returns the certificate chain. It includes the CA certificate, so that a joining node can
+    /// check the CA against the fingerprint in its token.
     fn chain(&self) -> Vec<CertificateDer<'static>> {
         let mut chain = vec![self.certificate.clone()];
         chain.extend(self.issuer().cloned());
@@ -281,8 +282,8 @@ pub(super) fn build_root_store(
     Ok(Arc::new(roots))
 }
 
-/// Returns the TLS configuration for a node that has only a token. The server must present a CA
-/// with this fingerprint and a certificate issued by it.
+/// Returns the TLS configuration for a node that has only a token. The server must present the CA
+/// that has this fingerprint, and a certificate issued by that CA.
 ///
 /// # Errors
 /// Fails if TLS cannot be initialized.
@@ -420,7 +421,8 @@ pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
     }
 }
 
-/// Returns a hint with the local time, on which certificate validity depends.
+/// Returns a hint that shows this machine's time, because certificate validity depends on the
+/// clock.
 pub(super) fn clock_hint(now_s: i64) -> String {
     let now = DateTime::from_epoch(now_s);
     format!("according to this machine's clock (check that {now} is correct)")

@@ -16,14 +16,15 @@ use crate::{executor, fencer};
 /// A request between daemons. Raft messages and joins use separate RPCs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerRequest {
-    /// A command for the peer's executor. The response only accepts or rejects it; the result is
-    /// written to the CIB.
+    /// A command for the peer's executor. The response only says whether the command was accepted.
+    /// The command's result is written to the CIB.
     Execute {
         /// The incarnation of the target node, as known to the failure detector.
         life: u64,
         /// The command.
         command: executor::Command,
-        /// The remote node that the command is for, if the peer hosts its connection.
+        /// The remote node that the command is for. Set only if the peer hosts the connection to
+        /// that remote node.
         #[serde(default)]
         remote: Option<NodeName>,
     },
@@ -133,7 +134,7 @@ pub enum AdminRequest {
         node: String,
         /// `ADDRESS[:PORT]`, the preferred one first.
         addresses: Vec<String>,
-        /// Proceed even if the node cannot confirm that it has the addresses.
+        /// Proceed even if the node cannot confirm that the new addresses are configured on it.
         force: bool,
     },
     /// Rotates node keys and certificates.

@@ -1,6 +1,6 @@
 //! Two-node mode, for two voters without a witness. Raft cannot commit when one of the two is
-//! unreachable, which is correct as long as that node might still be alive. This module decides
-//! when a node may continue alone: once its peer's death has been proven.
+//! unreachable. That is correct as long as the unreachable node might still be alive. This module
+//! decides when a node may continue alone: once its peer's death has been proven.
 //!
 //! Inputs: the voters, the peer's reported state, fencing results, manual confirmations.
 //! Outputs: `Effect`s (fence the peer, persist the proof, continue alone), and whether Raft traffic

@@ -99,8 +99,9 @@ enum Disk {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Node {
     log: Vec<Entry>,
-    /// Number of entries on disk. A leader may replicate entries that are not yet on its own disk;
-    /// this matters only for the entry by which a sole voter makes its peer a voter again.
+    /// Number of entries on disk. A leader may replicate entries that are not yet on its own disk.
+    /// This matters for only one entry: the one that a sole voter writes to make its peer a voter
+    /// again.
     synced: usize,
     vote: u8,
     /// `None` while the node is down.
@@ -673,8 +674,8 @@ impl World {
 
     /// Checks the safety properties.
     fn violation(&self) -> Option<String> {
-        // This applies even to a node that is down, since it resumes as the sole voter as soon as
-        // it starts.
+        // Two sole voters are a violation even if one is down, since that node resumes as the sole
+        // voter as soon as it starts.
         let sole = |x: usize| self.nodes[x].config_on_disk() == Payload::Sole(x);
         if sole(0) && sole(1) {
             return Some("both nodes are sole voters according to their disks".into());

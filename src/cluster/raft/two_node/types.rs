@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
-/// Term and index of a log entry. Of two membership entries, the greater is the newer.
+/// Term and index of a log entry. When two membership entries are compared, the one with the
+/// greater position is newer.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -61,9 +62,10 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// Returns the message to send while the latest membership entry is not yet on disk: it reports
-    /// `Other` instead of `Both`. A crash could still lose that entry. A peer that relied on `Both`
-    /// could then fence this node, which would restart as a second sole voter.
+    /// Returns the message to send while the latest membership entry is not yet on disk. The
+    /// message reports `Other` instead of `Both`, because a crash could still lose that entry. If
+    /// it reported `Both`, the peer could fence this node and become the sole voter. This node
+    /// would then restart without the entry, as a second sole voter.
     pub fn before_durable(self) -> Self {
         match self.state {
             ReportedState::Both if !seeded(Bug::TwoNodeWordBeforeDisk) => Self {
@@ -241,8 +243,8 @@ impl TwoNodeStatus {
     }
 }
 
-/// The record that is persisted before a node becomes the sole voter, and again with the membership
-/// entry that makes it the sole voter.
+/// The record of the proof that the peer is down. It is persisted twice: before a node becomes the
+/// sole voter, and again with the membership entry that makes the node the sole voter.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TwoNodeRecord {
     pub(crate) peer: NodeId,

@@ -170,8 +170,8 @@ fn full_read_or_write_acl_authorizes_dependent_requests() {
     let (carl, eve) = (user("carl", &["ops"]), user("eve", &["haclient"]));
     assert_eq!(permitted(&reads, &carl), [true, false, false]);
     assert_eq!(permitted(&writes, &carl), [true, true, false]);
-    // Any deny permission blocks these requests: even if it matches no element now, it may match
-    // one in the history.
+    // Any deny permission blocks these requests. Even if the permission matches no element now, it
+    // may match an element in the history.
     assert_eq!(permitted(&denied, &eve), [false; 3]);
 }
 

@@ -1,7 +1,8 @@
 //! Checks that the join messages and the join token of release e8396a7 keep their JSON form.
 //!
-//! `released_join_messages.txt` was generated from the type definitions of that release, like the
-//! fixture of `tests/suite/compatibility/rpc_messages.rs`, which covers the public message types.
+//! `released_join_messages.txt` was generated from the type definitions of that release. The public
+//! message types are covered by `tests/suite/compatibility/rpc_messages.rs`, whose fixture was
+//! generated in the same way.
 
 #[path = "../../../../tests/suite/compatibility/round_trip.rs"]
 mod round_trip;
