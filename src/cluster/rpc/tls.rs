@@ -412,10 +412,12 @@ pub(super) fn explain_handshake_error(e: &std::io::Error) -> String {
             )
         }
         Some(rustls::Error::AlertReceived(rustls::AlertDescription::UnknownCA)) => {
-            "it belongs to another cluster: it does not accept this node's certificate".into()
+            "the peer does not trust this node's CA, so the peer belongs to another cluster".into()
         }
         Some(rustls::Error::AlertReceived(alert)) => {
-            format!("it refused this node's certificate ({alert:?}); is this node still a member?")
+            format!(
+                "the peer refused this node's certificate ({alert:?}); is this node still a member?"
+            )
         }
         _ => e.to_string(),
     }
