@@ -1,5 +1,5 @@
-//! Built-in `fence_sbd` for hosts without Debian's agent of that name. It takes the same parameters
-//! and sends messages like `systole sbd message`.
+//! Built-in `fence_sbd`, for hosts on which Debian's `fence_sbd` is not installed. It takes the
+//! same parameters as Debian's agent and sends messages as `systole sbd message` does.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -105,7 +105,7 @@ pub(super) fn run(args: &[String]) -> u8 {
     }
     let params = if args.is_empty() {
         let mut text = String::new();
-        // Unreadable input leaves the disks unset, and the action is then rejected.
+        // If standard input cannot be read, no disks are set, so the action is rejected later.
         let _ = io::stdin().read_to_string(&mut text);
         AgentParams::parse_lines(&text)
     } else {
@@ -197,7 +197,8 @@ fn is_off(message: Option<Message>) -> bool {
     message == Some(Message::Off)
 }
 
-/// Reads all disks and returns the first result. More than half of them must be readable.
+/// Reads all disks and returns the first successful result. Fails unless more than half of the
+/// disks are readable.
 fn read_disks<T: Send + 'static>(
     params: &AgentParams,
     read: fn(&mut Disk) -> Result<T, Error>,

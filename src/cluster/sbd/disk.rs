@@ -112,9 +112,9 @@ impl Disk {
         Ok(header)
     }
 
-    /// Opens a disk for reading once no other process is inspecting it, so that periodic monitors
-    /// do not pile up behind a hung read. Returns `None` after `limit`. Sending a message does not
-    /// take this lock.
+    /// Opens a disk for reading, after waiting for an exclusive file lock on it. The lock keeps
+    /// periodic monitors from piling up behind a hung read. Returns `None` if the lock is still
+    /// held by another process after `limit`. Sending a message does not take the lock.
     pub(super) fn open_exclusive(path: &Path, limit: Duration) -> Result<Option<Self>, Error> {
         const PAUSE: Duration = Duration::from_millis(20);
         let file = open_direct(path, false).map_err(|e| Error::Io(path.into(), e))?;
@@ -181,8 +181,8 @@ impl Disk {
     /// Reads the mailbox of the node that owns this slot.
     ///
     /// # Errors
-    /// Fails on an I/O error, or if the disk was reinitialized, since the slot may then belong to
-    /// another node.
+    /// Fails on an I/O error. Also fails if the disk was reinitialized, because the slot may then
+    /// belong to another node.
     pub fn read_message(&mut self, slot: u8, node: &str) -> Result<Mailbox, Error> {
         let header = self.read_header()?;
         let (owner, mailbox) = self.read_slot(slot)?;
@@ -229,7 +229,8 @@ fn aligned_slice(memory: &mut [u8], length: usize) -> &mut [u8] {
 }
 
 /// Opens with `O_DIRECT`. Falls back to buffered I/O for a regular file on a file system without
-/// direct I/O; only this host uses such a file, so the page cache hides nothing.
+/// direct I/O. The fallback is safe: only this host uses the file, so the page cache cannot hide
+/// another host's writes.
 fn open_direct(path: &Path, to_write: bool) -> io::Result<File> {
     let access = if to_write {
         OFlags::RDWR

@@ -117,7 +117,8 @@ mod tests {
     use super::*;
     use crate::counts::Value;
 
-    /// Uses a disk without a UUID, as `sbd` wrote before version 2.1, and a missing disk.
+    /// Uses two disks: one is missing, and the other has no UUID, like disks in a format older than
+    /// version 2.1.
     #[test]
     fn readable_disk_is_healthy() {
         let dir = tempfile::tempdir().expect("a directory");

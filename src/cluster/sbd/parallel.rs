@@ -1,5 +1,6 @@
-//! I/O on all shared disks at once. A lost iSCSI or multipath disk blocks instead of failing, and
-//! blocked I/O cannot be cancelled, so each disk gets its own thread and is abandoned when late.
+//! I/O on all shared disks at once. I/O on a lost iSCSI or multipath disk blocks instead of
+//! failing, and cannot be cancelled. Each disk therefore gets its own thread, which is abandoned if
+//! it does not finish in time.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,8 +19,9 @@ pub(crate) const IO_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the remaining disks are waited for once a majority has succeeded.
 const GRACE_MS: u64 = 500;
 
-/// Runs `work` for every disk and returns the results in the order of `devices`. Returns when all
-/// have finished, shortly after a majority has succeeded, or after `limit`.
+/// Runs `work` for every disk and returns the results in the order of `devices`. Waits until the
+/// earliest of these: all disks have finished, a short grace period has passed since a majority
+/// succeeded, or `limit` has elapsed.
 pub(super) fn run_on_each_disk<T: Send + 'static>(
     devices: &[PathBuf],
     limit: Duration,

@@ -1,6 +1,6 @@
 //! Initializes shared disks and sends messages, with the command line of Debian's `sbd`. This tool
-//! stands in for `sbd` on hosts that lack it, including when Debian's `fence_sbd` calls `sbd`. It
-//! does not watch slots; the guard process does.
+//! replaces `sbd` on hosts where `sbd` is not installed, and Debian's `fence_sbd` can call it. The
+//! tool does not watch slots; the guard process does.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

@@ -1,8 +1,9 @@
 //! Runs the fence agent's disk I/O in a child process.
 //!
-//! A process cannot be reaped while one of its threads is blocked on a disk, so an agent that did
-//! its own I/O would time out although a majority of the disks has the message. The agent reads
-//! the worker's result from a pipe and exits without waiting for it.
+//! A process cannot be reaped while one of its threads is blocked on a disk. If the agent did its
+//! own I/O, one hung disk would make it time out, even with the message written to a majority of
+//! the disks. Instead, the agent reads the worker's result from a pipe and exits without waiting
+//! for the worker to exit.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;

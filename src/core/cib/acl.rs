@@ -74,7 +74,7 @@ impl Acl {
     }
 
     /// Whether the user may read every version of the CIB in full, including earlier and later
-    /// ones. That is the case if the root is readable and there is no deny rule.
+    /// versions. That is the case if the root is readable and there is no deny rule.
     pub fn reads_all(&self, root: &Element) -> bool {
         let marked = self.marks(root);
         let root_marks = marked.get::<[usize]>(&[]);
@@ -156,8 +156,8 @@ impl Acl {
     fn marks(&self, root: &Element) -> MarksByPath {
         let mut marked = MarksByPath::new();
         for (kind, xpath) in &self.permissions {
-            // If the XPath is too expensive to evaluate, a grant grants nothing and a denial denies
-            // everything.
+            // If the XPath is too expensive to evaluate, fail closed: a `read` or `write`
+            // permission matches nothing, and a `deny` permission matches everything.
             let found = match xpath.select(root) {
                 Ok(found) => found.into_iter().map(|found| found.path).collect(),
                 Err(_) if *kind == PermissionKind::Deny => vec![Vec::new()],

@@ -1,6 +1,6 @@
-//! Keeps the response to a write from revealing more to an ACL-restricted user than a query would.
-//! The check runs before a change is appended to the log, and for dry runs. Applying a log entry is
-//! unaffected and is the same on every node.
+//! Ensures that an ACL-restricted user learns no more from the response to a write than from a
+//! query. The check runs before a change is appended to the log, and for dry runs. Applying a log
+//! entry is unaffected and is the same on every node.
 //!
 //! If the user could distinguish a rejected write from a no-op, the user could confirm a guessed
 //! value: "set the password to X" is a no-op only if the password is already X. The response to a

@@ -1,5 +1,5 @@
-//! Applies a command to a CIB, which is the only way to change one. The steps run in a fixed order:
-//! operation, ACL check, version update, schema validation. // rules/cluster §2.3
+//! Applies a command to a CIB. This is the only way to change a CIB. The steps run in a fixed
+//! order: operation, ACL check, version update, schema validation. // rules/cluster §2.3
 //!
 //! Small writes must stay cheap: the diff skips shared subtrees, status changes are not validated,
 //! and digests are computed only on demand.
@@ -68,8 +68,8 @@ pub fn apply_to_file(cib: &Cib, command: &Command) -> Applied {
 enum ValidationMode {
     /// Systole's full schema, at the given strictness.
     Ours(SchemaStrictness),
-    /// Systole's schema, but violations that the document already had are tolerated if Pacemaker
-    /// accepts them.
+    /// Systole's schema, except that a violation is tolerated if the document already had it and
+    /// Pacemaker accepts it.
     Inherited,
 }
 

@@ -217,8 +217,8 @@ fn modify(
         Some(path) => section_or_new(root, path),
         None => root,
     };
-    // Fast path: for tags that occur only as direct children of the section, look there before
-    // searching the whole subtree.
+    // Fast path: some tags occur only as direct children of the section. For those tags, check the
+    // direct children before searching the whole subtree.
     let direct = |section: &Element| {
         let candidate = matches!(input.tag(), "node_state" | "tickets" | "node");
         let is_match = |n: &Node| {

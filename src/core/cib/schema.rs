@@ -67,7 +67,7 @@ pub fn rng(name: &str) -> Option<String> {
     version(name).map(rng::grammar)
 }
 
-/// Returns the oldest schema, newer than the declared one, under which the document is valid. Users
+/// Returns the oldest schema that is newer than the declared one and accepts the document. Users
 /// often forget to update `validate-with` when they adopt newer syntax.
 pub fn next_valid_schema(root: &Element) -> Option<String> {
     let named = version(root.get("validate-with")?)?;

@@ -1,5 +1,5 @@
 //! Upgrades configurations from older schemas to the latest. Each step changes only obsolete
-//! syntax, so a document without any gets just a new `validate-with`. // rules/input §3
+//! syntax, so a document with no obsolete syntax only gets a new `validate-with`. // rules/input §3
 
 mod to_four;
 mod to_three;
@@ -42,8 +42,8 @@ pub fn latest(root: &Element) -> Result<Element, Violation> {
     Ok(new)
 }
 
-/// Returns the schema that a document declares. Configuration generators from 2011 to 2015 write
-/// the unreleased `pacemaker-1.1`, which is treated as `pacemaker-1.2`.
+/// Returns the schema that a document declares. `pacemaker-1.1` is treated as `pacemaker-1.2`:
+/// version 1.1 was never released, but configuration generators from 2011 to 2015 write it.
 pub fn schema_of(root: &Element) -> Option<&str> {
     match root.get("validate-with") {
         Some("pacemaker-1.1") => Some("pacemaker-1.2"),
@@ -52,7 +52,7 @@ pub fn schema_of(root: &Element) -> Option<&str> {
 }
 
 /// Prepares a document for checking. Missing sections are added, and a document that is valid under
-/// an older schema is upgraded. An invalid one is not upgraded, so that errors point to the
+/// an older schema is upgraded. An invalid document is not upgraded, so that errors point to its
 /// original lines.
 pub fn prepare_for_validation(root: &Element) -> Element {
     let mut complete = root.clone();
@@ -68,9 +68,9 @@ pub fn prepare_for_validation(root: &Element) -> Element {
     }
 }
 
-/// Upgrades a document whose configuration uses older syntax than its declared schema, which
-/// happens when the original schema was not recorded. The upgrade starts from the newest schema
-/// under which the document is valid.
+/// Upgrades a document whose configuration uses older syntax than its declared schema. This happens
+/// when the original schema was not recorded. The upgrade starts from the newest schema under which
+/// the document is valid.
 pub fn upgrade_from_inferred_schema(root: &Element) -> Element {
     let is_valid = |root: &Element| schema::check(&Cib::new(root.clone())).is_empty();
     if is_valid(root) {
@@ -181,8 +181,8 @@ fn find_nvpair<'a>(set: &'a Element, name: &str) -> Option<&'a Element> {
     set.children().find(|pair| is_named(pair, &[name]))
 }
 
-/// Adds a pair to the first rule-less set with this tag, creating the set if needed. An existing
-/// name keeps its value.
+/// Adds a pair to the first set that has this tag and no rule, creating the set if needed. If the
+/// set already has a pair with this name, that pair keeps its value.
 fn add_nvpair(parent: &mut Element, set_tag: &str, name: &str, value: &str) {
     let owner = parent.id().unwrap_or(parent.tag()).to_string();
     let plain = |e: &Element| e.is(set_tag) && e.child("rule").is_none() && !e.has("id-ref");

@@ -1,9 +1,9 @@
 //! Invariants of every transition graph, checked by code that shares nothing with the policy
 //! engine.
 //!
-//! Most rules have the form "A precedes B". They are collected first and checked together: actions
-//! are sorted topologically, and each pass over the sorted list computes reachability from up to 64
-//! "A" actions at once, using one bit of a word for each.
+//! Most rules have the form "A precedes B". These rules are collected first and then checked
+//! together. The actions are sorted topologically. Each pass over the sorted list computes
+//! reachability from up to 64 "A" actions at once, with one bit of a 64-bit mask per action.
 
 mod active;
 mod promoted;
@@ -42,7 +42,7 @@ pub enum Rule {
     StartBeforeFencing,
     /// A resource is considered stopped on a lost node before that node is fenced.
     StoppedBeforeFencing,
-    /// A resource starts on one node before it has stopped on the other.
+    /// A resource starts on a new node before it has stopped on its previous node.
     StartBeforeStop,
     /// A single-instance resource starts while it is active on another node, with no preceding stop
     /// or fencing.
@@ -64,8 +64,8 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Whether the violation only blocks the affected action. Nothing unsafe happens, so the rest
-    /// of the graph may be executed.
+    /// Whether the violation's only consequence is that the affected action cannot run. Nothing
+    /// unsafe happens then, so the rest of the graph may be executed.
     #[must_use]
     pub fn only_blocks(self) -> bool {
         self == Self::WaitsForNothing
@@ -351,7 +351,8 @@ fn require_fencing_order(index: &ActionIndex<'_>, required: &mut Vec<RequiredOrd
         .filter_map(|(at, action)| Some((at, action_node(action)?)))
         .collect();
     // A guest node is fenced once its container has stopped. The fencing pseudo-action only
-    // represents that stop, and not every action waits for the pseudo-action, so use its inputs.
+    // represents that stop, and not every action waits for the pseudo-action. The pseudo-action's
+    // inputs therefore count as the completion of fencing.
     let completions = |fencing: usize| match index.actions[fencing].kind {
         ActionKind::Pseudo => index.inputs[fencing].clone(),
         _ => vec![fencing],
@@ -509,8 +510,8 @@ fn require_group_order(
     members: &OrderedGroup<'_>,
     required: &mut Vec<RequiredOrdering>,
 ) {
-    // A removed (orphaned) instance of a member belongs to no instance of the cloned group. There
-    // is then no group stop action that would order the member's stop.
+    // An orphaned instance of a group member belongs to no instance of the cloned group. No group
+    // stop action exists for it, so nothing would order its stop.
     let belongs = |number: &str| {
         number.is_empty()
             || !index

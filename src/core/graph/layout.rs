@@ -87,8 +87,8 @@ fn collect_edges(graph: &Graph) -> Vec<(usize, usize)> {
     arrows
 }
 
-/// Returns each action's column: the length of the longest path to it. Actions blocked by a cycle,
-/// which a valid graph does not have, are placed last.
+/// Returns each action's column: the length of the longest path to it. Actions that are blocked by
+/// a cycle are placed last. A valid graph has no cycles.
 fn assign_columns(count: usize, arrows: &[(usize, usize)]) -> Vec<usize> {
     let mut pending_inputs = vec![0_usize; count];
     let mut dependents = vec![Vec::new(); count];

@@ -39,8 +39,9 @@ pub struct Graph {
     pub recheck_by: Option<i64>,
     /// The synapses of the transition.
     pub synapses: Vec<Synapse>,
-    /// Actions that are referenced as inputs but have no synapse in this graph, sorted by id. They
-    /// never complete, and neither do their dependents. Empty in graphs from the policy engine.
+    /// Actions that are referenced as inputs but have no synapse in this graph, sorted by id. These
+    /// actions never complete, and neither do their dependents. The list is empty in graphs from
+    /// the policy engine.
     pub absent: Vec<Action>,
 }
 
@@ -293,8 +294,8 @@ impl Action {
             .unwrap_or(0)
     }
 
-    /// Whether this is a fencing or unfencing action, including for a guest node, which is fenced
-    /// by stopping its container.
+    /// Whether this is a fencing or unfencing action. This includes the fencing of a guest node,
+    /// which is done by stopping its container.
     pub fn is_fencing(&self) -> bool {
         self.task == Task::Fence
     }

@@ -225,8 +225,8 @@ fn arrow(layout: &Layout, sizes: &Dimensions, first: usize, then: usize) -> Elem
     let spans_columns = to.column > from.column + 1;
     let mut path = format!("M{x1},{y1} ");
     if spans_columns {
-        // Route vertically in the gap after the box, then between the rows, so that no box is
-        // crossed.
+        // Route the arrow so that it crosses no box: first vertically, in the gap after the source
+        // box, then horizontally between the rows.
         let between = if y2 >= y1 {
             sizes.rows[to.row] - (ROW_HEIGHT - BOX_HEIGHT) / 2
         } else {

@@ -57,9 +57,9 @@ struct BatchContext {
     members: BTreeMap<String, Vec<String>>,
     /// Constraints that the input defines. These are never redirected to a new group or clone.
     constraints: BTreeSet<String>,
-    /// Resources referenced by existing constraints, excluding those that the input redefines.
-    /// Precomputed, because scanning the constraints for each group of a large input would take
-    /// minutes.
+    /// Resources referenced by existing constraints. Constraints that the input redefines do not
+    /// count. The set is precomputed, because scanning the constraints for each group of a large
+    /// input would take minutes.
     constrained: BTreeSet<String>,
 }
 
@@ -132,7 +132,8 @@ impl Document {
         }
     }
 
-    /// Takes the constraints that were redirected to another resource since the last call.
+    /// Returns and clears the list of constraints that were redirected to another resource since
+    /// the last call.
     pub fn take_redirected_constraints(&mut self) -> Vec<RedirectedConstraint> {
         std::mem::take(&mut self.redirected_constraints)
     }
@@ -324,7 +325,7 @@ impl Document {
                     object.element.set("id", former.id().unwrap_or_default());
                 }
             } else if object.place == ObjectSection::Node {
-                // The new node's id may belong to an existing node, and that node may stay
+                // The new node's id may already belong to an existing node, which may stay
                 // configured even if the input omits it. Choose an id that is unused in the old
                 // document.
                 old.assign_node_id(&mut object.element, None);
@@ -515,9 +516,9 @@ impl Document {
         });
     }
 
-    /// Gives a node an id that no other node has. Ids in the input may come from another cluster.
-    /// If such an id equalled that of a member, the scheduler would mistake the node for that
-    /// member.
+    /// Gives a node an id that no other node has. The node's id in the input may come from another
+    /// cluster and equal the id of a member of this cluster. The scheduler would then mistake the
+    /// node for that member.
     fn assign_node_id(&self, node: &mut Element, former: Option<&Element>) {
         let name = node.get("uname").unwrap_or_default().to_owned();
         let is_free = |id: &&str| {
@@ -616,7 +617,8 @@ impl Document {
         resources.expect("put_resource creates the resources section")
     }
 
-    /// Redirects the constraints on a new collective's members to the collective.
+    /// Redirects constraints that reference the members of a new group or clone, so that they
+    /// reference the group or clone itself.
     fn redirect_member_constraints(&mut self, member_ids: &[String], collective: &str) {
         let Some(constraints) = self.configuration.child_mut("constraints") else {
             return;

@@ -101,7 +101,7 @@ impl AccessTokenClaims {
         }
     }
 
-    /// Returns the latest expiry of this token or any renewal of it.
+    /// Returns the latest time at which this token, or any renewal of it, can expire.
     pub fn max_expiry_s(&self) -> i64 {
         self.last_s.max(self.until_s)
     }

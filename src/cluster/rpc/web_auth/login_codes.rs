@@ -1,5 +1,5 @@
-//! One-time login codes issued by this node. They are valid for minutes, so they are kept only in
-//! the daemon's memory and are redeemed on the node that issued them.
+//! One-time login codes issued by this node. A code is valid for only minutes, so it is kept only
+//! in the daemon's memory. It must be redeemed on the node that issued it.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -41,7 +41,7 @@ impl LoginCodeStore {
         code.to_string()
     }
 
-    /// Returns the digest by which members look up a typed code, or `None` if the code is
+    /// Returns the lookup digest of a login code that a user typed, or `None` if the code is
     /// malformed.
     pub fn digest(typed: &str) -> Option<String> {
         typed.parse().ok().map(|code| digest(&code))

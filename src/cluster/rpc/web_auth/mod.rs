@@ -132,7 +132,7 @@ pub struct AuthenticatedClient {
     pub caller: Caller,
     /// The scope that limits the user's permissions.
     pub scope: Scope,
-    /// A replacement token; `None` if the presented one is to be kept.
+    /// A replacement token; `None` if the client should keep the token that it presented.
     pub ticket: Option<BearerSecret>,
 }
 

@@ -18,11 +18,13 @@ const WEB_CA_SECRET: &str = "authority";
 /// Secret name prefix of a token ledger, followed by the member id.
 const TOKEN_LEDGER_PREFIX: &str = "register.";
 
-/// Base for the version of the web CA secret. The older CA must win, because a partitioned node may
-/// have created a newer one that no client trusts yet. Replication keeps the secret with the
-/// greater version, so the CA's creation time is subtracted from this base.
+/// Base for the version of the web CA secret. If two CAs exist, the older one must win: a
+/// partitioned node may have created the newer one, which no client trusts yet. Replication keeps
+/// the secret with the greater version. The version is therefore this base minus the CA's creation
+/// time.
 const CA_VERSION_BASE: i64 = 1 << 62;
-/// Range of the tiebreaker, derived from the key, for CAs created in the same millisecond.
+/// Range of the tiebreaker that orders CAs created in the same millisecond. The tiebreaker is a
+/// hash of the CA's key and certificate.
 const TIEBREAKER_RANGE: i64 = 1_000_000;
 
 /// An API token's metadata.
@@ -45,7 +47,8 @@ pub struct ApiTokenInfo {
 struct TokenRevocation {
     /// The API token name or session id.
     label: String,
-    /// Revokes tokens created up to this time, in Unix milliseconds. Later ones may reuse the name.
+    /// Tokens created up to this time, in Unix milliseconds, are revoked. A token created later may
+    /// reuse the name.
     made_ms: i64,
     /// The time by which all affected tokens have expired.
     until_s: i64,
@@ -227,8 +230,8 @@ impl TokenRegistry {
     }
 }
 
-/// The error for a missing signing key. A member that was offline when the key was created receives
-/// it within seconds.
+/// The error for a missing signing key. If a member was offline when the key was created, it
+/// receives the key within seconds of coming back.
 const NO_SIGNING_KEY_ERROR: &str = "this node has no key for access tokens yet: run `systole token --web` on it to create one or \
      fetch it from the other nodes";
 

@@ -1,6 +1,6 @@
-//! The web UI's TLS certificate, issued by a dedicated web CA. That CA's certificates cannot
-//! authenticate a cluster member, so users can trust the CA in their browsers and the web server
-//! process can hold the certificate's key.
+//! The web UI's TLS certificate, issued by a dedicated web CA. Certificates from the web CA cannot
+//! authenticate a cluster member. It is therefore safe for browsers to trust the web CA, and for
+//! the web server process to hold the certificate's key.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -58,7 +58,8 @@ pub struct LinkedCluster {
     pub name: String,
     /// `HOST[:PORT]` of the web UI on some of its nodes.
     pub addresses: Vec<String>,
-    /// File with a read-scope token and the CA certificate of that cluster's web UI.
+    /// A file that holds a read-scope token for the linked cluster and the CA certificate of its
+    /// web UI.
     pub token_file: PathBuf,
 }
 

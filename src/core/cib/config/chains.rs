@@ -57,8 +57,8 @@ pub fn check(cib: &Element) -> Result<(), OverlongChain> {
         .map_or(Ok(()), Err)
 }
 
-/// Top-level resources and their dependencies. Auxiliary vertices of weight 0 connect two sets of
-/// resources without needing an edge for every pair.
+/// Top-level resources and their dependencies. Two sets of resources are connected through an
+/// auxiliary vertex of weight 0, which avoids an edge for every pair of resources.
 #[derive(Default)]
 struct DependencyGraph<'a> {
     vertices: Vec<Vertex<'a>>,

@@ -86,10 +86,10 @@ fn is_known_node_type(kind: &str) -> bool {
         .any(|known| kind.eq_ignore_ascii_case(known))
 }
 
-/// Returns the `<nodes>` section for an imported configuration. Membership does not depend on the
-/// configuration, so the nodes come from the current section, `now`. A node with the same name in
-/// the imported section, `new`, supplies the child elements. Remote nodes are part of the
-/// configuration and are also taken from `new`.
+/// Returns the `<nodes>` section for an imported configuration. The nodes come from the current
+/// section, `now`, because an import does not change the membership. If the imported section,
+/// `new`, has a node with the same name, that node supplies the child elements. Remote nodes are
+/// part of the configuration, so they are taken from `new`.
 pub fn merge_imported_nodes(now: &Element, new: Option<&Element>) -> Element {
     let imported_nodes = || new.into_iter().flat_map(|it| it.children_named("node"));
     let is_remote = |node: &Element| {

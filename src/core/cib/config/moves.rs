@@ -69,7 +69,8 @@ impl Move {
     }
 }
 
-/// Returns the end date, if it is the only time condition in the constraint's only rule.
+/// Returns the constraint's end date. Returns `None` unless the constraint has exactly one rule and
+/// the end date is that rule's only time condition.
 fn expiry_date(constraint: &Element) -> Option<&str> {
     let mut rules = constraint.children_named("rule");
     let rule = rules.next()?;

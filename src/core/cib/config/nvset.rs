@@ -61,7 +61,8 @@ pub fn pairs<'a>(top: &'a Element, set: &'a Element) -> impl Iterator<Item = (&'
     })
 }
 
-/// Returns the element, or the target of its `id-ref` if that is unique.
+/// Returns the element itself if it has no `id-ref`. Otherwise returns the referenced element, or
+/// `None` unless exactly one element matches.
 pub fn resolve<'a>(top: &'a Element, element: &'a Element) -> Option<&'a Element> {
     let Some(reference) = element.get("id-ref") else {
         return Some(element);

@@ -553,8 +553,8 @@ impl Kind {
                 value.trim_end().ends_with('%') && text::integer(value).is_some_and(|n| n >= 0)
             }
             Kind::Text | Kind::Version => true,
-            // Quirk: `fencing-action` is the only case-sensitive choice. Its case is checked where
-            // it is used.
+            // Quirk: `fencing-action` is the only option whose choices are case-sensitive. The code
+            // that uses the option checks the case.
             Kind::Choice(keywords) => keywords
                 .iter()
                 .any(|keyword| keyword.eq_ignore_ascii_case(value)),

@@ -2,9 +2,9 @@
 //! comparison, so diffing a CIB against its successor costs time proportional to the change.
 //!
 //! Elements are matched by tag and id (by order if they have no id), comments by text and position.
-//! An element has moved if its rank among the retained siblings changed. If a path would be
-//! ambiguous among siblings, all of them are deleted and recreated, so that the patch reproduces
-//! the target exactly.
+//! An element has moved if its rank among the retained siblings changed. If a change's path would
+//! match several siblings, all of those siblings are deleted and recreated, so that the patch
+//! reproduces the target exactly.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

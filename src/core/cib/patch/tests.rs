@@ -34,8 +34,8 @@ fn recorded_patches_are_reproduced_and_apply() {
         foreign.apply(&old).unwrap(),
         recorded("761e7952d780").unwrap()
     );
-    // The recorded digest depends on the recorded attribute order, which a patch by attribute name
-    // does not preserve.
+    // The recorded digest depends on the order of attributes. A patch identifies attributes by
+    // name, so it does not preserve that order.
     let with_digest = Patch::from_element(&recorded("5942b45ca04c").unwrap()).unwrap();
     assert_eq!(with_digest.apply(&old).unwrap(), new);
 }

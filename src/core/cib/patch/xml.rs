@@ -39,8 +39,8 @@ impl Patch {
         };
         let mut changes = Vec::new();
         for change in root.children_named("change") {
-            // Tools also emit changes without an `operation` attribute, for content that does not
-            // occur in a configuration, such as text nodes. Skip them.
+            // Skip changes that have no `operation` attribute. Tools emit them for content that
+            // does not occur in a configuration, such as text nodes.
             if change.has("operation") {
                 changes.push(Change::from_element(change)?);
             }

@@ -1,10 +1,10 @@
 //! Generates RELAX NG grammars from the schema table. Shells derive their keywords from these
 //! files, and editors validate with them.
 //!
-//! There is one grammar per known schema, built from the same table as our validator. Alternative
-//! and co-dependent attributes, which the table cannot express, are repeated here as grammar
-//! choices. A grammar cannot check the element type that a reference points to, or that a
-//! constraint names two different resources.
+//! There is one grammar per known schema, built from the same table as our validator. The table
+//! cannot express alternative or co-dependent attributes, so this module restates those rules as
+//! grammar choices. Two checks are beyond a grammar: that a reference points to the right type of
+//! element, and that a constraint names two different resources.
 
 use crate::xml::{Element, Node, write};
 
@@ -241,8 +241,8 @@ impl ContentModel {
         }
     }
 
-    /// Pattern for a constraint's subject: named resources or resource sets and, for a location, a
-    /// node or rules.
+    /// Pattern for a constraint's subject, which is either named resources or resource sets. For a
+    /// location constraint, the pattern also covers the node or the rules.
     fn subject_pattern(&self) -> Element {
         let (required, allowed) = (
             |name: &str| self.required_attribute(name),

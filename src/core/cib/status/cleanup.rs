@@ -7,8 +7,9 @@ use crate::{
     xml::Element,
 };
 
-/// Returns the resources to clean up on a node: those that failed there or, with `all`, every
-/// resource with recorded state. `rsc` limits the result to that resource and its children.
+/// Returns the resources to clean up on a node. By default, these are the resources that failed
+/// there. With `all`, they are all resources with recorded state. If `rsc` is set, the result is
+/// limited to that resource and its children.
 /// // rules/cluster §18.2
 pub fn resources_to_clean(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool) -> Vec<RscId> {
     let members = rsc.map(|rsc| primitive_ids(cib, rsc));
@@ -46,8 +47,8 @@ pub fn resources_to_clean(cib: &Cib, node_id: &str, rsc: Option<&str>, all: bool
     found
 }
 
-/// Returns the ids of a resource's primitives and their guest node connections, or its own id if it
-/// is no longer configured.
+/// Returns the ids of a resource's primitives and of their guest node connections. If the resource
+/// is no longer configured, returns only its own id.
 fn primitive_ids(cib: &Cib, rsc: &str) -> Vec<String> {
     let configured = cib.section("resources").and_then(|all| all.find_id(rsc));
     let Some(element) = configured else {

@@ -13,8 +13,8 @@ pub const CONNECTION: &str = "connection";
 /// Attribute of a remote node's state that names the member hosting its current or last connection.
 pub const CONNECTION_HOST: &str = "connection_host";
 
-/// Attribute set when a node's history was dropped while resources may have been active there. The
-/// node is then probed for all resources, regardless of `enable-startup-probes`.
+/// An attribute that is set if a node's history was dropped while resources may have been active
+/// there. The node is then probed for all resources, regardless of `enable-startup-probes`.
 pub const PROBE_ALL: &str = "probe-all";
 
 /// Identifies a node by CIB id and name. For remote nodes, the id is the name.

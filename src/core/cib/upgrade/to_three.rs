@@ -37,7 +37,8 @@ pub(super) fn transform(root: &mut Element) {
 }
 
 /// Replaces references to an operation's attribute set with copies of that set. The upgrade moves
-/// some pairs out of such sets, and the referencing elements would otherwise lose those pairs.
+/// some pairs out of operations' attribute sets. Without the copies, the elements that reference a
+/// set would lose those pairs.
 fn expand_references(root: &mut Element) {
     let shared: Vec<Element> = root
         .descendants()
@@ -184,8 +185,8 @@ fn upgrade_cluster_options(root: &mut Element) {
     else {
         return;
     };
-    // Insert at the front: among equal sets the last one wins, and explicit defaults must take
-    // precedence.
+    // Insert at the front. Among sets of equal precedence the last one wins, and the defaults that
+    // were configured explicitly must override the moved ones.
     for (section, set) in moved.into_iter().rev() {
         configuration
             .child_or_new(section)

@@ -1,6 +1,6 @@
 //! Checks that a resource starts on a new node only after it was stopped on its previous node or
-//! that node was fenced. This is the cluster's central guarantee, so it is verified directly from
-//! the status section, independently of how the policy engine reads it.
+//! that node was fenced. This is the cluster's central guarantee, so the check reads the status
+//! section itself instead of relying on the policy engine's interpretation.
 //!
 //! Only definite states are checked. Ambiguous histories (migrations, failed starts, duplicate
 //! entries for a resource) are left to the policy engine and ignored here.
@@ -24,7 +24,8 @@ pub(super) struct ActiveNodes<'c> {
     nodes: BTreeSet<&'c str>,
 }
 
-/// Reads from the configuration and status where the resources that the graph starts are active.
+/// Returns the nodes on which each resource that the graph starts is currently active, according to
+/// the configuration and status sections.
 /// // rules/input §18, §21, §22
 pub(super) fn find_active_resources<'c>(
     cib: &'c Element,
@@ -104,8 +105,8 @@ pub(super) fn require_stop_before_start(
             .iter()
             .filter(|node| **node != target && Some(**node) != source)
         {
-            // Other rules check that the stop precedes the start and that an implied stop follows
-            // fencing.
+            // Other rules check two things: that the stop precedes the start, and that an implied
+            // stop follows fencing.
             let stops = index.find(rsc, Verb::Stop);
             if stops
                 .iter()
@@ -157,7 +158,8 @@ fn node_presence(state: &Element) -> NodePresence {
     }
 }
 
-/// Returns the node's name if this is its only `node_state` and it is not a remote or guest node.
+/// Returns the node's name. Returns `None` for a remote or guest node, and for a node that has more
+/// than one `node_state`.
 fn cluster_node<'c>(
     configuration: &'c Element,
     states: &[&'c Element],

@@ -17,8 +17,8 @@ struct RoleChanges {
     promoted_max: Option<usize>,
 }
 
-/// Requires demotions to precede promotions, since they free the promoted slots, and reports a
-/// graph that promotes more than `promoted-max` instances.
+/// Requires demotions to precede promotions, because a demotion frees a slot for a promoted
+/// instance. Also reports a violation if the graph promotes more than `promoted-max` instances.
 pub(super) fn check_promotions(
     index: &ActionIndex<'_>,
     required: &mut Vec<RequiredOrdering>,

@@ -12,8 +12,8 @@ use crate::terms::text;
 use crate::xml::Element;
 
 impl Document {
-    /// Deletes an object. The members of a deleted group or clone are kept, and the first member
-    /// inherits its constraints. The constraints of any other resource are deleted with it. Returns
+    /// Deletes an object. Deleting a group or clone keeps its members, and the first member
+    /// inherits its constraints. Deleting any other resource also deletes its constraints. Returns
     /// the ids of the objects that were deleted as a consequence.
     pub fn delete(&mut self, id: &str) -> Result<Vec<String>, String> {
         let Some((section_kind, element)) = self.find(id) else {

@@ -8,8 +8,8 @@ use crate::xml::{Element, Node};
 /// Sections that may hold thousands of objects.
 const INDEXED_SECTIONS: [&str; 5] = ["resources", "constraints", "tags", "acls", "alerts"];
 
-/// Maps each id in the indexed sections to the position of the top-level element that has or
-/// contains it.
+/// Maps each id in the indexed sections to the position of a top-level element: the element with
+/// that id, or its top-level ancestor.
 ///
 /// Stored positions ignore removals since the index was built, so a removal does not renumber the
 /// later elements.
@@ -20,8 +20,8 @@ pub(super) struct PositionIndex {
     removed: Vec<usize>,
 }
 
-/// The only section from which elements are removed during a load, when members move into their
-/// groups.
+/// The only section from which elements are removed during a load. A resource is removed from the
+/// top level when it moves into its group.
 const RESOURCES_SECTION: &str = "resources";
 
 fn indexed_section(tag: &str) -> Option<&'static str> {
@@ -78,8 +78,8 @@ impl PositionIndex {
         at + low
     }
 
-    /// Returns the position of the section's child that matches the predicate, looking first where
-    /// `id` is indexed.
+    /// Returns the position of the section's child that matches the predicate. The position that
+    /// the index records for `id` is tried first.
     pub(super) fn find(
         &self,
         section: &Element,

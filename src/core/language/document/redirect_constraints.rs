@@ -17,8 +17,8 @@ pub struct RedirectedConstraint {
     pub constraint: String,
     /// The resource that it referenced.
     pub from: String,
-    /// The resource that it references now; `None` if it only related two members and was
-    /// deleted.
+    /// The resource that the constraint references now. `None` if the constraint was deleted
+    /// because it only related two members to each other.
     pub to: Option<String>,
 }
 
