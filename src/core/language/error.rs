@@ -33,8 +33,8 @@ impl SyntaxError {
     }
 }
 
-/// Returns the entry of `known` that `word` is probably a typo of: edit distance 1, or 2 for long
-/// words.
+/// Returns the entry of `known` that `word` is probably a typo of. The edit distance must be at
+/// most 1, or at most 2 for long words.
 pub fn closest_match<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let limit = match word.len() {
         0..=2 => 0,

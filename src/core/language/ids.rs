@@ -7,8 +7,8 @@ use crate::xml::{Element, id_of};
 
 use super::parse::MEMBER_REF_TAG;
 
-/// Whether the `id` of an element with this tag does not define an XML id. It is then either a
-/// reference or a node id, and node ids have their own namespace.
+/// Whether the `id` attribute of an element with this tag is a reference or a node id, rather than
+/// the definition of an XML id. Node ids have their own namespace.
 fn id_is_reference(tag: &str) -> bool {
     matches!(
         tag,
@@ -51,8 +51,8 @@ pub(crate) fn generate_ids(object: &mut Element, used: &mut BTreeSet<String>) {
     generate_child_ids(object, &id, &id, used);
 }
 
-/// Generates ids for the children of `parent`, which has the id `id` and belongs to the object
-/// `object_id`.
+/// Generates ids for the children of `parent`. `id` is the id of `parent`, and `object_id` is the
+/// id of the object that `parent` belongs to.
 fn generate_child_ids(
     parent: &mut Element,
     id: &str,

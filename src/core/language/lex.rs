@@ -69,14 +69,15 @@ pub struct Statement {
     pub words: Vec<StatementToken>,
     /// Comment lines directly above it, without the `#`.
     pub comments: Vec<String>,
-    /// The raw text after the first token, with continuation lines joined and quotes intact. Used
-    /// by `xml` statements.
+    /// The statement's raw text after its first token, with continuation lines joined and quotes
+    /// intact. Used by `xml` statements.
     pub rest: String,
     /// Byte range in the source.
     pub span: Range<usize>,
 }
 
-/// Splits text into statements. Drops blank lines and comments that precede no statement.
+/// Splits text into statements. Drops blank lines, and drops any comment that is not followed by a
+/// statement.
 pub fn statements(source: &str) -> Result<Vec<Statement>, SyntaxError> {
     if let Some((at, c)) = forbidden(source) {
         let message = format!(

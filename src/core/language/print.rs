@@ -326,8 +326,9 @@ impl Printer<'_> {
         self.set_with(set, keyword, false, out)
     }
 
-    /// Prints an attribute set. `always_show_id` is for nodes whose name is not a valid id, because
-    /// crmsh would derive an invalid set id from that name.
+    /// Prints an attribute set. `always_show_id` prints the set's id even if nothing references it.
+    /// This is needed for a node whose name is not a valid id, because crmsh would otherwise derive
+    /// an invalid set id from the name.
     fn set_with(
         &self,
         set: &Element,
@@ -601,8 +602,8 @@ impl Printer<'_> {
                         };
                         self.set(set, keyword, &mut parts)?;
                     }
-                    // Without braces, attribute sets of the alert that follow a recipient would be
-                    // parsed as belonging to that recipient.
+                    // If the alert's own attribute sets follow a recipient, braces are needed.
+                    // Without them, the sets would be parsed as belonging to that recipient.
                     let needs_braces = recipients.is_some()
                         && element
                             .children()

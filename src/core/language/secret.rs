@@ -1,5 +1,6 @@
-//! Masks secret values, recognized by name. `show` prints a mask instead, as crmsh does with its
-//! `obscure` patterns. In input, a mask stands for the existing value.
+//! Masks secret values, which are recognized by their attribute name. `show` prints a mask in place
+//! of the value, as crmsh does with its `obscure` patterns. In input, a mask stands for the
+//! existing value.
 
 use std::sync::LazyLock;
 
@@ -94,9 +95,9 @@ pub fn has_mask(element: &Element) -> bool {
     element.get("value") == Some(MASK) || element.children().any(has_mask)
 }
 
-/// Replaces each mask with the value from the previous version. Pairs are matched by id, or by name
-/// if they have no id, as is the case for pairs parsed from statements. If an original value is
-/// unknown or ambiguous, returns its name as the error.
+/// Replaces each mask with the value from the previous version. Pairs are matched by id. Pairs
+/// without an id, such as those parsed from statements, are matched by name. If the previous value
+/// of a pair is unknown or ambiguous, returns the pair's name as the error.
 pub fn unmask(element: &mut Element, former: Option<&Element>) -> Result<(), String> {
     if element.get("value") == Some(MASK)
         && let Some(name) = element.get("name").map(str::to_owned)

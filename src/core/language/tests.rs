@@ -419,8 +419,8 @@ fn constraints_are_redirected_to_a_new_collective() {
         after("colocation c1 inf: fs db", "group g fs db"),
         redirections("", "c1 fs>g, c1 db>")
     );
-    // A constraint on a member is kept if it is in the same input, or was added after the member
-    // joined.
+    // A constraint on a member is not redirected if it is defined in the same input as the
+    // collective, or if it was added after the member joined the collective.
     assert_eq!(
         after("", "group g fs db\nlocation l fs -inf: n2"),
         redirections("location l fs -inf: n2", "")

@@ -182,8 +182,8 @@ pub enum Cause {
     DefinitionChanged,
 }
 
-/// The text of the [`Cause::Implied`] for a resource that is reassigned after an earlier attempt
-/// found no node. The original cause was recorded during that attempt.
+/// The [`Cause::Implied`] text that is used when a resource is assigned again after an earlier
+/// attempt found no node for it. The original cause was recorded during that attempt.
 pub const NO_ELIGIBLE_NODE: &str = "no eligible node was left for it";
 
 /// One contribution to a resource's node scores.

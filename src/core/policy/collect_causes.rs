@@ -120,7 +120,8 @@ fn action_causes(facts: &Facts, plan: &Plan) -> Vec<ActionCause> {
     found
 }
 
-/// Derives a cause for a required action that has none recorded, usually from its resource.
+/// Derives a cause for a required action that has no recorded cause. The cause usually comes from
+/// the action's resource.
 fn implied_cause(facts: &Facts, plan: &Plan, idx: ActIdx) -> Cause {
     let action = plan.get(idx);
     match (action.rsc, action.key) {

@@ -21,9 +21,9 @@ pub struct FenceDevice {
     pub provides_unfencing: bool,
 }
 
-/// Returns every fence device that the named node may use, in configuration order: class `stonith`,
-/// not disabled, and allowed on the node with a score of at least 0. The device need not be active
-/// anywhere. // rules/cluster §16.1
+/// Returns every fence device that the named node may use, in configuration order. A usable device
+/// has the class `stonith`, is not disabled, and is allowed on the node with a score of at least 0.
+/// The device need not be active anywhere. // rules/cluster §16.1
 #[must_use]
 pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevice> {
     let Some(cib) = reduce_to_devices(&upgrade::to_current_syntax(cib)) else {
@@ -55,9 +55,9 @@ pub fn fence_devices(cib: &Element, input: &Input, node: &str) -> Vec<FenceDevic
     usable.map(|rsc| build_device(&facts, rsc, node)).collect()
 }
 
-/// Returns the CIB without operation history and without resources that cannot be fence devices, or
-/// `None` if there is no fence device. Every node runs this after each configuration change, so it
-/// must stay cheap with many resources.
+/// Returns a copy of the CIB that omits the operation history and all resources that cannot be
+/// fence devices. Returns `None` if there is no fence device. Every node looks up its fence devices
+/// after each configuration change, so the lookup must stay cheap even with many resources.
 fn reduce_to_devices(cib: &Element) -> Option<Element> {
     let is_device =
         |e: &Element| e.is("primitive") && (e.get("class") == Some("stonith") || e.has("template"));

@@ -227,7 +227,7 @@ fn parse_score(token: &StatementToken) -> Option<String> {
 }
 
 /// Parser state for resource sets. Consecutive resources with the same role or action form one set.
-/// `( )` is an unordered set, and `[ ]` a set of which any one member suffices.
+/// `( )` is an unordered set, and `[ ]` is a set in which any one member satisfies the constraint.
 struct ResourceSetParser {
     /// `role` or `action`: what follows the colon of a resource.
     suffix: &'static str,

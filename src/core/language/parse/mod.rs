@@ -374,8 +374,9 @@ fn parse_raw_xml(statement: &Statement) -> Result<(ObjectSection, Element), Synt
     }
 }
 
-/// Decides whether a set without an enclosing section, as crmsh writes it, holds resource or
-/// operation defaults. Uses the set's option names, or its id if it has no options.
+/// Decides whether a set holds resource defaults or operation defaults. crmsh writes these sets
+/// without their enclosing section. The decision uses the set's option names, or its id if it has
+/// no options.
 fn infer_defaults_section(set: &Element) -> ObjectSection {
     const OF_OPERATIONS: &[&str] = &[
         "timeout",

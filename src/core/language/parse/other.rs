@@ -192,8 +192,9 @@ pub(super) fn parse_acl_role(cursor: &mut Cursor<'_>) -> Result<Element, SyntaxE
     Ok(element)
 }
 
-/// Parses a list of targets into one permission each, because a permission that names two objects
-/// matches neither. An `attribute:` token is combined with the adjacent `tag:` token.
+/// Parses a list of targets and creates a separate permission for each target. A single permission
+/// that named two objects would match neither. An `attribute:` token is combined with the adjacent
+/// `tag:` token.
 fn parse_permissions(cursor: &mut Cursor<'_>, kind: &str) -> Result<Vec<Element>, SyntaxError> {
     let new = || Element::new("acl_permission").with("kind", kind);
     let mut found: Vec<Element> = Vec::new();

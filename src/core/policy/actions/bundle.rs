@@ -1,5 +1,5 @@
-//! Actions for a bundle: those of each replica's parts, then pseudo-actions around its containers.
-//! rules/actions §9.6
+//! Actions for a bundle: first the actions of each replica's parts, then pseudo-actions that
+//! enclose the actions of the bundle's containers. rules/actions §9.6
 
 use super::super::RscIdx;
 use super::ActionScheduler;

@@ -45,8 +45,8 @@ impl Plan {
         }
     }
 
-    /// Clears a flag of `action` because of the action `by`, where no configured constraint is
-    /// involved.
+    /// Clears a flag of `action` because of the action `by`. Used when no configured constraint
+    /// relates the two actions.
     pub(in super::super) fn clear_flag_because_of(
         &mut self,
         action: ActIdx,

@@ -249,7 +249,8 @@ pub(super) fn order_stop_unfence_start(plan: &mut Plan, facts: &Facts, rsc: RscI
     }
 }
 
-/// Orders an action after the unfencing of its node, if it requires that. rules/actions §12.4
+/// Orders an action after the unfencing of its node, if the action requires unfencing.
+/// rules/actions §12.4
 pub(super) fn order_after_unfencing(
     plan: &mut Plan,
     facts: &Facts,

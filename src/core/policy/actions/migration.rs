@@ -1,5 +1,5 @@
-//! Live migration: adds `migrate_to` and `migrate_from` in a chain that falls back to an ordinary
-//! move if any link fails. rules/actions §8.6
+//! Live migration: adds the `migrate_to` and `migrate_from` actions, ordered in a chain. If any
+//! link of the chain fails, the migration falls back to an ordinary move. rules/actions §8.6
 
 use super::super::{NodeIdx, RscIdx};
 use super::ActionScheduler;

@@ -37,16 +37,16 @@ pub(super) struct ActionScheduler<'a> {
     pub(super) facts: &'a Facts,
     pub(super) placement: &'a Placement,
     pub(super) plan: Plan,
-    /// Definition checks deferred until after assignment: resource, history entry, and operation
-    /// index in that entry.
+    /// Definition checks that are deferred until after assignment. Each tuple holds the resource,
+    /// the index of its history entry, and the index of the operation in that entry.
     deferred: Vec<(RscIdx, usize, usize)>,
     /// The cause recorded for the required actions that are currently being created.
     cause: Option<Cause>,
 }
 
-/// Step 4 of the scheduler: creates the actions. With `record`, the causes of actions and the later
-/// effects of orderings on them are recorded. The order of the calls below determines the action
-/// ids. rules/actions §2
+/// Step 4 of the scheduler: creates the actions. If `record` is set, the plan records the cause of
+/// each action and, later, how orderings affect the action. The order of the calls below determines
+/// the action ids. rules/actions §2
 #[must_use]
 pub fn plan(facts: &Facts, constraints: &Constraints, placement: &Placement, record: bool) -> Plan {
     let early = state_before_placement(facts, constraints);
@@ -74,8 +74,9 @@ pub fn plan(facts: &Facts, constraints: &Constraints, placement: &Placement, rec
     scheduler.plan
 }
 
-/// Returns the state of resources and nodes before assignment, with ticket effects applied. Actions
-/// caused by the operation history or by definition changes are created against this state.
+/// Returns the state of resources and nodes before assignment, with ticket effects applied. This
+/// state is used to create the actions that result from the operation history or from definition
+/// changes.
 fn state_before_placement(facts: &Facts, constraints: &Constraints) -> WorkingState {
     let mut now = WorkingState::new(facts);
     for effect in &constraints.ticket_effects {
@@ -89,7 +90,7 @@ fn state_before_placement(facts: &Facts, constraints: &Constraints) -> WorkingSt
 
 impl ActionScheduler<'_> {
     /// Replaces the plan's resource and node state with the state after assignment. Keeps the flags
-    /// that were set while actions were created against the earlier state.
+    /// that were set while creating actions from the state before assignment.
     fn adopt_placement(&mut self) {
         let early = std::mem::replace(&mut self.plan.now, self.placement.now.clone());
         for (rsc, was) in early.rscs.enumerate() {
@@ -131,7 +132,7 @@ impl ActionScheduler<'_> {
         orders::add_ordering(&mut self.plan, self.facts, first, then, kinds);
     }
 
-    /// Records the current cause as the reason why the action just created is required.
+    /// Records the current cause as the reason why the newly created action `step` is required.
     fn record_current_cause(&mut self, step: ActIdx) {
         if let Some(cause) = self.cause.clone() {
             self.plan.record_required(step, || cause);

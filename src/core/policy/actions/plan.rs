@@ -3,7 +3,7 @@
 //! referenced by index, so that propagation in `ordering` can follow cycles without ownership
 //! problems.
 //!
-//! Lists are stored oldest first, and read in reverse where documented as "newest first".
+//! Lists are stored oldest first. Where a comment says "newest first", the list is read in reverse.
 
 use std::sync::{Arc, LazyLock};
 
@@ -162,7 +162,7 @@ pub struct ActionInput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct OrderingOrigin(pub u32);
 
-/// Records that an ordering cleared a flag of one action because of another.
+/// Records that an ordering cleared a flag of one action because of another action.
 #[derive(Clone, Copy, Debug)]
 pub struct FlagChange {
     /// The action that changed.
@@ -314,7 +314,8 @@ pub struct ActionOrdering {
     pub origin: OrderingOrigin,
 }
 
-/// All actions and relations, and the resource and node state as updated while they were created.
+/// All actions and relations, plus the resource and node state, which is updated as actions are
+/// created.
 #[derive(Clone, Debug)]
 pub struct Plan {
     actions: IdxVec<ActIdx, Action>,
@@ -338,8 +339,8 @@ pub struct Plan {
     /// The causes that made actions required or unrunnable, in order. Filled only when recording.
     pub notes: Vec<super::causes::CauseRecord>,
     /// Instances that were unassigned because an interleaved ordering found no matching instance on
-    /// their node: the instance, the other resource and the ordering's origin. Filled only when
-    /// recording.
+    /// their node. Each tuple holds the instance, the other resource of the ordering, and the
+    /// ordering's origin. Filled only when recording.
     pub partless: Vec<(RscIdx, RscIdx, OrderingOrigin)>,
     /// Whether to record causes.
     pub record: bool,
@@ -498,8 +499,8 @@ impl Plan {
         own.filter(|idx| self.keys[*idx] == key).collect()
     }
 
-    /// Returns the resource's oldest action with this key, starting at position `from` in its
-    /// action list, and the position at which to continue the search.
+    /// Searches the resource's action list for this key, starting at position `from`. Returns the
+    /// oldest match and the position at which to continue the search.
     #[must_use]
     pub fn next_with_key(
         &self,
@@ -584,8 +585,8 @@ impl Plan {
             .find(|idx| self.keys[*idx].is(name))
     }
 
-    /// Creates a relation unless one with overlapping kinds exists. All relations are created this
-    /// way. rules/actions §1.4
+    /// Creates a relation unless the two actions already have a relation with overlapping edge
+    /// kinds. All relations are created this way. rules/actions §1.4
     pub fn relate(&mut self, first: ActIdx, then: ActIdx, kinds: EdgeKinds) -> bool {
         self.relate_for(first, then, kinds, OrderingOrigin::default())
     }

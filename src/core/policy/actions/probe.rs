@@ -144,8 +144,9 @@ impl ActionScheduler<'_> {
             self.probe_primitive(child, node);
         }
         if self.probe_primitive(replica.container, node).is_some() && per_host == 1 {
-            // With one replica per host, no other replica may start on a host where this container
-            // is found running. The starts of the other replicas therefore wait for this probe.
+            // If only one replica is allowed per host, no other replica may start on a host where
+            // the probe finds this container running. The starts of the other replicas therefore
+            // wait for this probe.
             for other in all
                 .iter()
                 .filter(|other| other.container != replica.container)
@@ -242,8 +243,10 @@ impl ActionScheduler<'_> {
         Some(probe)
     }
 
-    /// Returns whether the guest node is down or will stop, in which case it is not probed. The
-    /// start of `top` is then ordered after the probe or stop of the node's container, if needed.
+    /// Returns whether the guest node is down or will stop. No probes run on the node in either
+    /// case. If the node will stop, also orders the start of `top` after the stop of the node's
+    /// container. If the node is down and its container still needs a probe, orders that start
+    /// after the probe.
     fn order_if_guest_down(&mut self, _rsc: RscIdx, node: NodeIdx, top: RscIdx) -> bool {
         let Some(container) = self.facts.host_container(node) else {
             return false;

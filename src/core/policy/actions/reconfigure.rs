@@ -171,8 +171,8 @@ impl ActionScheduler<'_> {
         )
     }
 
-    /// Schedules the actions that a changed operation definition requires, and returns whether it
-    /// changed. rules/actions §6.4
+    /// Schedules the actions that a changed operation definition requires. Returns whether the
+    /// definition changed. rules/actions §6.4
     fn handle_definition_change(
         &mut self,
         rsc: RscIdx,
@@ -283,8 +283,8 @@ impl ActionScheduler<'_> {
     }
 }
 
-/// Returns the name of the node to which a connection's container is assigned or, if it has no
-/// assignment, on which it currently runs. rules/input §15.8
+/// Returns the name of the node that hosts a connection's container. This is the container's
+/// assigned node or, if the container is unassigned, its current node. rules/input §15.8
 pub(in super::super) fn container_host_name<'a>(
     plan: &super::plan::Plan,
     facts: &'a super::super::facts::Facts,

@@ -9,8 +9,8 @@ use super::fencing;
 use super::plan::{ActIdx, ActionFlags, ActionKey, Plan, Task};
 use crate::terms::Role;
 
-/// Finds or creates an action of a resource. Passing `optional` never makes a required action
-/// optional.
+/// Finds or creates an action of a resource. An existing action that is required stays required,
+/// even if `optional` is set.
 pub(in super::super) fn resource_action(
     plan: &mut Plan,
     facts: &Facts,

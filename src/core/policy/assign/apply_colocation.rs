@@ -174,8 +174,8 @@ impl Assigner<'_> {
         }
     }
 
-    /// Restricts the dependent to the primary's nodes. With `merge`, also adds their scores. This
-    /// is *intersect(d, nodes)* in rules/placement §10.6
+    /// Restricts the dependent to the primary's nodes. With `merge`, also adds the scores in
+    /// `nodes` to the dependent's scores. This is *intersect(d, nodes)* in rules/placement §10.6
     fn intersect(
         &mut self,
         dependent: RscIdx,

@@ -8,9 +8,9 @@ use super::Assigner;
 use crate::terms::{Role, Score};
 
 impl Assigner<'_> {
-    /// Assigns a bundle. There is deliberately no guard against assigning a bundle twice: in the
-    /// conformance cases, Pacemaker also prints the bundle's score lines again.
-    /// rules/placement §15.5
+    /// Assigns a bundle. There is deliberately no guard against assigning a bundle twice: the
+    /// conformance cases show that Pacemaker also repeats the assignment and prints the bundle's
+    /// score lines again. rules/placement §15.5
     pub(super) fn assign_bundle(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) {
         let Some(bundle) = self.facts.rscs[rsc].bundle() else {
             return;

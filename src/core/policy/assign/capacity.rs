@@ -56,7 +56,8 @@ impl Capacity {
             .all(|(name, amount)| self.amount(name) >= *amount)
     }
 
-    /// Returns a cause naming the first utilization attribute that is insufficient for `need`.
+    /// Returns a cause that names the first utilization attribute for which this capacity is less
+    /// than `need`.
     fn shortfall_cause(&self, need: &Capacity) -> Cause {
         let short = need
             .amounts
@@ -108,8 +109,9 @@ fn parse_amount(text: &str) -> i64 {
 
 impl Assigner<'_> {
     /// Bans nodes that lack capacity for the resource plus everything colocated with it. If no node
-    /// fits the whole set, bans only nodes that cannot fit the resource itself and returns the node
-    /// with the most free capacity. rules/placement §16.4
+    /// has capacity for all of those resources, bans only the nodes that lack capacity for the
+    /// resource itself. In that case, returns the node with the most free capacity. rules/placement
+    /// §16.4
     pub(super) fn ban_insufficient_capacity(&mut self, rsc: RscIdx) -> Option<NodeIdx> {
         let mut set = Vec::new();
         collect_colocated(self.facts, &self.placement, rsc, rsc, &mut set);

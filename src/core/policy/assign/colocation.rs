@@ -113,8 +113,9 @@ impl ColocationCollector<'_> {
                         }
                     }
                 } else if self.side == ColocationSide::Dependent {
-                    // A member that follows an unmanaged member gets the group's mandatory
-                    // colocations directly, because the unmanaged member does not pass them on.
+                    // A member that comes after an unmanaged member gets the group's mandatory
+                    // colocations directly. It would normally get them through the preceding
+                    // member, but an unmanaged member does not pass them on.
                     let before = members.iter().take_while(|member| **member != target);
                     if before.clone().any(|member| !self.now.rscs[*member].managed) {
                         for col in self.own(from) {
@@ -190,8 +191,8 @@ pub(super) enum ColocationEffect {
     Location,
 }
 
-/// Returns the resource whose role applies: the bundled instance for a replica's container,
-/// otherwise `rsc`.
+/// Returns the resource whose role a colocation checks. For a replica's container, this is the
+/// bundled instance in the container. Otherwise it is `rsc` itself.
 pub(super) fn resource_for_role(facts: &Facts, rsc: RscIdx) -> RscIdx {
     facts.bundled_of(rsc).unwrap_or(rsc)
 }

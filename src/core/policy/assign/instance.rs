@@ -76,8 +76,9 @@ fn instances(facts: &Facts, now: &WorkingState, collective: RscIdx) -> Vec<RscId
     }
 }
 
-/// Returns the first unblocked instance on the node (or on a node with the same `attribute` value)
-/// that has `role`, if given.
+/// Returns the first unblocked instance of `collective` on `node`. If `attribute` is given, any
+/// node with the same value of that attribute also matches. If `role` is given, the instance must
+/// have that role.
 #[must_use]
 pub(in super::super) fn instance_on_node(
     facts: &Facts,
@@ -140,7 +141,8 @@ pub(in super::super) fn find_compatible_instance(
         .find_map(|node| instance_on_node(facts, now, collective, node, role, false, attribute))
 }
 
-/// Returns the instance number: the number after the id's last colon, or else its last hyphen.
+/// Returns the instance number, which follows the last colon in the id. If the id has no colon, the
+/// number follows the last hyphen.
 pub(in super::super) fn instance_number(facts: &Facts, rsc: RscIdx) -> u64 {
     let id = facts.rscs[rsc].id.as_str();
     let at = id.rfind(':').or_else(|| id.rfind('-'));
@@ -298,8 +300,8 @@ impl Assigner<'_> {
     }
 
     /// Tries to keep an instance on its current node. `free` is the number of instances still to be
-    /// placed. Each node that scores higher than the current node reserves one of them, and the
-    /// instance stays only if at least one remains unreserved.
+    /// placed. One of those instances is reserved for each node that scores higher than the current
+    /// node. This instance stays only if fewer than `free` instances are reserved.
     fn try_keep_on_current_node(
         &mut self,
         collective: RscIdx,

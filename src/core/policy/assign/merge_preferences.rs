@@ -12,7 +12,8 @@ use crate::terms::Score;
 /// Direction and options for merging preferences.
 #[derive(Clone, Copy, Default)]
 pub(super) struct MergeMode {
-    /// Follow "this with" colocations to primaries; otherwise follow colocations to dependents.
+    /// If true, follow "this with" colocations to primaries. If false, follow colocations to
+    /// dependents.
     pub(super) this_with: bool,
     /// If merging would make a usable node's score negative, set the score to 1 instead, which
     /// keeps the node as a last resort.

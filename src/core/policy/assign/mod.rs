@@ -148,8 +148,8 @@ impl Assigner<'_> {
         self.print_capacities("Remaining");
     }
 
-    /// Assigns a resource of any kind. `is_final` is false for a tentative assignment, which does
-    /// not stop a resource that gets no node.
+    /// Assigns a resource of any kind. If `is_final` is false, the assignment is tentative: a
+    /// resource that gets no node is not stopped.
     fn assign(&mut self, rsc: RscIdx, prefer: Option<NodeIdx>, is_final: bool) -> Option<NodeIdx> {
         match self.facts.rscs[rsc].kind {
             ResourceKind::Primitive => self.assign_primitive(rsc, prefer, is_final),

@@ -1,5 +1,5 @@
-//! Primitive assignment: applies colocations with its primaries, then its dependents' preferences,
-//! then chooses the best remaining node. rules/placement §11
+//! Primitive assignment: applies the resource's colocations with its primaries, then merges its
+//! dependents' preferences, and finally chooses the best remaining node. rules/placement §11
 
 use super::super::causes::{Cause, NO_ELIGIBLE_NODE, ScoreLine};
 use super::super::facts::QuorumPolicy;
@@ -49,8 +49,8 @@ impl Assigner<'_> {
         self.placement.now.rscs[rsc].assigned
     }
 
-    /// Applies colocations: mandatory before optional, and within each, primaries before
-    /// dependents.
+    /// Applies the mandatory colocations, then the optional ones. In each pass, the colocations
+    /// with the resource's primaries come before those with its dependents.
     fn apply_colocations(&mut self, rsc: RscIdx) {
         let as_dependent = this_with(self.facts, &self.placement, &self.placement.now, rsc);
         let as_primary = with_this(self.facts, &self.placement, &self.placement.now, rsc);

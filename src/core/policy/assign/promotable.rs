@@ -114,8 +114,9 @@ impl Assigner<'_> {
         applies.then(|| Score::parse(text).unwrap_or(Score::ZERO))
     }
 
-    /// Returns the node that holds the resource's attributes: `node` itself or, for a guest node,
-    /// possibly its host.
+    /// Returns the node whose attributes apply to the resource. This is `node` itself, unless
+    /// `node` is a guest node and the resource has `container-attribute-target=host`. Then it is
+    /// the guest node's host.
     fn attribute_node(&self, rsc: RscIdx, node: NodeIdx) -> Option<NodeIdx> {
         let on_host = || {
             let meta = &self.facts.rscs[rsc].meta;

@@ -31,8 +31,8 @@ pub struct WorkingResource {
     pub failed: bool,
     /// Whether recovery from the failure requires a stop.
     pub stop_if_failed: bool,
-    /// Whether the final assignment left it without a node; its existing actions are updated
-    /// accordingly. rules/actions §3.6
+    /// Whether the final assignment left the resource without a node. If so, its existing actions
+    /// are updated accordingly. rules/actions §3.6
     pub dropped: bool,
     /// Priority; temporarily replaced by promotion scores.
     pub priority: Score,

@@ -31,8 +31,8 @@ impl Facts {
         }
     }
 
-    /// Returns a resource's effective fail count on a node, including resources it launches, and
-    /// the time of the last failure. rules/placement §6.5
+    /// Returns a resource's effective fail count on a node and the time of the last failure.
+    /// Failures of the resources that it launches are included. rules/placement §6.5
     #[must_use]
     pub fn failures(&self, rsc: RscIdx, node: NodeIdx) -> (Score, i64) {
         let query = FailQuery {

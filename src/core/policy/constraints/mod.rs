@@ -37,8 +37,9 @@ pub struct Constraints {
     pub this_with: IdxVec<RscIdx, Vec<ColIdx>>,
     /// For each resource, the colocations in which it is the primary, sorted by `storage_order`.
     pub with_this: IdxVec<RscIdx, Vec<ColIdx>>,
-    /// Orderings in order of creation: configured ones in document order, then implicit ones in resource list
-    /// order, each followed by its migration equivalents (rules/actions §8.1, §8.7, §9, §10).
+    /// Orderings in order of creation. The configured orderings come first, in document order. The
+    /// implicit orderings follow, in resource list order. Each ordering is followed by its
+    /// migration equivalents (rules/actions §8.1, §8.7, §9, §10).
     pub orderings: Vec<OrderItem>,
     /// The tasks that the orderings refer to.
     pub tasks: TaskTable,
@@ -58,8 +59,8 @@ pub struct Constraints {
 /// An implicit ban (rules/placement §8 "Primitive r"). Changes only existing table entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImplicitBan {
-    /// Bans the resource from every Pacemaker Remote node that has a connection resource. Applies
-    /// to resources that launch a guest node, to connections and to fence devices.
+    /// Bans the resource from every Pacemaker Remote node that has a connection resource. The ban
+    /// is used for connections, for fence devices, and for resources that launch a guest node.
     NotOnRemote(RscIdx),
     /// The resource runs on the connection's node; every other node is banned.
     OnlyOn {

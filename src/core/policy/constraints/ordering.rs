@@ -461,8 +461,8 @@ impl ConstraintReader<'_> {
         })
     }
 
-    /// Returns the task of a set's members: the configured one or, for the inverse ordering, its
-    /// inverse.
+    /// Returns the task of a set's members. This is the configured task, except that the inverse
+    /// ordering uses the opposite task (such as stop for start).
     fn set_task(&mut self, set: &ResourceSet, direction: OrderDirection) -> Option<Task> {
         let task = self.task(set.action.as_deref());
         match direction {
@@ -508,7 +508,7 @@ impl ConstraintReader<'_> {
     }
 }
 
-/// Returns the equivalent orderings for when either resource is live-migrated.
+/// Returns the equivalent orderings that apply if either resource is live-migrated.
 /// // rules/actions §8.7
 fn migration_equivalents(
     facts: &Facts,

@@ -30,8 +30,8 @@ pub fn graph(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Graph {
         .copied()
         .filter(|at| *at > facts.now_s)
         .min();
-    // Preallocate generously: actions are expensive to move, unused capacity costs nothing, and
-    // notifications are yet to be added.
+    // Preallocate generously. Actions are expensive to move, and unused capacity costs nothing. The
+    // notify actions that are added later also need space.
     let required = plan.required();
     let capacity = required + required / 2 + 64;
     let mut build = Build {

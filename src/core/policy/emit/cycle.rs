@@ -1,7 +1,7 @@
 //! Detection of dependency cycles. Actions in a cycle never begin, and neither do their dependents.
 //! Cycles come from contradictory orderings, which may not be obvious. For example, resources in a
-//! guest node stop before the node's container, so the container must not be ordered after a
-//! resource that may run in that guest node.
+//! guest node must stop before the node's container stops. Ordering the container after one of
+//! those resources requires the opposite stop order.
 //!
 //! The plan is executed unchanged; a warning tells the operator which orderings to check.
 

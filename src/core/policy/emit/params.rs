@@ -39,7 +39,7 @@ impl InternedNames {
     }
 }
 
-/// Returns the attributes of an action on node `at`, sorted by name, and separately the parameters
+/// Returns two lists for an action on node `at`: its attributes, sorted by name, and the parameters
 /// whose names are not valid XML attribute names. For a duplicate name, the value that was added
 /// first wins.
 pub(super) fn action_attributes(

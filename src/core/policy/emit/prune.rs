@@ -40,7 +40,7 @@ fn is_skipped_unmanaged(plan: &Plan, idx: ActIdx) -> bool {
 
 /// Whether the action is left out of the graph and passes its inputs on to its dependents. This is
 /// needed when an ordering makes the start of a running unmanaged resource required. That start is
-/// never executed, so actions that waited for it would never run.
+/// never executed. If it stayed an input of other actions, they would never run.
 #[must_use]
 pub(in super::super) fn forwards_inputs(plan: &Plan, idx: ActIdx) -> bool {
     let action = plan.get(idx);
@@ -55,7 +55,8 @@ const ORDER_ONLY_KINDS: EdgeKinds = EdgeKinds::ORD
     .with(EdgeKinds::THEN_SHOWS_FIRST)
     .with(EdgeKinds::FIRST_SHOWS_THEN);
 
-/// Whether `then` must wait for its input `at`. May disable the input permanently.
+/// Whether `then` must wait for its input at index `at`. As a side effect, may disable that input
+/// permanently.
 pub(in super::super) fn must_wait_for_input(
     plan: &mut Plan,
     facts: &Facts,

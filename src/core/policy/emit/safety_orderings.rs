@@ -66,8 +66,8 @@ pub(super) fn add_missing_orderings(facts: &Facts, plan: &Plan, synapses: &mut [
         let before = transitive_inputs(synapses, &index_by_id, then);
         for (first, _) in for_action {
             let exists = before.contains(first);
-            // If the reverse ordering exists, the orderings conflict and adding this one would not
-            // help.
+            // If the reverse ordering already exists, adding this ordering would only create a
+            // cycle.
             if exists || self::transitive_inputs(synapses, &index_by_id, *first).contains(&then) {
                 continue;
             }

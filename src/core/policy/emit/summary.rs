@@ -72,8 +72,8 @@ impl SummaryLine {
     }
 }
 
-/// Builds the summary of a plan after propagation. As in Pacemaker, the lookups modify the plan:
-/// actions without a node are assigned one. rules/actions §19.4
+/// Builds the summary of a plan after propagation. As in Pacemaker, looking up an action modifies
+/// the plan: an action without a node is assigned a node. rules/actions §19.4
 #[must_use]
 pub fn summary(facts: &Facts, placement: &Placement, plan: &mut Plan) -> Vec<SummaryLine> {
     let mut lines = Vec::new();

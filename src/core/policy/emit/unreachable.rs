@@ -1,7 +1,7 @@
-//! Removes actions that can never begin because they depend, directly or indirectly, on a required
-//! but unrunnable action, such as a stop on a node that is still joining. A warning names the first
-//! removed action. Removing them does not change what is executed, but keeps a transition that has
-//! nothing else to do from being reported as failed.
+//! Removes actions that can never begin because they depend, directly or indirectly, on an action
+//! that is required but unrunnable. An example of the latter is a stop on a node that is still
+//! joining. A warning names the first removed action. The removal does not change what is executed.
+//! Without it, a transition that has nothing else to do would be reported as failed.
 //!
 //! This rule is specific to Systole (rules/actions §17.2); no graph in the Pacemaker conformance
 //! cases contains such actions.
@@ -83,8 +83,9 @@ mod tests {
     use crate::policy::{Input, schedule};
     use crate::xml::{Limits, read::parse};
 
-    /// One node is lost and the other is joining. The resource on the lost node is considered
-    /// stopped only after its dependent, still running on the joining node, has stopped.
+    /// One node is lost and the other is joining. A resource on the lost node has a dependent that
+    /// still runs on the joining node. The resource is considered stopped only after that dependent
+    /// has stopped.
     fn joining() -> String {
         let state = |id: &str, uname: &str, member: &str, rows: &[String]| {
             let rows = rows.concat();

@@ -46,8 +46,8 @@ pub enum ActionRequest {
         /// The cause of the demotion.
         cause: Box<Cause>,
     },
-    /// Fencing, optional until the fencing phase; the first reason is kept (rules/input §27.2). The
-    /// node's flags are already set.
+    /// A fencing action, which stays optional until the fencing phase. If fencing is requested more
+    /// than once, the first reason is kept (rules/input §27.2). The node's flags are already set.
     Fence {
         /// The node to fence.
         node: NodeIdx,

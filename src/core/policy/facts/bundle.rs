@@ -17,8 +17,8 @@ use crate::xml::Element;
 // These paths are part of the recorded digests of running containers and must not change.
 // // rules/input §15.2
 const REMOTED_PATH: &str = "/usr/sbin/pacemaker-remoted";
-/// Path of the key with which a container and the cluster authenticate each other, on the host and
-/// in the container.
+/// Path of the key with which a container and the cluster authenticate each other. The path is the
+/// same on the host and in the container.
 pub const AUTHKEY: &str = "/etc/pacemaker/authkey";
 const BUNDLE_LOG_DIR: &str = "/var/log/pacemaker/bundles";
 const REMOTE_PORT: &str = "3121";

@@ -1,6 +1,7 @@
-//! Cache between scheduler runs. The CIB is an immutable tree in which a change copies one path, so
-//! anything derived from an element stays valid as long as the element is the same object. No
-//! invalidation is needed, and the cache cannot be stale.
+//! Cache between scheduler runs. The CIB is an immutable tree: a change copies only the elements on
+//! the path from the root to the change. Anything derived from an element therefore stays valid as
+//! long as the element is the same object. No invalidation is needed, and the cache cannot be
+//! stale.
 //!
 //! Three things are cached. A parsed history entry depends only on its element. A resource
 //! definition depends on its element and on settings common to all resources (`DefinitionInputs`).
@@ -64,7 +65,8 @@ struct ConfiguredFacts {
 }
 
 impl SchedulerCache {
-    /// Returns the cached facts from before the status section, if they are still valid.
+    /// Returns the cached facts that were built before reading the status section, if they are
+    /// still valid.
     pub(super) fn configured_facts(&mut self, cib: &Element, input: &Input) -> Option<Facts> {
         let cached = self.configured.as_ref()?;
         let configuration = |root: &Element| root.child("configuration").cloned();
@@ -89,7 +91,7 @@ impl SchedulerCache {
         Some(facts)
     }
 
-    /// Moves the cached definitions and history into facts that are about to be read.
+    /// Moves the cached definitions and history into `facts`, before the CIB is read into `facts`.
     pub(super) fn move_into(&mut self, facts: &mut Facts, op_defaults: Option<&Element>) {
         let definition_inputs = DefinitionInputs {
             op_defaults: op_defaults.cloned(),
@@ -108,7 +110,7 @@ impl SchedulerCache {
         };
     }
 
-    /// Caches the definitions and the facts from before the status section.
+    /// Caches the definitions, and the facts that were built before reading the status section.
     pub(super) fn store_configured(&mut self, facts: &mut Facts, cib: &Element, input: &Input) {
         let specs = facts.rscs.iter().filter(|rsc| rsc.parent.is_none());
         let cacheable =
@@ -133,7 +135,8 @@ impl SchedulerCache {
     }
 }
 
-/// Returns the CIB without its status section, so that the cache does not keep that in memory.
+/// Returns the CIB without its status section, so that the cache does not keep the status section
+/// in memory.
 fn without_status(cib: &Element) -> Element {
     let mut root = cib.without_children();
     root.nodes_mut()
@@ -148,8 +151,8 @@ fn is_self_contained(element: &Element) -> bool {
         .any(|at| at.has("id-ref") || at.has("template"))
 }
 
-/// Whether the definition was read without skipping anything. Skipped parts must cause a warning on
-/// every run.
+/// Whether the definition was read without skipping anything. A definition with skipped parts must
+/// be read again on every run, so that its warning is repeated.
 fn is_fully_parsed(spec: &ResourceSpec) -> bool {
     let members = || spec.element.children_named("primitive").count();
     (spec.tag != ResourceTag::Group || spec.children.len() == members())
@@ -213,8 +216,8 @@ pub(super) struct ParsedNodeHistory {
 #[derive(Debug, Clone)]
 pub(super) struct CachedEntry {
     pub(super) recorded: Arc<ParsedEntry>,
-    /// A copy of `recorded.element`, stored here to avoid a CPU cache miss: it is compared for
-    /// every entry of a large history.
+    /// A copy of `recorded.element`. The element is compared for every entry of a large history, so
+    /// storing it here avoids many CPU cache misses.
     element: Element,
     /// The entry's resource, if the configuration alone determines it.
     pub(super) plain: Option<RscIdx>,

@@ -114,7 +114,8 @@ pub(super) fn create_instance(
     Ok(child)
 }
 
-/// Creates a removed instance, for history that has more instances than are configured.
+/// Creates a removed (orphaned) instance. This is needed when the history has more instances than
+/// are configured.
 /// // rules/input §20.2
 pub(super) fn create_removed_instance(
     facts: &mut Facts,

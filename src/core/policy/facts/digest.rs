@@ -167,9 +167,10 @@ impl Facts {
         digests
     }
 
-    /// Returns the digests cached in the entry if they were computed from the same definition
-    /// object, and otherwise computes them. Comparing the objects is enough, because a new
-    /// definition object is created whenever the enclosing element or the defaults change.
+    /// Returns the digests that are cached in the history entry, if they were computed from the
+    /// current definition object. Otherwise computes new digests. Comparing object identity is
+    /// enough, because a new definition object is created whenever the enclosing element or the
+    /// defaults change.
     fn cached_digests(
         &self,
         rsc: RscIdx,

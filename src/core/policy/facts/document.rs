@@ -54,9 +54,9 @@ impl IndexedConfig {
     }
 }
 
-/// The earliest future time at which a decision could change (rules/input §2). Any step may propose
-/// one through a shared reference, so this is the only mutable cell in the facts. It only
-/// decreases.
+/// The earliest future time at which a decision could change (rules/input §2). Any scheduler step
+/// may propose a time through a shared reference to the facts. This is the only mutable cell in the
+/// facts, and its value only decreases.
 #[derive(Debug)]
 pub(crate) struct RecheckTime(AtomicI64);
 

@@ -188,8 +188,9 @@ impl Facts {
             unexpired = self.count_failures(&mut timeouts_off, rsc, node, effective, Some(op));
             let expires_s = changed_s.saturating_add(timeout_s);
             expired = self.now_s >= expires_s && !self.keeps_connection_failure(rsc, op);
-            // The fail count may have expired before this result does. It is cleared only when this
-            // result expires, so request a recheck for that time.
+            // The fail count may have expired earlier than this result will. The fail count is
+            // cleared only when this result expires, so request a recheck for the result's expiry
+            // time.
             if unexpired.count == Score::ZERO
                 && self.now_s < expires_s
                 && self
