@@ -1,5 +1,5 @@
-//! The methods and associated constants that releases exported and that have been renamed since.
-//! Each forwards to its replacement. New code uses the current names.
+//! Former names of methods and associated constants that were renamed after a release exported
+//! them. Each forwards to its replacement. New code uses the current names.
 
 use std::collections::BTreeMap;
 

@@ -107,8 +107,8 @@ pub enum Bug {
     LeaseNotPassedOn,
     /// The guard is not notified of leases.
     GuardNotFed,
-    /// Two-node mode: a node accepts the fencing of an earlier incarnation of its peer as proof,
-    /// although it has since heard from a newer incarnation.
+    /// Two-node mode: a node treats its peer as dead because an earlier incarnation of the peer was
+    /// fenced, although it has since heard from a newer incarnation.
     TwoNodeLateShot,
     /// Two-node mode: a starting node does not wait for its peer.
     TwoNodeStartsAtOnce,
@@ -116,7 +116,8 @@ pub enum Bug {
     TwoNodeUnknownIsDead,
     /// Two-node mode: a node ignores which of the two has the newer log.
     TwoNodeAnyLog,
-    /// Two-node mode: a node's response to its peer omits that it has just proven that peer dead.
+    /// Two-node mode: a node has just proven its peer dead, but omits that fact from its response
+    /// to the peer.
     TwoNodeSilentDecision,
     /// Two-node mode: the survivor keeps its old term.
     TwoNodeOldTerm,
@@ -139,12 +140,13 @@ pub enum Bug {
     OldRefusalCounts,
     /// Lease grants: a voter grants a lease to a node whose voter set is outdated.
     OutdatedVotersCount,
-    /// Lease grants: a node decides whether a peer's lease has expired using a voter set that is
-    /// older than the newest one in its log.
+    /// Lease grants: to decide whether a peer's lease has expired, a node uses an outdated voter
+    /// set instead of the newest set in its log.
     OutdatedJudge,
-    /// Lease grants: grants of former voters are not awaited.
+    /// Lease grants: the cluster does not wait for the grants of former voters to expire.
     FormerVotersForgotten,
-    /// Lease grants: leases that a leader granted before voter grants were enabled are not awaited.
+    /// Lease grants: the cluster does not wait for the expiry of leases that a leader granted
+    /// before voter grants were enabled.
     OlderLeasesForgotten,
     /// Lease grants: a voter grants a lease for longer than the maximum duration that it has
     /// persisted.
@@ -245,7 +247,8 @@ impl Bug {
         Self::BootUnrecorded,
     ];
 
-    /// The bugs in two-node mode (no witness) that exploring all interleavings must detect.
+    /// The bugs in two-node mode (no witness). The exhaustive search of interleavings must detect
+    /// them.
     pub const TWO_NODE: [Self; 8] = [
         Self::TwoNodeLateShot,
         Self::TwoNodeStartsAtOnce,
@@ -257,8 +260,8 @@ impl Bug {
         Self::TwoNodeWordBeforeDisk,
     ];
 
-    /// The bugs in voter-granted leases that exploring all interleavings of grants and refusals
-    /// must detect.
+    /// The bugs in voter-granted leases. The exhaustive search of interleavings of grants and
+    /// refusals must detect them.
     pub const QUORUM_LEASE: [Self; 12] = [
         Self::PromiseForgotten,
         Self::PromiseAtOnce,

@@ -9,8 +9,9 @@ pub struct Input {
     pub utc_offset_s: i32,
     /// Overrides `have-quorum` of the CIB.
     pub quorum: Option<bool>,
-    /// Whether the input was saved with private values blanked, so that a matching secure digest
-    /// means unchanged (rules/actions §6.2). True for files and pipes, false in the daemon.
+    /// Whether the input was saved with private values blanked. If so, a resource's parameters
+    /// count as unchanged when the secure digest matches (rules/actions §6.2). True for files and
+    /// pipes, false in the daemon.
     pub sanitized: bool,
     /// Whether score contributions are recorded with their causes.
     pub causes: bool,

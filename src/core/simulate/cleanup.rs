@@ -102,8 +102,8 @@ pub(super) fn remove_older_results(
 }
 
 /// Recomputes the restart and secure digests from the operation's parameters, as a node does.
-/// crm_simulate updates only the main digest, so a resource restarted for a parameter change would
-/// be restarted again.
+/// crm_simulate updates only the main digest. With the other two left stale, a resource that was
+/// restarted for a parameter change would be restarted again in the next transition.
 pub(super) fn recompute_digests(operation: &mut Element, result: &HistoryRecord<'_>) {
     let given = result.parameters.as_deref().unwrap_or_default();
     let parts = [

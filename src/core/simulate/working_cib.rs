@@ -13,7 +13,7 @@ use crate::xml::{Element, digest, id_of};
 #[derive(Debug, Clone)]
 pub struct WorkingCib {
     cib: Element,
-    /// Whether a referenced node is added to the configuration if it is missing.
+    /// Whether to add a node to the configuration when the simulation refers to an unknown node.
     pub adds_nodes: bool,
     /// Whether status entries are removed as in a real cluster. A real cluster removes them on
     /// delete, cancel and clear actions, when a guest node is lost with its host, and when a node
@@ -331,8 +331,8 @@ impl WorkingCib {
                 }
             }
         }
-        // Quirk: a duplicated `lrm_resource` is treated as missing, so call ids restart at 1, and
-        // the duplicates are merged into the first one (recorded case inc6).
+        // Quirk: a duplicated `lrm_resource` is treated as missing, so call ids restart at 1. The
+        // duplicates are merged into the first entry (recorded case inc6).
         //
         // If the node already has an entry for this instance under another name, reuse that entry.
         // A second entry next to it would be read as a different resource.

@@ -109,8 +109,9 @@ impl DateTime {
         }
     }
 
-    /// Adds a duration. Adding years keeps the day of the year and adding months keeps the day of
-    /// the month, each clamped to the last valid day. // rules/input §6.2
+    /// Adds a duration. Adding years keeps the day of the year, and adding months keeps the day of
+    /// the month. If that day does not exist, the last day of the year or month is used. //
+    /// rules/input §6.2
     pub fn plus(self, duration: &Duration) -> Self {
         let local = self.epoch_s.saturating_add(i64::from(self.offset_s));
         let mut days = local.div_euclid(86_400);

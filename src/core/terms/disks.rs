@@ -8,8 +8,8 @@ use uuid::Uuid;
 /// Maximum number of disks that a node watches.
 const MAX_DISKS: usize = 3;
 
-/// The disks on which a node watches its slot, by header UUID, because a path may name a different
-/// disk on each node. Empty if the node watches none.
+/// The disks on which a node watches its SBD slot; empty if it watches none. Disks are identified
+/// by header UUID, because a path may name a different disk on each node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Disks([Uuid; MAX_DISKS]);
 

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-/// A decoded file. Any XML declaration of another encoding is rewritten to UTF-8.
+/// A decoded file. If its XML declaration named another encoding, it now names UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecodedFile<'a> {
     /// The text, without a byte order mark.

@@ -11,11 +11,11 @@ pub struct LeaseExpiryPolicy {
     /// Whether the node stops its resources when its lease expires. False while its
     /// `no-quorum-policy` allows it to continue.
     pub lets_go: bool,
-    /// Additional milliseconds until the watchdog resets a node that has not stopped its resources;
-    /// 0 if it has no watchdog.
+    /// Milliseconds from the expiry of the lease until the watchdog resets a node that has not
+    /// stopped its resources; 0 if the node has no watchdog.
     pub watchdog_ms: u64,
-    /// The disks on which the node's guard process watches its SBD slot, so that a poison pill
-    /// fences the node. The encoding used by older releases omits this field, which means no disks.
+    /// The disks on which the node's guard process watches its SBD slot. A poison pill written to
+    /// these disks fences the node. Older releases do not encode this field; it is then empty.
     #[serde(skip)]
     pub disks: Disks,
 }

@@ -1,7 +1,7 @@
-//! The characters that XML allows. It forbids U+FFFE, U+FFFF and all control characters except tab,
-//! LF and CR. Agents do print forbidden characters, mostly in colour codes. A tree that contained
-//! them could be serialized, but neither a peer, a tool nor log replay could parse it again. They
-//! are therefore replaced when text enters a tree.
+//! The characters that XML allows. XML forbids U+FFFE, U+FFFF and all control characters except
+//! tab, LF and CR. Agents do print forbidden characters, mostly in colour codes. A tree that
+//! contained them could be serialized, but peers, tools and log replay could not parse the result.
+//! Forbidden characters are therefore replaced when text enters a tree.
 
 use std::borrow::Cow;
 

@@ -1,9 +1,9 @@
-//! A copy-on-write XML tree. An `Element` is a single pointer and is cheap to clone. A change
-//! copies the changed element and, when reached through `children_mut` or similar, its ancestors.
-//! Everything else stays shared.
+//! A copy-on-write XML tree. An `Element` is a single pointer and is cheap to clone. Modifying an
+//! element copies it. If the element was reached through `children_mut` or a similar method, its
+//! ancestors are copied too. Everything else stays shared.
 //!
 //! An element's attribute values are stored length-prefixed in one string. Its tag and attribute
-//! names are stored in a `Shape`, which is shared with other elements that have the same ones.
+//! names are stored in a `Shape`, which all elements with the same tag and names can share.
 
 use std::{fmt, sync::Arc};
 
@@ -35,7 +35,7 @@ pub enum Node {
     Element(Element),
     /// The text of a comment.
     Comment(Arc<String>),
-    /// Text. Kept only if the parser is configured to, which it is not for a CIB.
+    /// Text. The parser keeps text only if configured to; it discards the text of a CIB.
     Text(Arc<String>),
 }
 

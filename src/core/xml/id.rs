@@ -1,5 +1,5 @@
-//! Validates and generates XML ids. Tools embed user-chosen names in ids. Sanitizing them here
-//! gives a name the same id everywhere, and the same one as in Pacemaker.
+//! Validates and generates XML ids. Tools embed user-chosen names in ids. All names are sanitized
+//! here, so that every tool derives the same id from a name, and that id matches Pacemaker's.
 
 /// Whether the text is a valid XML id.
 #[must_use]

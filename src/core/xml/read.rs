@@ -28,7 +28,7 @@ pub struct Limits {
     pub attributes: usize,
     /// Whether to keep text between elements. A CIB has no meaningful text.
     pub keep_text: bool,
-    /// Whether to skip a DOCTYPE instead of rejecting it. One that defines entities is always
+    /// Whether to skip a DOCTYPE instead of rejecting it. A DOCTYPE that defines entities is always
     /// rejected.
     pub allow_doctype: bool,
     /// Whether to replace forbidden characters with U+FFFD instead of rejecting them.
@@ -47,9 +47,9 @@ impl Limits {
         mend_characters: false,
     };
 
-    /// Larger limits for data that Systole wrote. Release 0.1.0 stored agent output verbatim, so
-    /// its logs and messages contain forbidden characters. Rejecting them would make a node's log
-    /// unreadable.
+    /// Larger limits for data that Systole wrote. Forbidden characters are replaced, not rejected:
+    /// release 0.1.0 stored agent output verbatim, so its logs and messages contain them, and
+    /// rejecting them would make a node's log unreadable.
     pub const STORED: Limits = Limits {
         bytes: 1 << 30,
         elements: 50_000_000,

@@ -1,5 +1,6 @@
-//! Marking nodes for fencing. A lost node is marked immediately, because that affects how later
-//! history is read; the fencing action is only requested here (rules/input §27).
+//! Marking nodes for fencing. A lost node is marked immediately, because the mark affects how the
+//! rest of the history is read. This module only requests the fencing action; it does not create it
+//! (rules/input §27).
 
 use super::options::QuorumPolicy;
 use super::{ActionRequest, Facts};

@@ -25,15 +25,16 @@ pub struct HistoryEntry<'a> {
     pub recorded: &'a Arc<ParsedEntry>,
     /// Positions of expired recurring results, which must be rescheduled (rules/input §22.4).
     pub rescheduled: &'a [usize],
-    /// Whether the entry's only operation is a probe that found the resource inactive and that used
-    /// the configured agent.
+    /// Whether the entry's only operation is a probe that found the resource inactive, and the
+    /// recorded agent is the configured one.
     pub idle: bool,
     /// Whether the configuration alone determines the entry's resource.
     pub(in super::super) plain: bool,
 }
 
-/// The histories of all nodes, in reading order. The parsed entries are shared with the cache for
-/// the next scheduler run; only this run's interpretation is owned.
+/// The histories of all nodes, in reading order. The parsed entries are shared with the cache, so
+/// that the next scheduler run can reuse them. The interpretation of each entry belongs to this run
+/// only.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     nodes: Vec<NodeHistory>,
@@ -206,8 +207,8 @@ impl ParsedEntry {
             && was("provider") == agent.provider.as_deref()
             && was("type") == Some(&*agent.kind);
         if same {
-            // If the cell already holds another definition, it is kept; that only costs repeating
-            // this comparison.
+            // If the cell already holds another definition, it keeps that definition. The only cost
+            // is that the agents are compared again next time.
             let _ = self.same_agent.set(Arc::clone(&rsc.spec));
         }
         same
@@ -437,9 +438,10 @@ fn compare_by(a: &HistoryOp, b: &HistoryOp, same_node: bool) -> Ordering {
     compare_pending(a, b)
 }
 
-/// Whether the operation has completed but has no call id. Systole-specific rule: such an operation
-/// is not treated as pending. A pending operation counts as newer than every recorded result, so a
-/// later stop would appear older than a monitor without a call id and be rescheduled forever.
+/// Whether the operation has completed but has no call id. Systole-specific rule: the operation is
+/// not treated as pending, because a pending operation counts as newer than every recorded result.
+/// Otherwise a stop that follows a monitor without a call id would appear older than the monitor,
+/// and the stop would be rescheduled forever.
 fn lacks_call_id(op: &HistoryOp) -> bool {
     op.call_id == -1 && op.status.is_some_and(|status| status >= 0)
 }

@@ -30,9 +30,9 @@ pub(super) fn read_node(facts: &mut Facts, node: NodeIdx, resources: &Element) {
 }
 
 /// Fast path for an entry that holds only a probe that found the resource inactive. Has the same
-/// effect as reading the entry in full, and declines if that would involve anything else, such as a
-/// failure timeout or a shutdown lock. Returns whether the entry was handled, which is true for
-/// nearly all entries in a large cluster.
+/// effect as reading the entry in full. Returns `false` without handling the entry if it needs more
+/// work, for example because of a failure timeout or a shutdown lock. Nearly all entries in a large
+/// cluster take this path.
 fn try_read_inactive(
     facts: &mut Facts,
     node: NodeIdx,
@@ -326,8 +326,9 @@ fn map_launched(facts: &mut Facts, resources: &Element) {
 }
 
 impl Facts {
-    /// Returns the resource for a history entry with this id if the configuration alone determines
-    /// it: the resource has exactly this id and is not in a clone or bundle.
+    /// Returns the resource for a history entry with this id, if the configuration alone determines
+    /// the mapping. That is the case if a resource has exactly this id and is not in a clone or
+    /// bundle.
     pub(super) fn plain_rsc_in_history(&self, id: &str) -> Option<RscIdx> {
         self.rsc_by_id(id).filter(|rsc| self.is_plain(*rsc))
     }

@@ -179,8 +179,8 @@ impl Facts {
             .collect()
     }
 
-    /// Returns the resource's recorded operation with this task and migration peer on the node, if
-    /// there is exactly one.
+    /// Returns the resource's operation on `node` that has this task and, if given, this migration
+    /// peer. Returns `None` unless exactly one recorded operation matches.
     fn find_recorded_op(
         &self,
         rsc: RscIdx,

@@ -507,8 +507,9 @@ fn roll_back_resource(facts: &mut Facts, before: usize) {
     }
 }
 
-/// Rejects duplicate resource ids; the first resource keeps the id. Otherwise both would be
-/// started, and the history could not distinguish them. (Systole-specific rule, rules/input §9.1)
+/// Rejects duplicate resource ids; the first resource keeps the id. Otherwise two resources with
+/// the same id would be started, and the history could not distinguish them. (Systole-specific
+/// rule, rules/input §9.1)
 fn check_unique_ids(
     facts: &Facts,
     rsc: RscIdx,

@@ -36,15 +36,15 @@ pub struct Node {
     pub pacemaker_remote: bool,
     /// The connection resource of a Pacemaker Remote node (rules/input §14.3).
     pub connection: Option<RscIdx>,
-    /// The score that a resource's entry for this node starts with (rules/input §9.4).
+    /// The initial score of this node in each resource's allowed-node table (rules/input §9.4).
     pub base_score: Score,
-    /// The probe mode that a resource's entry for this node starts with; `Never` for bundle nodes
-    /// (rules/input §15.5).
+    /// The initial probe mode of this node in each resource's allowed-node table; `Never` for
+    /// bundle nodes (rules/input §15.5).
     pub discovery: Discovery,
     /// Whether the node is online (rules/input §18.3). For remote nodes, assigning the connection
     /// may change this (rules/placement §18.6).
     pub online: bool,
-    /// Must be fenced before resources that it may be running start elsewhere
+    /// The node must be fenced before any resource that may be running on it can start elsewhere
     /// (rules/input §18.3, §27.2).
     pub unclean: bool,
     /// Not yet a full member (rules/input §18.3 rules 5 and 9).

@@ -60,8 +60,8 @@ pub(crate) fn collect_blocks(
     found.into_iter().map(|(_, _, block)| block).collect()
 }
 
-// Reads the name and value of an `nvpair`. An `id-ref` pair may use the referenced value under its
-// own name. rules/input §4.3, and §3.4 point 1
+// Reads the name and value of an `nvpair`. A pair with `id-ref` takes its value from the referenced
+// pair, but may specify its own name. rules/input §4.3, and §3.4 point 1
 fn read_pair(pair: &Element, document: &IndexedConfig) -> Option<(Str, Option<Str>)> {
     if pair.tag() != "nvpair" {
         return None;

@@ -176,9 +176,10 @@ fn remap_status(facts: &mut Facts, state: &mut EntryState, result: &mut Interpre
                 result.status = EXEC_DONE;
                 facts.rscs[rsc].role = Role::Stopped;
                 // A successful Stopped-role monitor must not cancel `on-fail` responses that other
-                // successful operations leave in force (rules/input §22.6). By the table in §22.3
-                // alone, the monitor would lift an `on-fail=standby`. That would cancel the
-                // monitor, which would restore the standby, and so on forever.
+                // successful operations leave in force (rules/input §22.6). If only the table
+                // in §22.3 applied, the monitor's success would lift an `on-fail=standby`. Leaving
+                // standby would cancel the monitor, and cancelling it would restore the standby, in
+                // an endless cycle.
                 let is_stopped_role_monitor = !probe && result.op.interval_ms > 0 && target == 7;
                 if !is_stopped_role_monitor {
                     state.on_fail = OnFail::Ignore;

@@ -57,7 +57,8 @@ impl Facts {
     }
 
     /// Returns a node attribute, honouring `container-attribute-target` (rules/input §8.3 "with
-    /// target"). For a guest node with target `host`, reads it from the host, `host_of(container)`.
+    /// target"). If the node is a guest and `target` is `host`, the attribute is read from the
+    /// guest's host. `host_of` maps the guest's container to that host.
     pub fn attribute_for<'a>(
         &'a self,
         node: NodeIdx,

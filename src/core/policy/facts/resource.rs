@@ -182,8 +182,8 @@ pub struct ResourceFlags {
     pub removed: bool,
     /// No longer configured, and its history names a container that it ran in (rules/input §20.4).
     pub removed_launched: bool,
-    /// Probed only on the nodes that its allowed-node table marks for exclusive discovery
-    /// (rules/input §15.3, rules/placement §7.3).
+    /// The resource is probed only on nodes that are marked for exclusive discovery in its
+    /// allowed-node table (rules/input §15.3, rules/placement §7.3).
     pub exclusive_discovery: bool,
     /// A start is pending in history (rules/input §22.8).
     pub start_pending: bool,
@@ -345,8 +345,8 @@ impl Rsc {
         self.requires == Requires::Quorum
     }
 
-    /// Returns the id for display, with the instance number only if instances are unique
-    /// (rules/input §13.3).
+    /// Returns the id for display. It includes the instance number only if the clone is globally
+    /// unique (rules/input §13.3).
     #[must_use]
     pub fn printable_id(&self) -> &RscId {
         if self.flags.unique {
@@ -358,8 +358,8 @@ impl Rsc {
 }
 
 impl super::Facts {
-    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, without ascending to an
-    /// enclosing bundle. This is *top(r)* in rules/placement §2.2.
+    /// Returns the outermost resource that contains `rsc`, or `rsc` itself if there is none. An
+    /// enclosing bundle does not count. This is *top(r)* in rules/placement §2.2.
     #[must_use]
     pub fn top_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;
@@ -372,8 +372,8 @@ impl super::Facts {
         at
     }
 
-    /// Returns the outermost resource that contains `rsc`, or `rsc` itself, including bundles. This
-    /// is *root(r)* in the placement rules.
+    /// Returns the outermost resource that contains `rsc`, or `rsc` itself if there is none. An
+    /// enclosing bundle counts. This is *root(r)* in the placement rules.
     #[must_use]
     pub fn root_of(&self, rsc: RscIdx) -> RscIdx {
         let mut at = rsc;

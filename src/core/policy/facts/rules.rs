@@ -9,7 +9,8 @@ use crate::policy::nvtable::NvTable;
 use crate::terms::{Comparison, DateTime, Duration, span, text};
 use crate::xml::Element;
 
-/// The context of a rule evaluation. Expressions on an absent field do not match.
+/// The context of a rule evaluation. An expression does not match if the field that it tests is
+/// absent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RuleInput<'a> {
     /// The effective time.
@@ -365,8 +366,8 @@ fn parse_duration(element: &Element) -> Duration {
     }
 }
 
-/// Evaluates a `date_spec`. The first field that does not match determines whether it is not yet in
-/// effect or expired. // rules/input §5.6
+/// Evaluates a `date_spec`. If it does not match, the first mismatching field determines whether
+/// the result is "not yet in effect" or "expired". // rules/input §5.6
 fn evaluate_date_spec(spec: &Element, now: DateTime) -> DateVerdict {
     let fields = now.fields();
     let all = [

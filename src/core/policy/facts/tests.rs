@@ -366,8 +366,8 @@ fn date_rules_use_the_current_time_and_set_recheck_time() {
     assert_eq!(facts.counts.disabled, 1);
 }
 
-/// Builds a configuration with a date rule, so that it is re-read on every run and only definitions
-/// are cached.
+/// Builds a configuration with a date rule. The rule forces every run to re-read the configuration,
+/// so only the resource definitions are cached.
 fn with_a_rule(op_defaults: &str, resources: &str) -> crate::xml::Element {
     let rule = r#"<rule id="r" score="0"><date_expression id="d" operation="gt" start="2000-01-01"/></rule>"#;
     let text = cib(&[], resources, [""; 2])

@@ -52,11 +52,11 @@ impl FlagPropagator<'_> {
         }
     }
 
-    /// Makes the successors of actions that a colocation blocked unrunnable too, so that nothing
-    /// waits for an action that never runs. This rule is specific to Systole. Without it, the
-    /// monitor of a resource that cannot start would stay in the graph, because blocking an action
-    /// reprocesses only that action. This step runs last, so that it does not overwrite the reasons
-    /// that other steps set.
+    /// Propagates colocation blocks: if a colocation blocked an action, its successors become
+    /// unrunnable too, so that nothing waits for an action that never runs. This rule is specific
+    /// to Systole. It is needed because blocking an action reprocesses only that action, which
+    /// would leave the monitor of a blocked resource in the graph. This step runs last, so that it
+    /// does not overwrite the reasons that other steps set.
     pub(super) fn propagate_colocation_blocks(&mut self) {
         let mut next = 0;
         while let Some(action) = self.colocation_blocked.get(next).copied() {

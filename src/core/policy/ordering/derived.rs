@@ -36,8 +36,8 @@ pub(super) fn flags_for_ordering(
     }
 }
 
-/// Returns an action's flags, derived from the members for a collective, and limited to `node` if
-/// given.
+/// Returns an action's flags. For a collective, the flags are derived from its members' actions,
+/// considering only `node` if it is given.
 pub(in super::super) fn effective_flags(
     plan: &mut Plan,
     facts: &Facts,
@@ -137,9 +137,9 @@ pub(super) fn instance_task(plan: &Plan, facts: &Facts, rsc: RscIdx, action: Act
     }
 }
 
-/// Returns the resource at position `at` among those that perform the task. For a clone, these are
-/// its instances. For a bundle, they are the containers if the task is a start or stop, and
-/// otherwise the instances inside the containers.
+/// Returns the part of `rsc` at position `at` that performs the task. The parts of a clone are its
+/// instances. The parts of a bundle are its containers for a start or stop, and the instances
+/// inside the containers for any other task.
 fn performing_instance(
     plan: &Plan,
     facts: &Facts,

@@ -8,8 +8,8 @@ use super::super::actions::request;
 use super::super::facts::Facts;
 use crate::terms::Role;
 
-/// Expands all orderings in creation order, since one may create an action that a later one
-/// matches.
+/// Expands all orderings in creation order. The order matters, because expanding an ordering may
+/// create an action that a later ordering matches.
 pub(super) fn expand_orderings(plan: &mut Plan, facts: &Facts) {
     let orders = std::mem::take(&mut plan.orders);
     for order in &orders {
@@ -18,7 +18,8 @@ pub(super) fn expand_orderings(plan: &mut Plan, facts: &Facts) {
     plan.orders = orders;
 }
 
-/// One side of an ordering, resolved to a resource, an action key and, if it names one, an action.
+/// One side of an ordering, resolved to a resource and an action key. `action` is set if the side
+/// names a specific action.
 #[derive(Clone, Copy)]
 pub(super) struct ResolvedSide {
     pub(super) rsc: Option<RscIdx>,

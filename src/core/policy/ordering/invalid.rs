@@ -7,8 +7,8 @@ use super::super::emit::prune;
 use super::super::facts::Facts;
 use super::super::facts::options::PlacementStrategy;
 
-/// Disables orderings between a guest node's actions and its own container, and loops of
-/// utilization orderings.
+/// Disables two kinds of invalid orderings: those between a guest node's actions and its own
+/// container, and utilization orderings that form a cycle.
 pub(super) fn disable_invalid_orderings(plan: &mut Plan, facts: &Facts) {
     let guests = facts.nodes.indexes().any(|node| facts.is_guest(node));
     if !guests && facts.options.placement_strategy == PlacementStrategy::Default {
@@ -71,8 +71,8 @@ fn is_container_before_guest(
         && facts.host_container(node) == Some(host)
 }
 
-/// Whether input `at` of the action `start` leads back to `start`, following only relations that
-/// would be in the graph.
+/// Whether following the input at position `at` leads back to the action `start`. Only relations
+/// that would be in the graph are followed.
 fn forms_cycle(plan: &mut Plan, facts: &Facts, start: ActIdx, at: usize) -> bool {
     let mut seen = BTreeSet::new();
     let mut stack = vec![(start, at)];

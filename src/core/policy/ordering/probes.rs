@@ -66,8 +66,8 @@ fn order_before_starts(plan: &mut Plan, facts: &Facts, leaf: RscIdx, probe: ActI
     }
 }
 
-/// Orders a probe before the stops of its resource's dependents, since its result may cause them to
-/// restart. rules/actions §7.2 (a) 2
+/// Orders a resource's probe before the stops of the resources that depend on it, because the probe
+/// result may cause them to restart. rules/actions §7.2 (a) 2
 fn order_before_restarts(
     plan: &mut Plan,
     facts: &Facts,

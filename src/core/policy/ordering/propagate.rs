@@ -173,9 +173,9 @@ impl<'a> FlagPropagator<'a> {
     /// Whether the actions belong to different resources, and the resource of `first` is not an
     /// ancestor of the resource of `then`. rules/actions §14.1 step 5
     ///
-    /// Returns false if either action has no resource, such as a "one or more" pseudo-action. As in
-    /// Pacemaker 2.1.5, such an action therefore waits for a collective's action to begin, not to
-    /// complete. No conformance case covers that behaviour.
+    /// Returns false if either action has no resource, as with a "one or more" pseudo-action. An
+    /// action without a resource therefore waits for a collective's action to begin, not to
+    /// complete. Pacemaker 2.1.5 does the same, but no conformance case covers it.
     fn are_unrelated(&self, first: ActIdx, then: ActIdx) -> bool {
         let (first, then) = (self.plan.get(first).rsc, self.plan.get(then).rsc);
         matches!((first, then), (Some(first), Some(then)) if first != then && !self.is_ancestor(first, then))

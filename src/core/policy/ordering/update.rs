@@ -227,8 +227,8 @@ impl FlagPropagator<'_> {
         }
     }
 
-    /// Clears a flag of `action` because of `by`, and sets a reason if the two belong to different
-    /// resources.
+    /// Clears a flag of `action` as a consequence of the action `by`. Also sets the reason of
+    /// `action` if it has none and the two actions belong to different resources.
     fn clear_flag(&mut self, action: ActIdx, flag: ActionFlags, by: ActIdx) {
         if !self.plan.get(action).flags.has(flag) {
             return;
