@@ -20,8 +20,8 @@ use crate::raft::{Raft, State};
 use crate::rpc::{NodeConfig, Paths, lease_address};
 use crate::terms::NodeId;
 
-/// How long the old addresses stay open. A peer that was offline for longer learns the new ones
-/// when it connects to any other member.
+/// How long the old addresses stay open. A peer that was offline for longer learns the new
+/// addresses when it connects to any other member.
 const OLD_ADDRESS_GRACE: Duration = Duration::from_secs(30);
 /// Interval between checks of whether the old addresses can be closed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -63,7 +63,8 @@ impl ListenAddresses {
         self.leases.subscribe()
     }
 
-    /// Also listens on these addresses, if this machine can bind them.
+    /// Starts listening on the `desired` addresses in addition to the current ones. Fails if this
+    /// machine cannot bind them.
     pub(super) fn prepare(&self, desired: &[SocketAddr]) -> Result<(), String> {
         for address in desired {
             if self.peers.borrow().contains(address) {

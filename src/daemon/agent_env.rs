@@ -30,9 +30,9 @@ pub(super) fn agent_environment(paths: &Paths, name: &NodeName) -> AgentEnvironm
     agent_env
 }
 
-/// Returns the environment variables that let the tools run by agents find this daemon. There are
-/// none for the default paths: the tools look there anyway, and the default socket is not in the
-/// data directory.
+/// Returns the environment variables with which tools that agents run can find this daemon. Returns
+/// none for the default paths, which the tools use anyway. Setting `SYSTOLE_DIR` would be wrong
+/// there, because the default socket is not in the data directory.
 fn daemon_env_vars(paths: &Paths) -> Vec<(String, String)> {
     let dir = Some(paths.data.clone());
     if Paths::new(dir).socket != paths.socket {
@@ -71,15 +71,16 @@ pub(super) fn alert_config(paths: &Paths, config: &NodeConfig) -> crate::alerts:
     }
 }
 
-/// Returns the user that alert agents run as: `hacluster`, which existing scripts expect, if it
-/// exists. // rules/cluster §17.2
+/// Returns the user that alert agents run as: `hacluster`, if that user exists. Existing alert
+/// scripts expect this user. // rules/cluster §17.2
 fn alert_user() -> Option<crate::alerts::driver::User> {
     if !rustix::process::geteuid().is_root() {
         return None;
     }
     let user = User::find("hacluster")?;
     let ids = (user.uid, user.gid);
-    // In a user namespace most ids are not mapped, so check that this user's are.
+    // In a user namespace most ids are not mapped, so check that this user's UID and GID are
+    // mapped.
     let maps = [("/proc/self/uid_map", ids.0), ("/proc/self/gid_map", ids.1)];
     let is_mapped = maps.iter().all(|(file, id)| is_id_mapped(file, *id));
     is_mapped.then_some(crate::alerts::driver::User {

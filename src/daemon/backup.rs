@@ -85,8 +85,8 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
     })
 }
 
-/// Returns a node's paths. The socket of the default node directory is outside that directory, even
-/// if `--dir` names the directory explicitly.
+/// Returns a node's paths. If `--dir` names the default node directory, the default socket is used,
+/// although it is outside that directory. A socket inside the directory takes precedence.
 fn node_paths(dir: Option<&Path>) -> Paths {
     let (named, default) = (Paths::from_dir_or_env(dir), Paths::new(None));
     match named.data == default.data && !named.socket.exists() {

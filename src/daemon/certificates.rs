@@ -77,7 +77,7 @@ impl CertificateManager {
     }
 
     fn reload_ca_keys(&self) -> Result<(), crate::rpc::Error> {
-        // Delete the former CA, in case the daemon crashed before it could do so.
+        // Delete the former CA. The daemon may have crashed before deleting it.
         if let [only] = self.raft.local().authorities.as_slice() {
             ClusterCa::retire_previous(&self.paths.data, &only.fingerprint)?;
         }
@@ -244,7 +244,8 @@ impl CertificateManager {
         }
     }
 
-    /// Signs a request. Returns `None` if this node does not hold that CA's key.
+    /// Signs a certificate request. Returns `None` if this node does not hold the key of the
+    /// requested CA.
     fn sign(
         &self,
         request: &[u8],

@@ -423,8 +423,9 @@ impl SetupArgs {
 }
 
 impl LocalNodeArgs {
-    /// Returns the "unchanged" message if the existing node is the one that these options describe.
-    /// `is_same_cluster` gets the current members, or none if the daemon is not running.
+    /// Returns the "unchanged" message if the existing node matches these options.
+    /// `is_same_cluster` is called with the current members, or with an empty list if the daemon is
+    /// not running.
     fn check_membership(
         &self,
         paths: &Paths,

@@ -38,7 +38,7 @@ impl ContainerEnrollment {
         })
     }
 
-    /// Writes the key file, if the container mounts it, before the agent starts the container.
+    /// Writes the key file before the agent starts a container that mounts it.
     pub(super) fn write_authkey(&self, call: &Invocation) -> Result<(), String> {
         if !mounts_authkey(&call.params) {
             return Ok(());
@@ -58,8 +58,8 @@ impl ContainerEnrollment {
         Ok(rpc::authkey(&signing, &trusted))
     }
 
-    /// Issues a certificate for `name` to the remote node at `server`, if that is a container
-    /// without a certificate. Returns false otherwise.
+    /// Issues a certificate for `name` to the remote node at `server`. Returns false, and issues
+    /// nothing, unless that node is a container without a certificate.
     pub(super) async fn enroll(
         &self,
         name: &NodeName,

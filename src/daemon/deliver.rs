@@ -1,6 +1,7 @@
 //! Delivers commands to other nodes, retrying until they are accepted, rejected or obsolete.
 //! Results are read from the CIB, never from the response. A command that will not run leaves no
-//! result there, so the node that detects this notifies the coordinator ([`CoordinatorNotifier`]).
+//! result in the CIB. The node that gives up on a command therefore notifies the coordinator
+//! ([`CoordinatorNotifier`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -110,8 +111,8 @@ impl CoordinatorNotifier {
     }
 }
 
-/// Delivers a command in the background, while `term` is the newest known term and the target's
-/// incarnation is unchanged.
+/// Delivers a command in the background. Delivery stops as soon as a term newer than `term` is
+/// known or the target's incarnation changes.
 pub(super) fn deliver_command(
     notifier: &CoordinatorNotifier,
     highest_term: &Arc<AtomicU64>,
@@ -123,8 +124,9 @@ pub(super) fn deliver_command(
     let (notifier, highest_term) = (notifier.clone(), Arc::clone(highest_term));
     let mut incarnations = incarnations.subscribe();
     let Some(incarnation) = incarnations.borrow().get(&to).copied() else {
-        // Notify the coordinator now. It already knew that the node was offline when it issued the
-        // command, so no later event may reveal that the command will not run.
+        // Notify the coordinator now. When it issued the command, it already knew that the node was
+        // offline. It may therefore never get another event that shows that the command will not
+        // run.
         let why = format!("node {to} is offline: the command was not sent");
         return notifier.notify_not_executed(command.key().clone(), why);
     };

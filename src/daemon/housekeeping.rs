@@ -32,8 +32,8 @@ enum HousekeepingTask {
 struct ConfirmationTimer(Option<(u64, Mono)>);
 
 impl ConfirmationTimer {
-    /// Returns the number of the change whose confirmation period has expired. Call it on every
-    /// state change, since that starts the timer.
+    /// Returns the number of the change whose confirmation period has expired. Call this on every
+    /// state change: the timer starts at the first call that sees a new change.
     fn expired_change(&mut self, state: &State, now: Mono) -> Option<u64> {
         let trial = state.trial.as_deref();
         let running = self
@@ -125,7 +125,8 @@ fn due_tasks(state: &State, expired: Option<u64>, now_s: i64) -> Vec<Housekeepin
                     .id()
                     .is_some_and(|id| expired.iter().any(|it| it == id))
             });
-        // The patch is versioned, so a constraint recreated meanwhile with the same ID is kept.
+        // The patch applies only to this CIB version, so it cannot remove a constraint that has
+        // since been recreated with the same ID.
         let mut diff = patch::diff(old, &new);
         if let Some(target) = &mut diff.target {
             target.epoch += 1;

@@ -63,8 +63,9 @@ pub fn init() {
     }
 }
 
-/// Log targets begin with the name of a crate. This adds the equivalent crate targets for
-/// directives that name a module by its library path, such as `systole::raft=debug`.
+/// Extends a log filter. Log targets begin with a crate name, but a directive may name a module by
+/// its library path, such as `systole::raft=debug`. For each directive of that kind, this adds the
+/// equivalent crate targets.
 fn with_crate_targets(filter: &str) -> String {
     let mut directives = vec![filter.to_owned()];
     for path in filter
@@ -106,7 +107,8 @@ impl tracing_subscriber::fmt::time::FormatTime for TimestampFormat {
 /// strips the character, so `_term` is stored like `term`.
 const JOURNAL_ONLY_PREFIX: char = '_';
 
-/// Field formatter for text lines: the message, then the fields whose values it does not mention.
+/// Field formatter for text lines. Prints the message, then each field whose value does not already
+/// appear in the message.
 struct TextFields;
 
 impl<'w> FormatFields<'w> for TextFields {
@@ -128,7 +130,8 @@ struct TextVisitor<'w> {
 }
 
 impl TextVisitor<'_> {
-    /// Whether to print a field with this value. Remembers the message.
+    /// Whether to print a field with this value. If the field is the message, stores it for
+    /// comparison with the later fields.
     fn should_print(&mut self, field: &Field, value: &str) -> bool {
         if field.name() == "message" {
             value.clone_into(&mut self.message);

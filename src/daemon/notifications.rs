@@ -117,8 +117,8 @@ impl Router {
         }
     }
 
-    /// Sends alerts for nodes that joined or left since the last call. Before its first lease a
-    /// daemon is still replaying old events, and sends none.
+    /// Sends alerts for nodes that joined or left since the last call. A daemon sends no alerts
+    /// before its first lease, because it is still replaying old events.
     fn alert_members(&mut self, cib: &Cib) {
         let states = NodeState::all(cib);
         let is_member = |s: &NodeState| s.in_ccm.unwrap_or(0) > 0;

@@ -80,9 +80,9 @@ pub(super) fn source_address_for(peer: SocketAddr) -> Option<SocketAddr> {
     Some(SocketAddr::new(socket.local_addr().ok()?.ip(), PORT))
 }
 
-/// Filters out virtual addresses that the machine currently holds. An address counts as virtual if
-/// the kernel selects another local address (the primary one) as the source for reaching an
-/// adjacent address.
+/// Filters out virtual addresses that the machine currently holds. To test an address, asks the
+/// kernel which source address it would use to reach an adjacent address. If the kernel selects a
+/// different local address (the primary address), the tested address is virtual.
 fn without_virtual_addresses(
     all: &[IpAddr],
     source_for: impl Fn(IpAddr) -> Option<SocketAddr>,

@@ -1,4 +1,4 @@
-//! The methods that releases exported and that have been renamed since. Each forwards to its
+//! Former names of methods that were renamed after a release exported them. Each forwards to its
 //! replacement. New code uses the current names.
 
 use std::sync::Mutex;

@@ -1,8 +1,8 @@
 //! Restarts the daemon without stopping resources, to load a new binary or changed settings.
-//! `systemctl reload systole` and package upgrades trigger it with SIGUSR2.
+//! `systemctl reload systole` and package upgrades trigger the restart with SIGUSR2.
 //!
-//! The daemon exits as if it had crashed, which its successor is designed to handle. It first waits
-//! for start and stop operations in progress, and transfers leadership.
+//! The daemon waits for start and stop operations in progress and transfers leadership. It then
+//! exits as if it had crashed; the next daemon is designed to recover from a crash.
 
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ use crate::terms::NodeId;
 pub(super) struct LocalCredentials {
     /// The fields of its certificate.
     pub(super) certificate: CertificateFields,
-    /// The CA that signed it; `None` if that CA is no longer trusted.
+    /// The CA that signed this node's certificate; `None` if that CA is no longer trusted.
     pub(super) issuer: Option<String>,
     /// The trusted CAs.
     pub(super) trusted: BTreeSet<String>,

@@ -1,6 +1,6 @@
-//! This node's part of a cluster-wide report. A local `crm_report` writes it to a file, which is
-//! unlinked before it is read. A client fetches it in chunks through whichever member it is
-//! connected to.
+//! This node's part of a cluster-wide report. A local `crm_report` process writes the part to a
+//! file. The daemon opens the file and unlinks it. A client fetches the part in chunks, through
+//! whichever member the client is connected to.
 
 use std::collections::BTreeMap;
 use std::fs::File;

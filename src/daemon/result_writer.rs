@@ -1,6 +1,6 @@
 //! Writes the local executor's reports to the CIB in order, retrying until they are committed.
-//! Reports that arrive during a write are batched into the next one, unless one would overwrite
-//! another's result (`node::reports`).
+//! Reports that arrive during a write are batched into the next write, except that a report is not
+//! batched with another report whose result it would overwrite (`node::reports`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,8 +65,8 @@ impl ResultWriter {
         }
     }
 
-    /// Sets the stop rules. They determine the stop guarantee of each new entry in the ownership
-    /// record, which lists where each resource may be active.
+    /// Sets the stop rules, which determine the stop guarantee of each new entry in the ownership
+    /// record. The ownership record lists where each resource may be active.
     pub(super) fn set_rules(&self, rules: Arc<StopRules>) {
         self.rules.send_replace(Some(rules));
     }
@@ -78,8 +78,8 @@ impl ResultWriter {
         let _ = self.reports.send((generation, reports));
     }
 
-    /// Discards queued reports. This node is isolated, and reports its full history when it
-    /// rejoins.
+    /// Discards queued reports because this node is isolated. The node reports its full history
+    /// when it rejoins.
     pub(super) fn discard_queued(&self) {
         self.isolations.send_modify(|generation| *generation += 1);
     }
@@ -159,9 +159,9 @@ impl WriterTask {
         }
     }
 
-    /// Delays migrations until each target has recorded its guarantee to reset itself if it loses
-    /// its lease. Without that guarantee a migration is still safe, but the loss of its target
-    /// blocks recovery.
+    /// Delays migrations until each target node has recorded its guarantee to reset itself if it
+    /// loses its lease. A migration is safe without that guarantee, but recovery would be blocked
+    /// if the target node were lost.
     async fn await_reset_guarantees(&self, targets: &[(String, String)]) {
         let has_promised = |(node_id, resource): &(String, String)| {
             ownership::find(&self.raft.local().cib, node_id, resource)
@@ -182,9 +182,9 @@ impl WriterTask {
     }
 }
 
-/// Retries a write until it has an outcome. A result is never dropped while this node has quorum,
-/// or the cluster would not know what runs where. Retries resend the same write, so it is applied
-/// once.
+/// Retries a write until it has an outcome. An operation result is never dropped while this node
+/// has quorum, because the cluster would then not know what runs where. Every retry resends the
+/// identical write, so it is applied only once.
 pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteResult {
     loop {
         match raft.write(write.clone()).await {

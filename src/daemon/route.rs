@@ -62,15 +62,15 @@ pub(super) struct Router {
     pub(super) guard_client: Arc<std::sync::Mutex<GuardClient>>,
     /// Rewrites the file from which clients read the member list.
     pub(super) write_member_list: notifications::MemberListWriter,
-    /// Starts a new guard. `new_guard_at` is when it was last called.
+    /// Callback that starts a new guard. `new_guard_at` holds the time of the last call.
     pub(super) new_guard: Box<dyn Fn() + Send + Sync>,
     pub(super) new_guard_at: Mono,
     pub(super) guard_upgrade: GuardUpgrade,
     /// Forwards lease renewals to the guard process. The lease thread gets this sender only at
     /// cluster level 3 (ownership tracking), where every guard supports renewal messages.
     pub(super) renewals: Option<RenewalSender>,
-    /// The file in which the guard process publishes the expiry of the short lease, which covers
-    /// independent IP addresses.
+    /// The file in which the guard process publishes the expiry time of the short lease. The short
+    /// lease covers independent IP addresses.
     pub(super) lease_file: Option<std::path::PathBuf>,
     /// The fencing history last sent to the state machine.
     pub(super) fencing_history: Arc<Vec<fencer::Record>>,
@@ -88,8 +88,8 @@ pub(super) struct Router {
 /// process is replaced once, after the executor has probed all guarded resources.
 #[derive(Debug, Default)]
 pub(super) struct GuardUpgrade {
-    /// Start of the current idle period, in which this node is a member and runs only recurring
-    /// monitors.
+    /// Start of the current idle period. The node is idle while it is a member and runs no
+    /// operations other than recurring monitors.
     idle_since: Option<Mono>,
     is_done: bool,
 }
@@ -128,7 +128,7 @@ enum Input {
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Router {
-    /// Routes events until a component exits, and returns a message that names it.
+    /// Routes events until a component exits. Returns a message that names that component.
     pub(super) async fn run(mut self, inbox: Inbox) -> String {
         let Err(component) = self.route(inbox).await;
         format!("{component} exited unexpectedly")
@@ -252,9 +252,9 @@ impl Router {
         self.event_counter.observe_leader(now.leader);
         let (voters, (term, index)) = self.raft.voters_with_log_id();
         self.step(Event::Leadership(now, voters)).await;
-        // Announce the voter set's log position only after the state machine has the set itself. A
-        // node that advertised a newer set than it uses could keep running on leases from former
-        // voters.
+        // Announce the voter set's log position only after the state machine has received the set.
+        // Otherwise the node would advertise a newer set than it uses, and could keep running on
+        // leases from former voters.
         self.announced_voters = presence::VoterConfigId { term, index };
         let event = presence::Event::Roll(self.announced_voters);
         self.presence.send(event).await;
@@ -407,8 +407,9 @@ impl Router {
         self.poll_watchdog().await;
     }
 
-    /// Records when each peer was last heard from: the leader hears all nodes, followers only the
-    /// leader. If a peer fails, that time counts as the start of its resources' outage.
+    /// Records when each peer was last heard from. The leader hears from all nodes; a follower
+    /// hears only from the leader. If a peer fails, the recorded time counts as the start of the
+    /// outage of its resources.
     fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut last_contact = self.shared.heard.lock().expect("lock is not poisoned");

@@ -1,5 +1,5 @@
-//! The runtime directory: files that daemon and guard write while a disk may be frozen, and that
-//! must not outlive a boot.
+//! The runtime directory. It holds files that the daemon and the guard must be able to write even
+//! if a disk is frozen, and that must not survive a reboot.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;

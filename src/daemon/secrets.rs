@@ -57,13 +57,13 @@ fn apply_request(dir: &Path, request: SecretRequest) -> std::io::Result<Vec<Secr
     }
 }
 
-/// Whether this is web authentication data of which this node has a newer version.
+/// Whether the secret is web authentication data and this node already has a newer version.
 fn is_outdated(dir: &Path, secret: &Secret) -> bool {
     secret.rsc == OWNER && secrets::since_ms(dir, &secret.rsc, &secret.param) > secret.since_ms
 }
 
-/// Timestamps a client's secret as the newest version, even if the previous one was set by a clock
-/// that runs ahead.
+/// Gives a client's secret a timestamp that makes it the newest version, even if the previous
+/// version was timestamped by a clock that runs ahead.
 pub(super) fn stamp_as_newest(request: SecretRequest, dir: &Path) -> SecretRequest {
     match request {
         SecretRequest::Keep(secret) => {
@@ -76,8 +76,8 @@ pub(super) fn stamp_as_newest(request: SecretRequest, dir: &Path) -> SecretReque
     }
 }
 
-/// Returns those of the listed secrets that the requester lacks or that are newer on this node. A
-/// manually created secret has no timestamp, so it never replaces an existing one.
+/// Returns each listed secret that the requester lacks, or of which this node has a newer version.
+/// A manually created secret has no timestamp, so it never replaces an existing secret.
 fn newer_secrets(dir: &Path, versions: &[SecretVersionInfo]) -> Vec<Secret> {
     let read_if_newer = |it: &SecretVersionInfo| {
         let secret = Secret::read(dir, &it.rsc, &it.param)?;
@@ -142,11 +142,12 @@ pub(super) async fn request_from_member(
     }
 }
 
-/// Runs the sync loop. It syncs immediately when the configuration changes, as it does for a node
-/// that rejoins.
+/// Runs the sync loop. A configuration change triggers a sync immediately. This includes the
+/// changes that a node receives when it rejoins.
 pub(super) async fn run_sync_loop(raft: Raft, peers: Peers, me: NodeId, dir: PathBuf) {
     let (mut last_version, mut referenced) = (None, Vec::new());
-    // Checks since the last change, and consecutive syncs that left a secret missing.
+    // The number of checks since the last change, and the number of consecutive syncs that left a
+    // secret missing.
     let (mut checks, mut incomplete_syncs) = (0, 0);
     loop {
         let state = raft.local();
@@ -231,7 +232,7 @@ pub(super) async fn fetch_from_peers(
             }
         }
     }
-    // Web authentication data never counts as missing: it may not exist.
+    // Web authentication data never counts as missing, because the cluster may have none.
     let is_missing = |it: &&SecretVersionInfo| it.since_ms.is_none() && it.rsc != OWNER;
     let mut missing = versions.iter().filter(is_missing).count();
     for (key, secret) in newest {

@@ -37,8 +37,8 @@ pub(super) struct NodeMap<'a> {
 
 impl<'a> NodeMap<'a> {
     /// Matches the nodes of two configurations by name. Every node in `saved` must be a current
-    /// member, be renamed to one, or be listed in `without`; otherwise its bans and attributes
-    /// would silently stop applying.
+    /// member, be renamed to a current member, or be listed in `without`. Otherwise the node's bans
+    /// and attributes would silently stop applying.
     pub(super) fn new(
         saved: &'a Element,
         current: &'a Element,
@@ -129,7 +129,8 @@ impl<'a> NodeMap<'a> {
             ("expression", Some("#id")) => {
                 match self.by_id(element.get("value")) {
                     Some((_, Some(new))) => element.set("value", new.id),
-                    // The node is left out. Invalidate its id, which another node may have now.
+                    // The node is left out of the restore. Invalidate the reference, because its id
+                    // may now belong to another node.
                     Some((old, None)) => element.set("value", &format!("former-{}", old.id)),
                     None => {}
                 }
@@ -144,8 +145,9 @@ impl<'a> NodeMap<'a> {
         }
     }
 
-    /// Lists the parameters that contain the name of a renamed node. They are not rewritten: a
-    /// fence device that got the new name would still power off the old machine.
+    /// Lists the parameters that contain the old name of a renamed node. These parameters are not
+    /// rewritten, because a new name alone is not enough: a fence device would still power off the
+    /// old machine.
     pub(super) fn stale_parameters(&self) -> Vec<String> {
         let renamed = self.pairs.iter();
         let renamed = renamed.filter(|(old, new)| new.is_some_and(|new| new.name != old.name));

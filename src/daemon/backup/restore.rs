@@ -164,8 +164,8 @@ fn adapt_configuration(
     let nodes = NodeMap::new(old, new, &args.renames, &args.without)?;
     let mut configuration = nodes.adapted();
     if has_resources(current) {
-        // Load as `crm configure load replace` does, to keep what agents and fence handlers have
-        // recorded about the resources' data: it is newer than the backup.
+        // Load the configuration as `crm configure load replace` does. This keeps what agents and
+        // fence handlers have recorded about the resources' data, which is newer than the backup.
         let mut session = ConfigSession::new(current.clone());
         let input = LoadInput {
             name: "the backup",
@@ -219,7 +219,7 @@ fn confirm(file: &Path) -> Result<(), Failure> {
     Err((CrmExit::UNSAFE, text))
 }
 
-/// Sends a request to all members. Those that are offline fetch the secret when they return.
+/// Sends a secret request to all members. Offline members fetch the secret when they return.
 fn distribute(daemon: &mut dyn Access, request: SecretRequest) -> Result<(), Failure> {
     let responses = send_request(daemon, request).map_err(admin_failure)?;
     let mut reachable = responses.iter().filter(|response| !response.away);
@@ -237,8 +237,8 @@ fn distribute(daemon: &mut dyn Access, request: SecretRequest) -> Result<(), Fai
     }
 }
 
-/// Puts back the values that the `restored` secrets had before. A secret without a known earlier
-/// value stays, because another member may depend on it.
+/// Reverts the `restored` secrets to their previous values. A secret whose previous value is
+/// unknown keeps its restored value, because another member may depend on it.
 fn revert_secrets(daemon: &mut dyn Access, restored: &[Secret], previous: &[Secret]) {
     for old in previous {
         let overwrites = |new: &Secret| new.rsc == old.rsc && new.param == old.param;

@@ -14,7 +14,7 @@ use crate::executor::Invocation;
 use crate::node::stop_plan::StopPlan;
 use crate::terms::{RscId, Verb};
 
-/// Timeout for a message to the guard. After it the daemon treats the guard as absent.
+/// Timeout for a message to the guard. If it expires, the daemon treats the guard as absent.
 const MESSAGE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Sends state updates to the guard. A newly connected guard first receives the full state.
@@ -130,7 +130,8 @@ impl GuardClient {
                 .all(|message| self.send_message(message).is_ok())
     }
 
-    /// Sends the steps that differ from the previous plan. A new connection gets all of them.
+    /// Sends the steps that differ from the previous stop plan. On a new connection, sends all
+    /// steps.
     pub(crate) fn send_stop_plan(&mut self, plan: Arc<StopPlan>) {
         let before = std::mem::replace(&mut self.plan, Arc::clone(&plan));
         if self.stream.is_none() || Arc::ptr_eq(&before, &plan) {
@@ -164,9 +165,9 @@ impl GuardClient {
         self.stream = None;
     }
 
-    /// Returns the guard's watchdog status, or `None` if there is no watchdog or no guard that
-    /// supports watchdogs. Uses a separate connection, so that an older guard that rejects the
-    /// request does not close the main one.
+    /// Returns the guard's watchdog status. Returns `None` if there is no watchdog, no guard, or a
+    /// guard too old to support watchdogs. An old guard closes the connection on this request, so
+    /// the request uses a separate connection.
     pub fn watchdog(&self) -> Option<WatchdogStatus> {
         let mut stream = UnixStream::connect(&self.socket).ok()?;
         stream.set_write_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
@@ -194,7 +195,8 @@ impl GuardClient {
         }
     }
 
-    /// Sends a message and waits for its acknowledgement, if it has one.
+    /// Sends a message and, if the guard acknowledges this kind of message, waits for the
+    /// acknowledgement.
     fn send_message(&mut self, message: &GuardMessage) -> std::io::Result<()> {
         let mut line = serde_json::to_vec(message).map_err(std::io::Error::other)?;
         line.push(b'\n');

@@ -23,8 +23,8 @@ const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
 /// Runs `systole guard`: listens on `socket` until the daemon signs off or the guard has to
 /// intervene. `stop` kills running agents, stops all resources, and returns whether that definitely
-/// succeeded. If not, and this node has a `watchdog`, the guard keeps running and sends no more
-/// keepalives.
+/// succeeded. If `stop` returns false and this node has a `watchdog`, the guard keeps running but
+/// sends no more keepalives.
 ///
 /// A second guard blocks here until the first has exited, so nothing starts on this node while
 /// earlier resources are being stopped.
@@ -179,8 +179,8 @@ fn may_feed(state: &GuardState, watchdog: Option<&Watchdog>, now: Mono) -> bool 
 }
 
 /// Disarms the watchdog if all resources have stopped. Otherwise never returns, so that the
-/// watchdog resets the machine: this guard sends no more keepalives, and a new guard cannot start
-/// until this one exits.
+/// watchdog resets the machine. No keepalive can prevent the reset: this guard sends no more, and a
+/// new guard cannot start until this one exits.
 fn disarm_or_hang(watchdog: Option<Watchdog>, stopped: bool) -> std::io::Result<()> {
     let Some(mut watchdog) = watchdog else {
         return Ok(());
@@ -287,8 +287,8 @@ fn process_messages(
         while let Some(end) = daemon.buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = daemon.buffer.drain(..=end).collect();
             // A guard outlives its daemon, so the next daemon may be newer and send unknown
-            // messages. Requests added after the first release therefore start with `?`, which
-            // makes the guard respond even if it does not know the request.
+            // messages. Requests added after the first release therefore start with `?`. The guard
+            // responds to every request with this prefix, even an unknown one.
             let (expects_response, message) = match line.strip_prefix(b"?") {
                 Some(message) => (true, message),
                 None => (false, &line[..]),
@@ -521,8 +521,8 @@ mod tests {
         until("a connection from the next daemon", || next.connect());
     }
 
-    /// The daemon keeps sending leases during shutdown. An error would make it start an unnecessary
-    /// new guard.
+    /// The daemon keeps sending leases during shutdown. If sending failed, the daemon would start a
+    /// new guard unnecessarily.
     #[test]
     fn missing_guard_is_not_an_error_after_sign_off() {
         let stopped = run_guard(|dir| {

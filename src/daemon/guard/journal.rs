@@ -1,10 +1,13 @@
-//! Persists the guard's state in the runtime directory, so that its successor meets the same
+//! Persists the guard's state in the runtime directory, so that the next guard meets the same
 //! deadlines.
 //!
-//! `journal` holds the boot ID, then the daemon's messages as JSON lines; it is compacted when it
-//! grows too long. `lease` holds one line, overwritten in place: the expiry time of the short
-//! lease, which covers independent IP addresses (0 if there are none), then the run lease. The
-//! native address agent also reads the short lease's expiry time.
+//! The file `journal` holds the boot ID, then the daemon's messages as JSON lines. It is compacted
+//! when it grows too long.
+//!
+//! The file `lease` holds one line, which is overwritten in place. The line starts with the expiry
+//! time of the short lease, followed by the run lease. The short lease covers independent IP
+//! addresses; its expiry time is 0 if there are none. The native address agent also reads this
+//! expiry time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -16,8 +19,8 @@ use super::{GuardMessage, Lease};
 use crate::clock::Mono;
 use crate::runtime;
 
-/// The journal is compacted when its line count reaches twice the count after the last compaction
-/// plus this slack.
+/// The journal is compacted when it has `2 * n + REWRITE_SLACK_LINES` lines, where `n` is its line
+/// count after the last compaction.
 const REWRITE_SLACK_LINES: usize = 256;
 /// Length of the line in `lease`.
 const LEASE_BYTES: usize = 160;
@@ -34,7 +37,7 @@ pub(crate) struct Journal {
 }
 
 fn create(path: &Path) -> io::Result<File> {
-    // Resource parameters may be passwords.
+    // Restrict access to the file, because resource parameters may be passwords.
     let mut options = OpenOptions::new();
     options
         .write(true)
@@ -56,7 +59,8 @@ impl Journal {
         dir.join("lease")
     }
 
-    /// Whether a guard is running or was killed. A guard that exits cleanly removes its journal.
+    /// Whether a journal exists, which means that a guard is running or was killed. A guard that
+    /// exits cleanly removes its journal.
     pub(crate) fn exists(dir: &Path) -> bool {
         Self::read(dir).is_some()
     }

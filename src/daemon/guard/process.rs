@@ -1,8 +1,7 @@
-//! The guard's process, and how a daemon starts one.
+//! The guard's process, and how a daemon starts it.
 //!
 //! A real-time thread watches the lease and kills cgroups at their deadlines. The main thread does
-//! all the logging meanwhile, and runs the agents so that they do not inherit the real-time
-//! priority.
+//! all the logging. It also runs the agents, so that they do not inherit the real-time priority.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -68,7 +67,7 @@ pub(crate) async fn connect_or_spawn(
     }
 }
 
-/// Starts a guard. A second one waits until the first has exited.
+/// Starts a guard. If another guard is still running, the new guard waits until it has exited.
 pub(crate) fn spawn(data: &Path, program: &Path) {
     let args = ["guard".as_ref(), "--dir".as_ref(), data.as_os_str()];
     if let Err(e) = process::detach(program, &args) {

@@ -17,8 +17,8 @@ use crate::sbd::{Mailbox, Message};
 use crate::terms::Disks;
 
 /// Number of missed polls after which a slot counts as unreadable. A slot is polled twice per SBD
-/// loop timeout (from the disk header), so that when two nodes fence each other, the first poison
-/// pill takes effect before the second.
+/// loop timeout, which the disk header specifies. At that rate, if two nodes fence each other, the
+/// first poison pill takes effect before the second.
 const MAX_MISSED_POLLS: u64 = 5;
 
 /// How this machine self-fences.
@@ -120,8 +120,8 @@ pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<D
     Ok(Disks::new(disks.iter().map(|disk| disk.uuid)))
 }
 
-/// Returns how many disks must be read so that at least one of them has any poison pill that was
-/// written to a majority of the disks.
+/// Returns how many disks must be read to be sure of seeing a poison pill that was written to a
+/// majority of the disks.
 fn read_quorum(disks: usize) -> usize {
     disks - disks / 2
 }
@@ -201,8 +201,8 @@ impl SbdState {
         self.action
     }
 
-    /// Returns the current disk status. Once the disks have been reported as usable for fencing,
-    /// peers may rely on this node honouring poison pills.
+    /// Returns the current disk status. If the status shows that the disks are usable for fencing,
+    /// also records that peers may now rely on this node to honour poison pills.
     pub(super) fn disks(&mut self, now: Mono) -> Vec<SharedDisk> {
         let is_read = |at: Option<Mono>, stale_ms| at.is_some_and(|at| now.since(at) <= stale_ms);
         let disks = self.disks.iter().map(|(disk, at, stale_ms)| SharedDisk {

@@ -19,7 +19,7 @@ use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 /// Timeout for removing an address. The watchdog gets no keepalives meanwhile.
 const ADDRESS_TIMEOUT_MS: u64 = 1_000;
 
-/// Agents whose notify scripts may still be running after the stop action has returned.
+/// Lingering agents: agents whose notify scripts may still run after the stop action has returned.
 const LINGERING_AGENTS: [&str; 2] = ["vrrp", "VirtualServer"];
 
 /// A report from the agent thread to the real-time thread.
@@ -82,8 +82,8 @@ pub(super) fn run_job(
         progress,
     };
     let stopped = if job.replaces_daemon {
-        // Kill leftover agents: a start that kept running unsupervised could finish after the
-        // resource's stop.
+        // Kill leftover agents. Otherwise an unsupervised start could finish after the guard has
+        // stopped the resource.
         let killed = process::kill_leftovers(registry);
         tracing::error!(
             "the daemon did not stop {} resources in time: killed it and {killed} of its agents; \
@@ -168,8 +168,9 @@ impl ResourceStopper<'_> {
             true => true,
             false => self.force_stop(task).await,
         };
-        // Cancel the kill at the deadline only for demoted resources and lingering agents. For all
-        // others, the kill removes any processes that a clean stop left behind.
+        // Cancel the scheduled kill only for demoted resources and lingering agents. Every other
+        // resource is still killed at its deadline, to remove any processes that a clean stop left
+        // behind.
         if is_clean && (is_lingering || !task.stops) {
             let _ = self.progress.send(Progress::Done(task.call.rsc.clone()));
         }
@@ -244,8 +245,8 @@ mod tests {
     use crate::rpc::Paths;
     use crate::terms::{AgentName, NodeName};
 
-    /// An agent whose start leaves a process that its stop does not kill. With `hang=1`, the stop
-    /// waits for that process.
+    /// A test agent. Its start action leaves a process behind that its stop action does not kill.
+    /// With `hang=1`, the stop action waits for that process.
     const AGENT: &str = r#"#!/bin/sh
 pid="$HA_RSCTMP/$OCF_RESOURCE_INSTANCE.pid"
 case $1 in
@@ -406,7 +407,8 @@ echo "$1 $OCF_RESOURCE_INSTANCE" >>"$HA_RSCTMP/calls"
             ..node.started("fs", &[])
         };
         let mut calls = node.stop(vec![fs, stuck]);
-        // The hanging stop completes too if it sees its process die before it is killed itself.
+        // The hanging stop may complete too: it can see the awaited process die just before it is
+        // killed itself.
         calls.dedup();
         assert_eq!(calls, ["stop stuck", "stop fs"]);
     }

@@ -22,7 +22,7 @@ const IDLE_EXIT_MS: u64 = 60_000;
 pub(crate) struct GuardState {
     pub(crate) pid: Option<i32>,
     lease_until: Mono,
-    /// When resources without a step in the stop plan must have stopped.
+    /// The stop deadline for resources that have no step in the stop plan.
     stop_by: Mono,
     last_message_at: Mono,
     /// Whether resources may keep running without a lease.
@@ -32,11 +32,11 @@ pub(crate) struct GuardState {
     may_run: BTreeMap<RscId, StopCall>,
     promoted: BTreeSet<RscId>,
     plan: StopPlan,
-    /// Whether the daemon has held no lease yet. Such a daemon does not know when its predecessor's
-    /// lease ends.
+    /// Whether the daemon has not held a lease yet. Until it does, it does not know when the
+    /// previous daemon's lease ends.
     is_daemon_new: bool,
-    /// The value of `heard` when the independent IP addresses (which the short lease covers) were
-    /// last removed. They are removed at most once per renewal.
+    /// The value of `heard` at the last removal of the independent IP addresses, which the short
+    /// lease covers. It ensures that the addresses are removed at most once per lease renewal.
     removed_after: Mono,
 }
 
@@ -61,8 +61,8 @@ pub(crate) enum GuardDecision {
     Wait(Mono),
     /// The daemon is not stopping the resources in time: stop them all.
     Act,
-    /// The short lease has expired and the daemon has not removed the independent IP addresses that
-    /// it covers: remove them and keep running.
+    /// The short lease has expired, but the daemon has not removed the independent IP addresses
+    /// that this lease covers. The guard removes the addresses and keeps running.
     RemoveAddresses,
     /// Nothing is left to guard.
     Leave,
@@ -256,8 +256,8 @@ impl GuardState {
         self.lease_bound_resources().map(task).collect()
     }
 
-    /// Returns the local resources that must stop before this step, including those ordered before
-    /// it only through resources on other nodes.
+    /// Returns the local resources that must stop before this step. Indirect predecessors count,
+    /// even if the chain of orderings passes through resources on other nodes.
     fn predecessors(&self, step: &StopStep) -> BTreeSet<RscId> {
         let mut visited: BTreeSet<&str> = BTreeSet::new();
         let mut to_visit: Vec<&RscId> = step.after.iter().collect();

@@ -50,7 +50,7 @@ pub struct WatchdogStatus {
     pub near_misses: u64,
     /// Longest interval between two keepalives.
     pub longest_gap_ms: u64,
-    /// The reason why the watchdog is not armed, if it is not.
+    /// The reason why the watchdog is not armed; `None` if it is armed.
     pub why: Option<String>,
     /// A regular file stands in for the device.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -229,8 +229,8 @@ impl Watchdog {
         }
     }
 
-    /// Resets the machine, as an expired watchdog would. Does nothing without a watchdog, since
-    /// peers do not expect a reset then.
+    /// Resets the machine, as an expired watchdog would. Does nothing on a node without a watchdog,
+    /// because its peers do not expect a reset.
     pub(super) fn reset(&mut self, now: Mono) {
         if self.device.is_some() && !self.is_self_fencing {
             self.is_self_fencing = true;
@@ -421,8 +421,8 @@ fn has_nowayout(kind: DeviceKind, device: &Path) -> bool {
     std::fs::read_to_string(file).is_ok_and(|text| text.trim() == "1")
 }
 
-/// Accepts a watchdog's character device or a link to one. With `allows_file`, also a regular file,
-/// which need not exist yet unless it is under `/dev`.
+/// Checks that `path` is a watchdog's character device or a link to one. If `allows_file` is set, a
+/// regular file is accepted too. The file need not exist yet, unless it is under `/dev`.
 fn classify(path: &Path, allows_file: bool) -> Result<DeviceKind, String> {
     let hint = "set [watchdog] device to a watchdog's character device, such as /dev/watchdog";
     let resolved = path.canonicalize();

@@ -69,8 +69,9 @@ enum Input {
 }
 
 impl RemoteConnections {
-    /// Starts the loop. Its channel is unbounded, but in practice holds no more than the messages
-    /// that the connections and state machines have in flight.
+    /// Starts the driver's event loop. The input channel has no size limit. In practice it stays
+    /// small, because it holds only the messages that the connections and state machines have in
+    /// flight.
     pub(crate) fn start(settings: Settings) -> Self {
         let (inputs, inbox) = mpsc::unbounded_channel();
         let driver = Driver {
@@ -293,8 +294,8 @@ impl Driver {
     fn sign_certificate(&self, node: &NodeName, request: &[u8], sender: &mpsc::Sender<ToRemote>) {
         match self.settings.certificates.sign_remote(request, node) {
             Ok(pem) => {
-                // A connection with a full queue is about to be lost; the request is repeated on
-                // the next one.
+                // If the queue is full, the connection is about to be lost. The request is then
+                // repeated on the next connection.
                 let _ = sender.try_send(ToRemote::Certificate(pem));
             }
             Err(why) => {
@@ -325,8 +326,8 @@ impl Driver {
             .filter(|connection| connection.attempt == attempt)
     }
 
-    /// Sends a message to a connected remote node. If its queue is full, the connection counts as
-    /// lost, so that later work does not block on it.
+    /// Sends a message to a connected remote node. If the send queue is full, the connection is
+    /// treated as lost, so that it does not block later work.
     async fn send_message(&mut self, node: &NodeName, message: ToRemote) -> bool {
         let rsc = RscId::from(node.as_str());
         let Some(attempt) = self
@@ -611,8 +612,8 @@ impl Driver {
                 ..cib::Origin::default()
             };
             let command = disconnect_command(&node, stamp).from(origin).at(wall_s());
-            // Best effort, for status and alerts. A member that has taken over has already written
-            // newer state.
+            // This write is best effort and serves only status and alerts. If another member has
+            // taken over, that member has already written newer state.
             if let Err(e) = raft.propose(command).await {
                 tracing::debug!(
                     %node,

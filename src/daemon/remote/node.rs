@@ -94,8 +94,8 @@ pub fn join(join: &RemoteJoinArgs) -> ExitCode {
     })
 }
 
-/// Runs the remote node if invoked as `pacemaker-remoted`, as bundle containers do. It takes no
-/// arguments.
+/// Runs the remote node if the binary was invoked as `pacemaker-remoted`, which is how bundle
+/// containers start it. That command takes no arguments.
 pub fn called_as(args: &[String]) -> Option<u8> {
     let name = args.first()?.rsplit('/').next()?;
     if !matches!(name, "pacemaker-remoted" | "pacemaker_remoted") {
@@ -370,7 +370,8 @@ impl Driver {
 
     async fn perform_effect(&mut self, effect: Effect) -> anyhow::Result<()> {
         match effect {
-            // Fatal on error: without the stamp on disk, a restart could readmit a deposed member.
+            // An error is fatal: without the stamp on disk, this node could accept a deposed member
+            // again after a restart.
             Effect::PersistStamp(stamp) => {
                 self.stamp_file.write(stamp).map_err(anyhow::Error::msg)?
             }
@@ -507,9 +508,10 @@ impl Proxy {
         }
     }
 
-    /// Whether the caller is an administrator. With ACLs, group membership is not enough, and only
-    /// the cluster knows whether ACLs are enabled. To find out, this sends a nonexistent call:
-    /// administrators get an unknown-call error, others a permission error.
+    /// Whether the caller is an administrator. If ACLs are enabled, group membership is not enough,
+    /// but only the cluster knows whether they are enabled. This function therefore sends the
+    /// cluster a nonexistent call. An administrator gets an unknown-call error, and any other
+    /// caller gets a permission error.
     async fn is_administrator(&self, caller: &Caller) -> bool {
         if !caller.admin || caller.is_trusted() {
             return caller.admin;

@@ -1,12 +1,13 @@
-//! PID 1 of a container. Orphaned processes become its children and remain zombies until it reaps
-//! them. The remote node must not do that itself, or it would steal the exit statuses of its
-//! agents. It therefore runs as a child, and this process only reaps, forwards signals, and exits
-//! with the child's status.
+//! PID 1 of a container. Orphaned processes become children of PID 1 and remain zombies until it
+//! reaps them. The remote node must not reap them itself, because it could also reap its agents and
+//! lose their exit statuses. The remote node therefore runs as a child. PID 1 only reaps processes,
+//! forwards signals, and exits with the child's status.
 //!
 //! When the container is stopped (`podman stop`), the remote node does not request a graceful
-//! shutdown: the cluster would try to reconnect to a container that no longer exists. It exits
-//! immediately, so that the cluster detects the loss and starts a new one. The exit of PID 1 kills
-//! every process, so services first get SIGTERM, as in a system shutdown.
+//! shutdown, because the cluster would then try to reconnect to a container that no longer exists.
+//! Instead, the remote node exits immediately, so that the cluster detects the loss and starts a
+//! new container. The exit of PID 1 kills every process, so PID 1 first sends the services SIGTERM,
+//! as in a system shutdown.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

@@ -155,7 +155,7 @@ impl Router {
     /// them to the CIB.
     pub(crate) fn on_remote(&mut self, batch: super::RemoteReports) {
         if self.node.is_isolated() {
-            // The connection is being closed. The reports are resent on the next one.
+            // The connection is being closed. The reports are resent on the next connection.
             return;
         }
         self.alert_results(&batch.reports);

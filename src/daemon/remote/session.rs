@@ -1,14 +1,16 @@
 //! A remote node's state machine: which connection it accepts commands from, and which reports are
 //! unacknowledged. Pure.
 //!
-//! Only the connection with the highest stamp (the term, transition and action number of the
-//! command that opened it) is accepted. A deposed member may still hold an older connection, or
-//! open one late; it is sent the newer stamp and disconnected. The stamp is persisted before it
-//! takes effect, so a restart never readmits a rejected member.
+//! Only the connection with the highest stamp is accepted. The stamp is the term, transition and
+//! action number of the command that opened the connection. A deposed member may still hold an
+//! older connection, or open one late. The remote node sends that member the newer stamp and
+//! disconnects it. The stamp is persisted before it takes effect, so a restart never readmits a
+//! rejected member.
 //!
-//! Executor reports are resent until they are known to be written. An operation does not start if
-//! its pending entry can no longer be confirmed: the connection that requested it is gone, and the
-//! cluster decides again after reconnecting.
+//! Executor reports are resent until they are known to be written to the CIB. An operation starts
+//! only after its pending history entry is confirmed. If the connection that requested the
+//! operation is lost before then, the operation does not start, and the cluster decides again after
+//! reconnecting.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -53,7 +55,8 @@ pub(super) enum Effect {
     Certificate(ConnectionId, String),
     /// The response to a client's request.
     Response(u64, Box<AdminResponse>),
-    /// Forward client requests over this connection from now on, or over none.
+    /// Forward client requests over this connection from now on. `None` means that there is no
+    /// connection.
     SetConnection(Option<ConnectionId>),
     /// The daemon may exit.
     Exit,

@@ -12,8 +12,8 @@ use crate::terms::{NodeName, Verb};
 pub(super) struct RemoteEndpoint {
     pub(super) server: String,
     pub(super) port: u16,
-    /// Whether the cluster itself starts the target (a container or guest node). Such a target is
-    /// issued a certificate if it has none.
+    /// Whether the cluster itself starts the target (a container or guest node). If so, the cluster
+    /// issues the target a certificate when it has none.
     pub(super) launched: bool,
 }
 

@@ -1,9 +1,9 @@
 //! Writes a remote node's state to the CIB: which member holds its connection, its incarnation, and
 //! its operation history. The member that holds the connection makes these writes.
 //!
-//! Each write is conditional on the connection's stamp (`CommandStamp`) in the node state. Once
-//! another member has written its own stamp, writes still in flight have no effect. //
-//! ARCHITECTURE.md, promise 4
+//! Each write applies only if the node state still contains the connection's stamp
+//! (`CommandStamp`). Once another member has written its own stamp, the previous member's writes
+//! that are still in flight have no effect. // ARCHITECTURE.md, promise 4
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -71,7 +71,8 @@ impl ConnectionWriter {
         Ok(())
     }
 
-    /// Writes results until the connection ends or must be closed, and returns the reason.
+    /// Writes results until the connection ends or must be closed. Returns the reason why it
+    /// stopped.
     pub(super) async fn serve(mut self, mut inbox: Batches) -> String {
         let identity = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
@@ -145,8 +146,8 @@ pub(super) fn pending_confirmations(
         })
 }
 
-/// Returns the identity of a remote node's entry in the status section. Its name is its ID.
-/// // rules/cluster §8.3
+/// Returns the identity of a remote node's entry in the status section. A remote node's name also
+/// serves as its ID. // rules/cluster §8.3
 pub(crate) fn status_location(node: &NodeName) -> NodeIdentity {
     NodeIdentity {
         id: node.to_string(),
@@ -193,8 +194,9 @@ pub(crate) fn remote_node_hosts(cib: &Cib) -> Vec<(NodeName, Option<NodeName>)> 
         .collect()
 }
 
-/// Returns the writes that make a connection the current one. After the remote daemon restarts, the
-/// state of its resources is unknown, so they are probed again, as on members.
+/// Returns the writes that record a connection as the current connection. If the remote daemon has
+/// restarted, the state of its resources is unknown. They are then probed again, as after the
+/// restart of a member.
 fn connect_commands(
     cib: &Cib,
     node: &NodeName,

@@ -1,5 +1,5 @@
-//! A model of members that each have a disk and a lagging log, and crash between any two steps.
-//! After each step, all running members must be able to connect to each other.
+//! A model of members. Each member has a disk and a lagging log, and may crash between any two
+//! steps. After each step, all running members must be able to connect to each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -126,7 +126,8 @@ impl World {
         if count == 0 {
             return;
         }
-        // The driver runs the steps in order; a crash or failure truncates the list or skips some.
+        // The driver runs the steps in order. A crash drops the remaining steps, and a failure
+        // skips a step.
         let chosen = self.random_below(count) as usize;
         match due[chosen].clone() {
             RenewalStep::Trust(all) => {
@@ -152,8 +153,8 @@ impl World {
                 }
             }
             RenewalStep::Propose(change @ KeyChange::Uses { .. }) => {
-                // The driver announces a certificate only once no open connection uses an older
-                // one. A restart also closes such connections.
+                // The driver announces a certificate only when no open connection uses an older
+                // certificate. A restart also closes the connections that use older certificates.
                 self.settle(id);
                 self.write(change);
             }

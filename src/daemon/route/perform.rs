@@ -164,9 +164,9 @@ impl Router {
         }
     }
 
-    /// Runs a read barrier, retrying while this node leads in `term`. The leader may have lost its
-    /// majority only briefly, and giving up would leave the cluster without a coordinator until the
-    /// next election.
+    /// Runs a read barrier, and retries it for as long as this node is the leader in `term`. A
+    /// failure may mean only that the leader briefly lost its majority. Giving up would leave the
+    /// cluster without a coordinator until the next election.
     fn catch_up(&self, term: Term) {
         let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
         let leadership = raft.leadership();

@@ -7,7 +7,7 @@ use super::{
     parse::{Axis, Comparison, Expr, Function, NodeTest, Step},
 };
 
-/// Returns the matches, or `None` if the expression is not such a simple path.
+/// Returns the matches, or `None` if the expression is too complex for the fast path.
 pub(super) fn select<'a>(expr: &Expr, root: &'a Element) -> Option<Vec<Match<'a>>> {
     let Expr::Path {
         absolute: true,
@@ -73,8 +73,8 @@ fn matches_step(element: &Element, step: &Step) -> bool {
         })
 }
 
-/// Evaluates a predicate, using `has` for attribute tests. Returns `None` for any other kind of
-/// predicate.
+/// Evaluates a predicate that consists of attribute tests, calling `has` for each test. Returns
+/// `None` for any other kind of predicate.
 fn evaluate_predicate(
     expr: &Expr,
     has: &mut dyn FnMut(&str, Option<&str>) -> bool,
