@@ -192,7 +192,10 @@ fn adapt_configuration(
         ));
     }
     if options::boolean(&saved, "stop-all-resources") {
-        warn("the backup has stop-all-resources=true: `crm cluster start --all` starts resources");
+        warn(
+            "the backup has stop-all-resources=true, so its resources stay stopped; run \
+             `crm cluster start --all` to start them",
+        );
     }
     Ok(configuration)
 }
@@ -200,8 +203,8 @@ fn adapt_configuration(
 /// Requires the operator's confirmation, since this cluster cannot see or fence the old one.
 fn confirm(file: &Path) -> Result<(), Failure> {
     let risk = format!(
-        "this starts the resources in {}; if they still run on a node outside this cluster, they \
-         will run twice and may corrupt data",
+        "restoring {} starts its resources; if they still run on a node outside this cluster, \
+         they will run twice and may corrupt data",
         file.display()
     );
     if std::io::stdin().is_terminal() {

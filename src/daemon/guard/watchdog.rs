@@ -534,8 +534,8 @@ impl CachedWatchdogStatus {
         } else if option_ms > 0 && option_ms < own_ms {
             Some(format!(
                 "stonith-watchdog-timeout is {text}, but the watchdog of {name} has a timeout of \
-                 {own_ms} ms, so the cluster waits for the watchdog timeout instead; set the \
-                 option to at least twice the watchdog timeout"
+                 {own_ms} ms, so the cluster waits for that longer timeout; set \
+                 stonith-watchdog-timeout to at least twice the timeout of the watchdog"
             ))
         } else {
             None
