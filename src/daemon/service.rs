@@ -77,8 +77,8 @@ impl PeerService for Service {
                 remote,
             } => {
                 let mut me = self.presence.snapshot();
-                // Report the run lease as held only once the main loop has seen it too. Until then,
-                // the main loop stops local resources.
+                // Report the run lease as held only once the main loop also considers it held.
+                // Until then, the main loop keeps stopping local resources.
                 me.held &= self.shared.held.load(Ordering::Acquire);
                 if let Err(why) = deliver::check_can_accept(&me, incarnation) {
                     return PeerResponse::Refused(why.into());
@@ -180,8 +180,8 @@ impl AdminService for Service {
                         ChangeNotice {
                             index: change.index,
                             version: change.after.version().to_string(),
-                            // A patch could reveal data that the client may not read, so such a
-                            // client gets no patch and rereads the CIB instead.
+                            // A patch could reveal data that the ACLs hide. A client restricted by
+                            // ACLs therefore gets no patch and rereads the CIB instead.
                             patch: match (&change.patch, grant) {
                                 (Some(patch), AccessGrant::All) => {
                                     Some(crate::xml::write::compact(&patch.to_element()))
@@ -469,8 +469,8 @@ impl Service {
         NodeName::from(super::route::member_name(&self.raft.local().members, id))
     }
 
-    /// Returns the remote node with this name, if any. Fails if that node is connected, because it
-    /// cannot then be manually confirmed as fenced.
+    /// Returns the remote node with this name, if any. Fails if the remote node is connected,
+    /// because an operator must not confirm a connected node as fenced.
     fn find_lost_remote(&self, name: &str) -> Result<Option<NodeName>, Failure> {
         let cib = self.local_cib();
         let remotes = super::remote::remote_node_hosts(&cib);
@@ -502,8 +502,8 @@ impl Service {
         let active = states
             .iter()
             .any(|state| state.id == id.to_string() && state.is_active());
-        // Without fencing, a lost node that keeps its resources stays active in the CIB until an
-        // operator confirms that it is powered off.
+        // Without fencing, a node that the CIB shows as active may be down. If a lost node keeps
+        // its resources, it stays active until an operator confirms that it is powered off.
         let is_up = active && (devices::fencing_enabled(&cib) || self.raft.responds(id).await);
         if id == self.me || is_up {
             let why = format!(

@@ -26,7 +26,7 @@ pub(super) enum RouterRequest {
     MayExit,
     /// Reports from a remote node.
     Remote(remote::RemoteReports),
-    /// The cluster does not respond to the shutdown request, so this node stops its resources
+    /// The cluster has not responded to the shutdown request, so this node stops its resources
     /// itself.
     ShutDownLocally,
 }

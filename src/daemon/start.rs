@@ -48,7 +48,7 @@ use systole_admin::scheduler_inputs::Series;
 pub struct Options {
     /// Node directory; the default paths if `None`.
     pub dir: Option<PathBuf>,
-    /// Timing profile; the configured one if `None`.
+    /// The timing profile. If `None`, the configured profile is used.
     pub profile: Option<String>,
     /// Exit when the parent process exits (for test clusters).
     pub die_with_parent: bool,
@@ -72,7 +72,8 @@ pub(super) fn serve(with_parent: bool, node: impl Future<Output = anyhow::Result
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .max_blocking_threads(8)
-        // The policy engine recurses along long colocation chains. Only touched pages use memory.
+        // The policy engine recurses along long colocation chains. A large stack is cheap, because
+        // only the pages that are touched use memory.
         .thread_stack_size(16 << 20)
         .enable_all()
         .build();
@@ -497,8 +498,8 @@ fn resolve_timing(config: &NodeConfig, profile: Option<&str>) -> anyhow::Result<
 /// agents that switch to another user.
 const PUBLIC_ENTRIES: &[&str] = &["agents", "tools", "run", "corosync.conf"];
 
-/// Sets permissions so that other users can traverse the data directory to reach what agents need,
-/// but read nothing else.
+/// Sets permissions so that other users can traverse the data directory and reach the entries that
+/// agents need. They can read nothing else.
 fn restrict_permissions(data: &Path) -> std::io::Result<()> {
     // Avoid needless writes: the disk may hang, and running resources are waiting for this daemon.
     let set = |path: &Path, mode| {
@@ -578,8 +579,8 @@ fn last_call_id(raft: &Raft, config: &NodeConfig) -> i64 {
     entries.iter().map(|entry| entry.call_id).max().unwrap_or(0)
 }
 
-/// Size limit (resources times nodes) for logging explanations. In larger clusters, computing them
-/// would slow down failover.
+/// Explanations are logged only up to this cluster size (resources times nodes). In larger
+/// clusters, computing them would slow down failover.
 const MAX_EXPLAINED_SIZE: usize = 100_000;
 
 /// Runs the policy engine for the coordinator on this CIB, at the current time, with the previous

@@ -1,9 +1,9 @@
-//! Graceful shutdown: the node requests it, the cluster moves its resources away, and then it
-//! exits. If the cluster does not respond or can no longer reach the node, the node stops its
-//! resources itself.
+//! Graceful shutdown: the node requests it, the cluster moves its resources away, and then the
+//! daemon exits. If the cluster does not respond or can no longer reach the node, the node stops
+//! its resources itself.
 //!
 //! Shutdown always terminates: when the cluster allows it, when nothing runs here any more, or on
-//! timeout. What the node is waiting for is logged and reported in its status.
+//! timeout. While the node waits, it logs the reason and reports it in its status.
 
 mod tool;
 
@@ -42,8 +42,8 @@ const LEASE_GAP_LIMIT_MS: u64 = 5_000;
 /// How long a node with no active resources must be idle before it exits.
 const IDLE_BEFORE_EXIT_MS: u64 = 10_000;
 
-/// How long a node must be idle before it exits while a resource that should stop is still active.
-/// The resource's stop is retried periodically meanwhile.
+/// How long a node must be idle before it exits, if a resource that should stop is still active.
+/// During this time, the node periodically retries the stop.
 const STUCK_IDLE_MS: u64 = 60_000;
 
 /// Interval between identical log lines.
@@ -99,8 +99,8 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
 }
 
 /// Whether `stop-all-resources` is set and the CIB has a shutdown request for this node. The
-/// coordinator's permission to exit does not prove a cluster stop, since it may have been meant for
-/// the node's previous incarnation.
+/// coordinator's permission to exit does not prove a cluster stop, since that permission may have
+/// been meant for the node's previous incarnation.
 fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
     let state = cib.section("status");
     let state = state.and_then(|status| status.child_by_id("node_state", &me.to_string()));
@@ -153,7 +153,8 @@ struct ShutdownProgress {
     stops_locally: bool,
     /// Since when it has had no lease.
     no_lease_since: Option<Mono>,
-    /// Since when the node has been idle with this same set of active resources.
+    /// The time since which the node has been idle, and the resources that have been active since
+    /// then.
     idle: Option<(Mono, Vec<String>)>,
 }
 
@@ -329,8 +330,9 @@ impl GracefulShutdown<'_> {
                 Mono::now().since(started_at) / 1000,
                 self.snapshot(false, &mut unmanaged).active.join(", ")
             ),
-            // If the cluster allowed the exit, it has already marked the node as expected down. A
-            // node that exits on its own must write that itself, or it would be fenced.
+            // If the cluster allowed the exit, the cluster has already marked the node as expected
+            // down. A node that exits on its own must mark itself as expected down, or it would be
+            // fenced.
             ShutdownOutcome::Clean
                 if is_recorded && !*released.borrow() && !progress.stops_locally =>
             {
@@ -394,7 +396,8 @@ impl UnmanagedCache {
             let all = facts.rscs.iter().filter(|rsc| !rsc.flags.managed);
             self.names = all.map(|rsc| rsc.id.to_string()).collect();
             // The executor names an anonymous clone instance without its instance number. Consider
-            // only local instances: one may be managed while an instance on another node is not.
+            // only local instances, because a local instance may be managed while an instance on
+            // another node is unmanaged.
             let is_local = |rsc: &&facts::Rsc| {
                 let mut nodes = rsc.active.iter();
                 nodes.any(|active| facts.nodes[*active].name == *node)

@@ -1,6 +1,6 @@
 //! Task supervision, so that a daemon never keeps running with a broken component. When a
-//! long-lived task panics or hangs, the daemon logs it and exits: the service manager restarts it,
-//! another node leads, and resources keep running.
+//! long-lived task panics or hangs, the daemon logs the failure and exits. The service manager then
+//! restarts the daemon, another node leads, and resources keep running.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use crate::{coordinator, executor, fencer};
 /// Interval between hang checks. Hang limits count checks, not elapsed time, so suspending the
 /// process causes no false alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Number of checks without an event after which a loop counts as hung.
+/// Number of checks without an event after which an event loop is considered hung.
 const LOOP_HANG_CHECKS: u32 = 30;
 /// Number of checks after which a policy engine run counts as hung.
 const POLICY_HANG_CHECKS: u32 = 120;
@@ -87,7 +87,8 @@ pub(super) struct WatchedTasks {
 }
 
 impl WatchedTasks {
-    /// Watches from a thread of its own: a hung task may block the whole runtime.
+    /// Starts watching for hangs on a dedicated thread, because a hung task may block the whole
+    /// runtime.
     pub(super) fn start(self) -> std::io::Result<()> {
         let fencer_steps = Arc::<AtomicU64>::default();
         let (fencer, steps) = (self.fencer.clone(), Arc::clone(&fencer_steps));

@@ -16,8 +16,8 @@ const UNIT_DIRS: &[&str] = &[
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
 ];
-/// Timeout for starting the unit. The start waits for the cluster, and must not block the
-/// operator's terminal indefinitely.
+/// Timeout for starting the unit. Starting waits for the cluster, so without a timeout it could
+/// block the operator's terminal indefinitely.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Enables a unit and starts it.

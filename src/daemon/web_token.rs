@@ -1,5 +1,5 @@
-//! `systole token --web`: a local user grants browsers and API clients network access with that
-//! user's permissions.
+//! `systole token --web`: lets a local user give a browser or API client access over the network.
+//! The client gets that user's permissions.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
@@ -128,7 +128,7 @@ fn format_login_code(link: &str, code: &str, fingerprint: &str) -> String {
     )
 }
 
-/// Returns a hint if the web server is not running; the daemon issues login codes regardless.
+/// Returns a hint if the web server is not running. The daemon issues login codes even then.
 fn server_down_hint(paths: &Paths) -> String {
     let listen = WebSettings::load(paths)
         .ok()

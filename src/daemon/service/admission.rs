@@ -1,10 +1,11 @@
-//! Admission checks for client writes. A write must not exclude a member from scheduling: it would
-//! get no resources, and those it runs would be unmonitored.
+//! Admission checks for client writes. A write must not exclude a member from scheduling: the
+//! member would get no new resources, and its running resources would not be monitored.
 //!
 //! The checks run on the receiving node before the write enters the log, because every node must
 //! apply log entries identically, whatever its release. A whole CIB is upgraded from its schema to
-//! the newest one, and rejected if invalid. A whole configuration that lists other nodes gets this
-//! cluster's nodes instead. Any other write that would exclude a member is rejected.
+//! the newest one, and rejected if invalid. If a whole configuration lists different nodes, its
+//! node list is replaced with this cluster's. Any other write that would exclude a member is
+//! rejected.
 
 use std::collections::BTreeMap;
 
@@ -76,17 +77,17 @@ fn check_dependency_chains(
     let Some(chain) = after.and_then(|after| chains::check(after.root()).err()) else {
         return Ok(());
     };
-    // Allow the write if the longest chain was already too long and does not grow, so that a
-    // configuration that an older release accepted can still be edited.
+    // Allow the write if the longest chain was already too long and does not grow. This keeps a
+    // configuration editable if an older release accepted it.
     match chains::check(cib.root()) {
         Err(before) if chain.length <= before.length => Ok(()),
         _ => Err((CrmExit::CONFIG, format!("nothing was changed: {chain}"))),
     }
 }
 
-/// Upgrades a CIB with an older schema before it enters the log, since the policy engine does not
-/// understand obsolete syntax. The upgrade also happens if the command uses only one section of
-/// that CIB.
+/// Upgrades the CIB in a command's input to the newest schema before the command enters the log,
+/// because the policy engine does not understand obsolete syntax. The input is upgraded even if the
+/// command uses only one of its sections.
 fn upgrade_schema(command: &mut Command) {
     if let Op::CommitTransaction(parts) = &mut command.op {
         parts.iter_mut().for_each(upgrade_schema);
@@ -114,11 +115,13 @@ fn upgrade_schema(command: &mut Command) {
     }
 }
 
-/// Validates a whole CIB before it enters the log, which is possible because it is self-contained.
-/// Partial changes are validated when they are applied, because this node's CIB may be stale.
+/// Validates a whole CIB before it enters the log. A whole CIB can be validated this early because
+/// it does not depend on the current CIB. Partial changes are validated when they are applied,
+/// because this node's copy of the CIB may be stale.
 fn validate_whole_cib(command: &Command, strictness: SchemaStrictness) -> Result<(), Failure> {
     if let Op::CommitTransaction(parts) = &command.op {
-        // Check only the transaction's last command, since it may fix an earlier one.
+        // Check only the transaction's last command, since it may fix what an earlier command left
+        // invalid.
         let last = parts.last();
         return last.map_or(Ok(()), |part| validate_whole_cib(part, strictness));
     }
@@ -159,7 +162,7 @@ fn may_touch_nodes(command: &Command) -> bool {
     }
 }
 
-/// Returns the command to write instead of this one, or `None` if it can stay unchanged.
+/// Returns a replacement for `command`, or `None` if `command` can be written unchanged.
 fn rewrite_for_admission(
     cib: &Cib,
     running: &BTreeMap<NodeId, NodeName>,

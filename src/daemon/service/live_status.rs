@@ -1,10 +1,10 @@
 //! Keeps client writes from replacing the live status section.
 //!
 //! A saved CIB holds a stale operation history. If it replaced the live one, the scheduler would
-//! lose track of running resources and start them again. Such writes are rewritten on admission
-//! into commands that leave the status alone and that every release applies identically. The
-//! decision depends only on the command, so no concurrent status update can be lost.
-//! // rules/cluster §8.6
+//! lose track of running resources and start them again. On admission, a write of a saved CIB is
+//! therefore rewritten into commands that leave the status alone. Every release applies these
+//! commands identically. The decision depends only on the command, so no concurrent status update
+//! can be lost. // rules/cluster §8.6
 
 use crate::cib::{Cib, Command, Op, Target};
 use crate::outcome::Failure;
@@ -112,7 +112,7 @@ fn reject_status_write(command: &Command) -> Result<(), Failure> {
 }
 
 /// Returns the part of the input that the command uses. If the input is a whole CIB and the target
-/// is a section, that is only this section.
+/// is a section, returns only that section of the input.
 fn effective_input(command: &Command) -> Option<Element> {
     let input = command.input.as_ref()?;
     let section = match &command.target {

@@ -112,7 +112,8 @@ impl Service {
         }
     }
 
-    /// Returns a chunk of a member's part of the cluster report, or its progress.
+    /// Returns a chunk of a member's part of the cluster report. If the member is still collecting
+    /// that part, returns the progress instead.
     pub(super) async fn report_part(
         &self,
         request: ReportPartRequest,

@@ -1,5 +1,5 @@
-//! The daemon's counters and gauges, for the metrics exporter. Its other metrics come from the
-//! cluster status.
+//! The daemon's counters and gauges, for the metrics exporter. The exporter's other metrics come
+//! from the cluster status.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Preconditions for removing a member. The scheduler forgets a removed node and starts its
-//! resources elsewhere, so they must be known to have stopped.
+//! resources elsewhere, so the resources must be known to have stopped.
 
 use std::time::Duration;
 
@@ -48,7 +48,8 @@ impl Service {
 fn is_released(state: &State, id: NodeId) -> bool {
     let status = state.cib.status();
     let entry = status.and_then(|status| status.child_by_id("node_state", &id.to_string()));
-    // Witnesses have no entry. Without fencing, a node is marked down once its lease has expired.
+    // Witnesses have no `node_state` entry. Without fencing, a node is marked down once its lease
+    // has expired.
     let down = entry.map(NodeState::read).is_none_or(|entry| {
         entry.expected.as_deref() == Some("down")
             || !(entry.is_active() || devices::fencing_enabled(&state.cib))

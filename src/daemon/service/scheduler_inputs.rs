@@ -1,4 +1,5 @@
-//! Fetches saved scheduler inputs from the nodes that were coordinator at the time.
+//! Fetches saved scheduler inputs. Each input is stored on the node that was the coordinator when
+//! the input was saved.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -19,7 +20,7 @@ use systole_admin::scheduler_inputs;
 
 /// Timeout for a node that may be down.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Chunk size in bytes. A Raft message may be queued behind one chunk.
+/// Chunk size in bytes. Chunks are small because a Raft message may have to wait while one is sent.
 const CHUNK_BYTES: usize = 256 << 10;
 
 impl Service {
@@ -64,7 +65,8 @@ impl Service {
     }
 }
 
-/// Rewords the error from a node with an earlier release, which is normal during a rolling upgrade.
+/// Rewords the error that a node with an earlier release returns. This error is expected during a
+/// rolling upgrade.
 fn reword_old_release_error(why: String) -> String {
     let unknown = CallDecodeError::Unknown(INPUTS.to_owned()).to_string();
     match why.contains(&unknown) {

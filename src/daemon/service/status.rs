@@ -26,7 +26,8 @@ impl Service {
         }
     }
 
-    /// Returns the cluster level and, if it is below the level that this node supports, the reason.
+    /// Returns the cluster level. If this node supports a higher level, also returns the reason why
+    /// the cluster level has not been raised.
     fn level_status(&self) -> serde_json::Value {
         let current = self.raft.level();
         let behind = current.behind.iter().map(|(id, level)| {

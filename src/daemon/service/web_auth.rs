@@ -246,7 +246,8 @@ impl Service {
         Ok(WebAuthResponse::Text(message))
     }
 
-    /// Redeems a login code on the member that issued it. Members of an earlier release issue none.
+    /// Redeems a login code on the member that issued it. Members that run an earlier release do
+    /// not issue login codes.
     async fn redeem_login_code(&self, code: &str) -> Result<WebAuthResponse, Failure> {
         let denied = |why: &str| (CrmExit::INSUFFICIENT_PRIV, why.to_owned());
         let digest = LoginCodeStore::digest(code);
@@ -349,8 +350,9 @@ impl Service {
         }
     }
 
-    /// Returns the caller with only the admin group and the groups that the ACLs mention. In large
-    /// organisations, users belong to hundreds of groups.
+    /// Returns a copy of the caller that keeps only the admin group and the groups that the ACLs
+    /// mention. The rest are dropped because users in large organisations belong to hundreds of
+    /// groups.
     fn with_relevant_groups(&self, caller: &Caller) -> Caller {
         let mut filtered = caller.clone();
         let cib = self.raft.local().cib.clone();
@@ -400,8 +402,8 @@ impl Service {
             .await
     }
 
-    /// Stores a secret locally, then sends it to the other members. Awaiting their results is
-    /// optional.
+    /// Stores a secret locally, then sends it to the other members. Returns one task per member,
+    /// which the caller does not have to await.
     async fn replicate_secret(
         &self,
         request: SecretRequest,
@@ -421,8 +423,8 @@ impl Service {
         Ok(self.other_secret_holders().into_iter().map(send).collect())
     }
 
-    /// Returns the key and certificate of the web CA. It is created on first use, since clusters
-    /// from earlier releases have none.
+    /// Returns the key and certificate of the web CA. The CA is created on first use, because
+    /// clusters set up by earlier releases have no web CA.
     async fn web_ca_key(&self) -> Result<String, Failure> {
         let _lock = self.web_auth.update_lock.lock().await;
         if let Some(ca_pem) = self.with_token_store(TokenRegistry::web_ca_pem).await? {
@@ -465,8 +467,8 @@ impl Service {
         })
     }
 
-    /// Returns the web server's certificate: the configured one, or a generated one that is renewed
-    /// as it ages or when the node's names change.
+    /// Returns the web server's certificate. If none is configured, a certificate is generated. The
+    /// generated certificate is renewed as it ages or when the node's names change.
     async fn server_certificate(&self) -> Result<WebCertificate, Failure> {
         let settings = self.web_settings()?;
         if let Some(certificate) = load_custom_certificate(&settings).map_err(rpc_failure)? {

@@ -25,7 +25,7 @@ enum AgentOutcome {
     Hangs,
 }
 
-/// The result of a log entry on the first node that applied it.
+/// The result of a log entry, recorded by the first node that applied the entry.
 #[derive(Debug)]
 pub(super) struct AppliedResult {
     pub(super) id: (u64, u64),
@@ -39,10 +39,11 @@ pub(super) struct AppliedResult {
 pub(super) struct Checks {
     /// The first violation.
     pub(super) violation: Option<String>,
-    /// The active resources, by resource and node; true if promoted.
+    /// The active resources, keyed by resource and node. The value is true if the resource is
+    /// promoted.
     pub(super) active: BTreeMap<(String, usize), bool>,
-    /// Resources whose node lost power, with the node and a deadline. They must not start elsewhere
-    /// until the loss is proven or the deadline has passed.
+    /// Resources whose node lost power, mapped to that node and a deadline. These resources must
+    /// not start elsewhere until the node's loss is proven or the deadline has passed.
     unproven_losses: BTreeMap<String, (usize, u64)>,
     /// Term and CIB by log index, from the first node that applied the entry.
     applied: BTreeMap<usize, (u64, Cib)>,
@@ -55,11 +56,11 @@ pub(super) struct Checks {
     /// Whether any agent failed, and whether any was slow.
     agents_failed: bool,
     agents_slow: bool,
-    /// The time of a node's permanent loss, and those of its resources that are not yet recovered.
+    /// The time at which a node was permanently lost, and its resources that are not yet recovered.
     recovering: (u64, BTreeSet<String>),
     /// When each resource was last started on a node.
     started: BTreeMap<(usize, String), u64>,
-    /// The command executed under each node and call ID, and the reverse mapping.
+    /// Maps a node and call ID to the command that was executed. `call_ids` is the reverse mapping.
     executions: BTreeMap<(usize, i64), String>,
     call_ids: BTreeMap<(usize, u64, String), i64>,
 }
@@ -76,7 +77,8 @@ impl Checks {
 }
 
 impl World {
-    /// Starts an agent call. From now on it may have taken effect.
+    /// Starts an agent call. From this moment, the checks assume that the call may have taken
+    /// effect.
     pub(super) fn begin_agent_call(&mut self, n: usize, run: RunId, call: &Invocation) {
         let (rsc, task) = (call.rsc.to_string(), call.task.to_string());
         self.trace(format_args!("{} {task} {rsc}", n + 1));
@@ -122,8 +124,8 @@ impl World {
         }
     }
 
-    /// Chooses the outcome of an agent call. Stops never fail without fencing, since nothing could
-    /// recover from that.
+    /// Chooses the outcome of an agent call. In scenarios without fencing, a stop never fails,
+    /// because only fencing can recover from a failed stop.
     fn choose_agent_outcome(&mut self, task: &str) -> AgentOutcome {
         if !self.faults.failing_agents || task == "stop" && !self.scenario.fencing {
             return AgentOutcome::Works;
@@ -137,8 +139,8 @@ impl World {
         outcome
     }
 
-    /// S9: a group member starts only after its predecessors. Not checked after an agent failure,
-    /// because a predecessor may have died without its monitor noticing yet.
+    /// S9: a group member starts only after its predecessors. The check is skipped after an agent
+    /// failure, because a predecessor may have died and its monitor may not have detected that yet.
     fn check_group_order(&mut self, n: usize, rsc: &str) {
         let alone = rsc == "vip" && !self.checks.active.contains_key(&("web".to_owned(), n));
         if alone && !self.checks.agents_failed {
@@ -272,8 +274,8 @@ impl World {
         self.step_executor(n, executor::Event::Ended(run, outcome));
     }
 
-    /// Starts measuring how long the resources of a node that is about to be lost take to recover
-    /// elsewhere.
+    /// Starts the recovery timer for a node that is about to be lost. The timer measures how long
+    /// the node's resources take to recover on other nodes.
     pub(super) fn start_recovery_timer(&mut self, n: usize) {
         let runs = self.checks.active_resources(n).into_iter();
         let single = runs.filter(|rsc| self.scenario.is_singleton(rsc)).collect();
@@ -292,7 +294,7 @@ impl World {
         }
     }
 
-    /// Kills a hung agent, which has had no effect.
+    /// Kills a hung agent. The agent call has had no effect on the resource.
     pub(super) fn time_out_agent_call(&mut self, n: usize, run: RunId) {
         if self.nodes[n].runs.remove(&run).is_some() {
             let outcome = executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, "hung");
@@ -319,8 +321,8 @@ impl World {
         }
     }
 
-    /// Records a daemon start. The node is probed again, so resources that it ran earlier may start
-    /// elsewhere without proof of its loss.
+    /// Records a daemon start. The node will be probed again. Resources that it ran earlier may
+    /// therefore start elsewhere without proof that the node was lost.
     pub(super) fn record_daemon_start(&mut self, n: usize) {
         self.checks.unproven_losses.retain(|_, (of, _)| *of != n);
     }
@@ -352,8 +354,9 @@ impl World {
     pub(super) fn check_stop_deadlines(&mut self) {
         for n in 0..self.nodes.len() {
             self.update_majority_contact(n);
-            // The limits, in milliseconds, cover the sequential stops of the group's two members.
-            // With a fence device, each member may use its whole stop timeout before it is killed.
+            // The limits, in milliseconds, allow the group's two members to stop one after the
+            // other. With a fence device, each member may use its whole stop timeout before it is
+            // killed.
             let stop_ms = match (self.has_takeover(), self.scenario.fencing) {
                 (false, _) => LEASE_TIMING.stop_deadline_ms,
                 (true, false) => 4_200,
@@ -381,8 +384,9 @@ impl World {
         }
     }
 
-    /// Updates the time at which a node last reached a majority of voters. They need not be
-    /// reachable simultaneously: a lease counts from the oldest grant in the majority.
+    /// Updates the time at which a node last reached a majority of voters. The voters need not be
+    /// reachable at the same time, because a lease is measured from the oldest grant in the
+    /// majority.
     fn update_majority_contact(&mut self, n: usize) {
         let node = &self.nodes[n];
         if !node.up || !node.powered || node.paused_until > self.now {
@@ -403,7 +407,8 @@ impl World {
         node.majority_at = node.majority_at.max(majority.unwrap_or(0));
     }
 
-    /// Runs a fence agent. Its effect on the node and its reported result are independent.
+    /// Runs a fence agent. The result that the agent reports is independent of what it actually
+    /// does to the node.
     pub(super) fn run_fence_agent(
         &mut self,
         n: usize,
@@ -524,9 +529,11 @@ impl World {
     }
 
     /// S12: a healthy daemon stops its resources itself. The guard process may stop a resource only
-    /// if the daemon is unhealthy, or if the resource started just as the node was isolated and may
-    /// therefore be missing from the local CIB. In two-node mode, a node keeps its resources
-    /// running until it knows which node is dead, and may learn too late that it must stop them.
+    /// if the daemon is unhealthy, or if the resource started just as the node was isolated. In the
+    /// second case, the resource may be missing from the local CIB.
+    ///
+    /// Two-node mode is an exception. A node keeps its resources running until it knows which node
+    /// is dead, so it may learn too late that it must stop them.
     pub(super) fn check_guard_action(&mut self, n: usize, stops: &[String]) {
         let node = &self.nodes[n];
         let long = |since: u64| self.now >= since + HEALTHY_AFTER_MS;
@@ -563,10 +570,11 @@ impl Checks {
 const LARGE_RECOVERY_LIMIT_MS: u64 = 2_000;
 /// Number of log entries after which old records are discarded.
 const PRUNE_EVERY: usize = 512;
-/// Interval, in scheduler runs, at which a run is repeated without the cache.
+/// One in this many scheduler runs is repeated without the cache.
 const UNCACHED_RUN_EVERY: u64 = 32;
-/// Time after a pause or start until a daemon counts as healthy. By then it has obtained its first
-/// lease or timed out waiting for it, and the previous daemon's lease has expired.
+/// How long after a start or pause a daemon is considered healthy. By then the daemon has obtained
+/// its first lease or timed out waiting for one, and the previous daemon's lease has expired.
 const HEALTHY_AFTER_MS: u64 = 2_000;
-/// Allowance for latency, clock drift, the guard's silence timeout and the duration of its stops.
+/// Allowance for latency, clock drift, the guard's silence timeout and the time that the guard
+/// needs to stop resources.
 const SLACK_MS: u64 = 1_000;

@@ -1,6 +1,6 @@
-//! Simulated clients: one increments a counter, and an operator puts nodes in standby and moves
-//! resources. After a burst of faults, the operator reverts those changes, retrying until that
-//! succeeds.
+//! Simulated clients. One client increments a counter. The other is an operator who puts nodes in
+//! standby and moves resources. After a burst of faults, the operator reverts these changes and
+//! retries until the revert succeeds.
 
 use super::node::Waiter;
 use super::requests::{

@@ -1,4 +1,4 @@
-//! Checks whether the cluster has settled, and the invariants that must hold then.
+//! Checks whether the cluster has settled, and checks the invariants of a settled cluster.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! Steps a node's state machines and performs their effects. They are connected by the production
-//! node state machine; the simulated world replaces the daemon's tokio loop. Retried requests are
-//! in `writes`.
+//! Steps a node's state machines and performs their effects. The production node state machine
+//! connects the state machines, and the simulated world replaces the daemon's tokio loop. Retried
+//! requests are in `writes`.
 
 use super::node::{Waiter, node_index};
 use super::world::{DaemonEvent, DaemonExit, NetMessage, World};
@@ -179,8 +179,8 @@ impl World {
                 self.schedule_daemon_event(n, after, DaemonEvent::Coordinator(planned));
                 continue;
             }
-            // Record the fencing decision now, so that it is checked against what the coordinator
-            // knew when it decided. More events may arrive before the effect is performed.
+            // Record the fencing decision now, so that the check uses what the coordinator knew at
+            // the time of the decision. More events may arrive before the effect is performed.
             if let coordinator::Effect::Fence { target, action, .. } = &effect
                 && action.kills()
             {

@@ -32,7 +32,7 @@ enum FaultMix {
     Elections,
     /// Nodes are fenced by unreliable devices while messages are delayed.
     Fencing,
-    /// Messages arrive late, duplicated, or at a later incarnation of their target.
+    /// Messages are delayed, duplicated, or delivered to a later incarnation of their target.
     Late,
 }
 
@@ -329,7 +329,7 @@ impl World {
             }
             Fault::Leave if !self.scenario.two_node => {
                 // The node is cut off, so its graceful shutdown request gets no response. The
-                // network may be back by the time it shuts down on its own.
+                // network may have recovered by the time the node shuts down on its own.
                 self.inject_fault(Fault::CutSymmetric, n, duration_ms);
                 let at = 1_000 + self.random_below(duration_ms);
                 self.schedule_daemon_event(n, at, DaemonEvent::Node(node::Event::LeaveAlone));
@@ -409,7 +409,8 @@ impl World {
         }
     }
 
-    /// Whether this node may lose its vote: only one at a time, and only if enough voters remain.
+    /// Whether this node may be removed from the voter set. Only one node is removed at a time, and
+    /// only if enough voters remain.
     fn may_lose_a_vote(&self, n: usize) -> bool {
         let votes = n < self.scenario.voters as usize;
         votes && self.scenario.voters > 2 && self.faults.demoted.is_none()

@@ -64,8 +64,8 @@ impl SeedReport {
     }
 }
 
-/// Runs one seed with bursts of faults for `minutes`, at least one burst. Without a scenario the
-/// seed picks one.
+/// Runs one seed. Injects bursts of faults for `minutes` simulated minutes, and always at least one
+/// burst. If `scenario` is `None`, the seed selects the scenario.
 pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> SeedReport {
     let scenario = scenario.unwrap_or(SCENARIOS[(seed % SCENARIOS.len() as u64) as usize]);
     let mut world = World::new(seed, scenario, minutes, traced);

@@ -62,7 +62,7 @@ pub(super) struct Node {
     /// The offset of the node's clock in milliseconds, and its drift in parts per million.
     pub(super) offset: u64,
     pub(super) ppm: i64,
-    /// Since when the daemon has been running without a pause.
+    /// The time since which the daemon has been running without a pause.
     pub(super) healthy_since: Option<u64>,
     /// When the node last became isolated.
     pub(super) isolated_since: u64,
@@ -282,7 +282,8 @@ impl World {
         node.fencer = fencer::Machine::new(node.name.clone(), incarnation_id);
         node.accepts_commands = false;
         // The log is replayed from the snapshot up to the persisted commit index; the leader
-        // supplies the rest. A snapshot that covers entries lost from disk is discarded.
+        // supplies the rest. The snapshot is discarded if it covers entries that were lost from the
+        // disk.
         let log_len = node.raft.log.len();
         node.snapshot = node.snapshot.take().filter(|it| it.applied <= log_len);
         let start = node.snapshot.clone().unwrap_or(Snapshot {

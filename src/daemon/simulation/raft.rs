@@ -1,7 +1,7 @@
-//! A model of Raft with the properties that the daemon relies on: one leader per term, elected by a
-//! majority whose logs are not newer; entries commit once a majority has persisted them; a voter
-//! that recently heard its leader votes for no other candidate; the term is raised before a vote
-//! response is sent.
+//! A model of Raft with the properties that the daemon relies on. Each term has at most one leader,
+//! which is elected by a majority of voters whose logs are not newer than its own. Entries commit
+//! once a majority has persisted them. A voter that recently heard from its leader votes for no
+//! other candidate. A voter raises its term before it sends a vote response.
 //!
 //! Membership changes are single-step, and take effect as soon as the entry is in the log.
 //! Limitation: this is not openraft, and it has no joint consensus. In the openraft release that we
@@ -21,7 +21,7 @@ use crate::terms::{NodeId, Term};
 pub(super) struct Write {
     pub(super) client: u64,
     pub(super) seq: u64,
-    /// The only term in which the write is valid, if it is restricted.
+    /// If set, the write is valid only in this term.
     pub(super) term: Option<u64>,
     pub(super) command: Command,
 }
@@ -33,8 +33,8 @@ pub(super) struct Entry {
     pub(super) write: Option<Write>,
     /// The voter set from this entry on.
     voters: Option<Vec<NodeId>>,
-    /// Whether a node made itself the sole voter with this entry, on its own disk and without a
-    /// quorum.
+    /// Whether a node wrote this entry to make itself the sole voter. The node writes it to its own
+    /// disk, without a quorum.
     is_alone: bool,
 }
 
@@ -90,11 +90,12 @@ pub(super) struct Raft {
     me: NodeId,
     /// The initial voter set.
     initial_voters: Vec<NodeId>,
-    /// The voter set from the newest membership entry, committed or not, and the log length up to
-    /// that entry.
+    /// The voter set from the newest membership entry, whether or not that entry is committed.
+    /// `voters_at` is the log length up to and including that entry.
     voters: Vec<NodeId>,
     voters_at: usize,
-    /// In two-node mode, blocks all messages and elections while it is unknown which node is dead.
+    /// Whether all messages and elections are blocked. Set in two-node mode while it is unknown
+    /// which node is dead.
     pub(super) is_disabled: bool,
     /// Voters and learners.
     members: Vec<NodeId>,
@@ -102,8 +103,8 @@ pub(super) struct Raft {
     pub(super) term: u64,
     voted: Option<NodeId>,
     pub(super) log: Vec<Arc<Entry>>,
-    /// Number of persisted entries, and a generation counter: disk writes from an earlier
-    /// generation are ignored when they complete.
+    /// Number of persisted entries. A completed disk write is ignored if it was started in an
+    /// earlier `generation`.
     synced: usize,
     pub(super) generation: u64,
     pub(super) commit: usize,
@@ -367,9 +368,10 @@ impl Raft {
         }
     }
 
-    /// Whether this node may stand for election. Non-voters do not, as in openraft. Without joint
-    /// consensus, however, a node that has appended its own removal may be the only one with the
-    /// newest log, and is needed until that entry commits.
+    /// Whether this node may stand for election. As in openraft, non-voters may not. The exception
+    /// is a node that has appended its own removal but has not seen it commit. Without joint
+    /// consensus, that node may be the only one with the newest log, so it must be able to win an
+    /// election.
     fn can_campaign(&self) -> bool {
         let membership = self.voters_at.checked_sub(1).map(|at| &self.log[at]);
         let is_needed =
@@ -491,8 +493,8 @@ impl Raft {
     ) {
         match msg {
             Msg::Vote { term, last } => {
-                // A voter that recently heard its leader ignores vote requests, including their
-                // term.
+                // A voter that recently heard from its leader ignores vote requests and does not
+                // adopt their term.
                 let bound = self.role == Role::Leader
                     || self.leader.is_some() && now < self.heard_at + self.timing.lease_ms;
                 if bound && !seeded(Bug::VoteWithinLease) {

@@ -210,7 +210,7 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     },
 ];
 
-/// An independent address (an `IPaddr2` resource tied to no other kind of resource), in scenarios
+/// An `IPaddr2` resource that is not tied to any other kind of resource. It exists in scenarios
 /// with [`Takeover::Faults`].
 pub(super) const INDEPENDENT_ADDRESS: &str = "address";
 

@@ -9,8 +9,8 @@ use crate::coordinator::CommandAuthority;
 use crate::executor;
 use crate::terms::{NodeName, Term};
 
-/// A command for an executor: its node, resource and task, its term, and the node's incarnation
-/// when it was issued.
+/// A command for an executor. Holds the node, resource, task and term, and the incarnation that the
+/// node had when the command was issued.
 #[derive(Debug)]
 pub(super) struct IssuedCommand {
     operation: (usize, String, String),
@@ -46,7 +46,7 @@ pub(super) struct TermHistory {
     log: (usize, u64),
 }
 
-/// Time after the last network change by which all nodes know the leader.
+/// All nodes know the leader at most this long after the last network change.
 const LEADER_KNOWN_WITHIN_MS: u64 = 1_500;
 /// Maximum log growth in ten seconds.
 const MAX_LOG_GROWTH: usize = 4_000;
@@ -98,11 +98,12 @@ impl World {
         }
     }
 
-    /// Checks that a healthy leader was not deposed. `before` is the previous leader, possibly the
-    /// same node, and `led_at` is when it last led.
+    /// Checks that a healthy leader was not deposed. `before` is the previous leader, which may be
+    /// the same node as the new leader `n`. `led_at` is the last time at which `before` was the
+    /// leader.
     fn check_deposed(&mut self, (before, led_at): (usize, u64), n: usize, term: u64) {
         let now = self.now;
-        // Whether a fault or pause at `since` was over long enough before `led_at` that it cannot
+        // Whether a fault or pause ended (at `since`) so long before `led_at` that it cannot
         // explain the loss of leadership.
         let calm = |since: u64| since + LEADER_KNOWN_WITHIN_MS < led_at;
         let all_calm = self.faults.is_network_healthy(led_at)
@@ -188,8 +189,8 @@ impl World {
         *have = (have.0.max(term), have.1.max(incarnation));
     }
 
-    /// S7 and S10: no operation starts on a command from a deposed coordinator, or for an earlier
-    /// incarnation.
+    /// S7 and S10: a node does not execute a command that comes from a deposed coordinator or that
+    /// was issued for an earlier incarnation of the node.
     pub(super) fn check_command_is_current(&mut self, n: usize, rsc: &str, task: &str) {
         let key = (n, rsc.to_owned(), task.to_owned());
         let Some((term, incarnation)) = self.checks.terms.accepted.remove(&key) else {
@@ -220,8 +221,8 @@ impl World {
         }
     }
 
-    /// Records a fencing decision. S4: a coordinator does not fence a node that was reported dead
-    /// to it and has not restarted since.
+    /// Records a fencing decision. S4: once a coordinator has been notified that a node is dead, it
+    /// does not fence that node again unless the node has restarted.
     pub(super) fn record_fencing_decision(&mut self, n: usize, target: &NodeName) {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
@@ -258,16 +259,16 @@ impl World {
         }
     }
 
-    /// Clears the deaths and incarnations recorded for a coordinator when its `CommandAuthority`
-    /// changes, since the coordinator forgets them too.
+    /// Clears the deaths and incarnations recorded for a coordinator. Called when its
+    /// `CommandAuthority` changes, because the coordinator then forgets this information too.
     pub(super) fn clear_death_notices(&mut self, n: usize) {
         self.checks.terms.reported_alive.retain(|(m, _), _| *m != n);
         self.checks.terms.reported_dead.retain(|(m, _), _| *m != n);
         self.checks.terms.fencing_requested.retain(|(m, _)| *m != n);
     }
 
-    /// Records that a coordinator was notified that a node is alive. For a new incarnation, the
-    /// notification may be based on messages that arrived after that incarnation died.
+    /// Records that a coordinator was notified that a node is alive. A newly reported incarnation
+    /// may already be dead, because its messages can arrive after its death.
     pub(super) fn record_incarnation(&mut self, n: usize, from: usize, incarnation: u64) {
         let terms = &mut self.checks.terms;
         if terms.reported_alive.insert((n, from), incarnation) != Some(incarnation) {

@@ -1,6 +1,6 @@
-//! Two-node mode (no witness): the production state machine from `raft/two_node` on the Raft model,
-//! with lost and delayed messages, unreliable fence devices and slow disks. This module replaces
-//! the tokio and openraft driver in `raft/survivor`.
+//! Simulates two-node mode (no witness). Runs the production state machine from `raft/two_node` on
+//! the Raft model, with lost and delayed messages, unreliable fence devices and slow disks. This
+//! module replaces the tokio and openraft driver in `raft/survivor`.
 
 use super::raft::Entry;
 use super::world::{DaemonEvent, NetMessage, World};
@@ -18,7 +18,8 @@ const PEER_RESPONSIVE_MS: u64 = 1_000;
 /// Maximum number of log entries by which a learner may lag the leader and still regain its vote.
 const MAX_LEARNER_LAG: usize = 100;
 
-/// A node's two-node state, in addition to Raft. Other scenarios have none.
+/// A node's state for two-node mode, kept in addition to its Raft state. It exists only in two-node
+/// scenarios.
 #[derive(Debug)]
 pub(super) struct TwoNode {
     machine: Machine,
@@ -62,7 +63,7 @@ impl TwoNode {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HelloMessage {
     hello: Hello,
-    /// For a response: the incarnation that sent the request, and when.
+    /// For a response: the incarnation that sent the request, and the time at which it was sent.
     in_reply_to: Option<(u64, u64)>,
     sent_at: u64,
 }
@@ -72,7 +73,8 @@ fn peer_timeout_ms(timing: &Timing) -> u64 {
 }
 
 impl World {
-    /// Returns a node's role in the voter set of its log, and the position of that entry.
+    /// Returns a node's voting status according to the newest membership entry in its log, and the
+    /// position of that entry.
     fn voter_role(&self, n: usize) -> (VotingStatus, LogPosition) {
         let raft = &self.nodes[n].raft;
         let me = self.nodes[n].id;
@@ -161,7 +163,7 @@ impl World {
         self.step_node(n, node::Event::Want(request));
     }
 
-    /// Handles the result of a fencing that Raft requested.
+    /// Handles the result of a fencing operation that Raft requested.
     pub(super) fn on_peer_fenced(
         &mut self,
         n: usize,
@@ -210,7 +212,8 @@ impl World {
         if now < two.checked_at + timing.heartbeat_ms {
             return;
         }
-        // A loop that stalled could not receive responses, so it must not declare a timeout.
+        // If this node's tick was stalled, the node could not receive responses, so it must not
+        // declare that the peer has timed out.
         if now - two.checked_at > peer_timeout_ms(&timing) / 2 {
             two.responded_at = now;
         }
@@ -240,7 +243,8 @@ impl World {
         self.restore_peer_vote(n);
     }
 
-    /// A leading sole voter restores its peer's vote once the peer is responsive and has caught up.
+    /// If this node is the leader and the sole voter, restores the peer's vote once the peer is
+    /// responsive and has caught up.
     fn restore_peer_vote(&mut self, n: usize) {
         let (me, peer) = (self.nodes[n].id, self.nodes[1 - n].id);
         let raft = &self.nodes[n].raft;
@@ -268,7 +272,8 @@ impl World {
             return;
         };
         if let Some((incarnation, sent_at)) = message.in_reply_to {
-            // Ignore responses to another incarnation, and stale ones.
+            // Ignore stale responses, and responses to a request from another incarnation of this
+            // node.
             if incarnation != two.incarnation || now >= sent_at + Timing::default().lease_ms {
                 return;
             }
@@ -318,7 +323,8 @@ impl World {
         })
     }
 
-    /// Checks that the disks never show two sole voters, whichever nodes are up.
+    /// Checks that the two nodes are never both recorded as the sole voter on their disks, whether
+    /// or not they are up.
     fn check_single_sole_voter(&mut self, n: usize) {
         let peer = &self.nodes[1 - n];
         if peer.raft.voters_on_disk() == [peer.id] {

@@ -109,7 +109,8 @@ pub(super) enum SimEvent {
     StartDaemon(usize),
     PowerOn(usize),
     GuardEnds(usize, Vec<String>),
-    /// The guard has stopped or killed one resource, during this boot of its machine.
+    /// The guard has stopped or killed one resource. Holds the node, its boot number and the
+    /// resource.
     GuardStopped(usize, u64, String),
     Fault,
     Client,
@@ -173,14 +174,16 @@ pub(super) struct World {
     pub(super) lost_node: Option<(usize, u64)>,
     pub(super) checks: Checks,
     pub(super) counters: Counters,
-    /// Measured only while a large cluster recovers, since it is not deterministic.
+    /// The leader's CPU time. It is not deterministic, so it is measured only while a large cluster
+    /// recovers.
     pub(super) work: Option<LeaderCpuTime>,
     digest: u64,
     pub(super) trace_lines: Option<Vec<String>>,
 }
 
-/// Time allowed for settling. A command lost to the last fault is abandoned after its timeout plus
-/// the cluster delay, 80 s in total, and the recovery takes additional time.
+/// Time allowed for the cluster to settle. If the last fault loses a command, the coordinator
+/// abandons that command after its timeout plus the cluster delay (80 s in total). The recovery
+/// then takes additional time.
 const SETTLE_TIMEOUT_MS: u64 = 100_000;
 const TICK_INTERVAL_MS: u64 = 10;
 /// Livelock limit: maximum events in one millisecond.

@@ -68,7 +68,8 @@ impl World {
     }
 
     /// Applies a write to a CIB. All nodes apply the same writes to the same state, so the result
-    /// is usually cached; it is recomputed periodically and must match.
+    /// usually comes from a cache. It is recomputed periodically and must then match the cached
+    /// result.
     fn apply_write(&mut self, at: usize, before: &Cib, write: &Write) -> (Cib, Option<String>) {
         let id = (write.client, write.seq);
         let done = self.checks.done.get(&at);
@@ -149,8 +150,8 @@ impl World {
         }
     }
 
-    /// Handles a rejected command. It is retried up to a limit, because the target may not have
-    /// learned of its lease yet.
+    /// Handles a rejected command. The command is retried up to a limit, because the target may not
+    /// have learned of its lease yet.
     pub(super) fn on_command_rejected(&mut self, n: usize, id: u64) {
         let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
             return;
@@ -284,8 +285,8 @@ impl World {
         let id = (write.client, write.seq);
         let node = &mut self.nodes[n];
         if let Some((_, error)) = node.results.get(&id).cloned() {
-            // The write is already applied on this node. Only a leader that has committed an entry
-            // of its own term responds.
+            // The write is already applied on this node. Respond only if this node is the leader
+            // and has committed an entry in its own term.
             if node.leadership.mine {
                 self.send_write_result(n, id, error);
             }

@@ -85,8 +85,8 @@ pub fn stop(stop: &StopArgs) -> ExitCode {
 struct DaemonProcess<'a> {
     socket: &'a Path,
     pid: i32,
-    /// A pidfd that becomes readable on exit; `None` if the PID is not visible, as from another
-    /// container.
+    /// A pidfd that becomes readable when the daemon exits. `None` if the daemon's PID is not
+    /// visible, for example from another container.
     pidfd: Option<OwnedFd>,
 }
 

@@ -53,8 +53,8 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
         _ => {}
     }
     match state_dir.enter_namespace() {
-        // The namespace was deleted and its tables with it; only the process and its state file are
-        // left to clean up.
+        // The network namespace was deleted, and its tables with it. Only the balancer process and
+        // the resource's state file are left to clean up.
         Err(error) if action == "stop" && error.exit == OcfExit::NOT_INSTALLED => {
             state_dir.kill_process();
             state_dir.remove_record(&name);
@@ -80,8 +80,8 @@ fn execute_action(action: &str, env: &Env) -> Result<Reply, OcfError> {
             }
             _ => Action::Monitor,
         };
-        // On start and reload, replace a process that runs an outdated binary. Its successor adopts
-        // the tables without interrupting connections.
+        // On start and reload, replace the balancer process if it runs an outdated binary. The new
+        // process adopts the tables without interrupting connections.
         let may_upgrade = matches!(action, Action::Start | Action::Reload);
         if state_dir.is_in_stale_namespace() || may_upgrade && state_dir.is_outdated() {
             state_dir.kill_process();
@@ -122,8 +122,8 @@ fn resource_name(env: &Env) -> Result<String, OcfError> {
 /// or rejected with `strict=true`.
 async fn validate(name: &str, config: &BalancerParams) -> Result<Reply, OcfError> {
     let plane = DataPlane::find(config.plane).await?;
-    // nftables does not support tunnels. If every server uses one, the table would refuse every
-    // connection even though all checks pass.
+    // nftables does not support tunnels. If every real server uses a tunnel, the table would refuse
+    // every connection even though all checks pass.
     let servers = &config.service.servers;
     let is_tunnel = |real: &RealServerConfig| matches!(real.method, ForwardingMethod::Tunnel(_));
     if plane.name() == "nftables" && !servers.is_empty() && servers.iter().all(is_tunnel) {

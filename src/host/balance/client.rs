@@ -12,11 +12,11 @@ use super::state_dir::StateDir;
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
-/// Time without a heartbeat or response after which the process counts as hung. It must leave time
-/// for a restart within the agent's 20-second action timeout.
+/// Time without a heartbeat or response after which the process counts as hung. This timeout must
+/// leave time for a restart within the agent's 20-second action timeout.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(7);
-/// Startup timeout. It includes up to five seconds in which the previous process, still holding the
-/// lock, retries its final attribute updates.
+/// Startup timeout of the balancer process. It allows for the previous process, which may hold the
+/// lock for up to five seconds while it retries its final attribute updates.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// Reason reported for a process that had to be killed.
@@ -55,8 +55,8 @@ pub(super) async fn send_request(
     }
 }
 
-/// Marks a successful monitor as degraded if the balancer process had to be restarted: health
-/// checks were interrupted, but the resource needs no recovery.
+/// Marks a successful monitor as degraded if the balancer process had to be restarted. In that
+/// case, health checks were interrupted, but the resource needs no recovery.
 fn mark_degraded(request: &Request, reply: Reply, restart_reason: Option<&str>) -> Reply {
     let Some(cause) =
         restart_reason.filter(|_| request.action == Action::Monitor && reply.exit == OcfExit::OK)
@@ -79,9 +79,9 @@ async fn connect(state_dir: &StateDir) -> Result<(UnixStream, bool), OcfError> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     let (mut next_spawn, mut backoff) = (Instant::now(), Duration::from_millis(500));
     loop {
-        // An exiting process holds the lock briefly, so a new one may exit at once. Respawn with
-        // backoff: on an overloaded host, extra processes would only delay the one that is already
-        // starting.
+        // An exiting process holds the lock briefly, so a new process may fail to get the lock and
+        // exit at once. Spawn again, but with backoff: on an overloaded host, extra processes would
+        // only slow down a process that is already starting.
         if Instant::now() >= next_spawn {
             state_dir.start_process()?;
             next_spawn = Instant::now() + backoff;
@@ -109,7 +109,8 @@ enum NoResponse {
     Disconnected,
 }
 
-/// Sends the request and waits for the response for as long as heartbeats arrive.
+/// Sends the request and waits for the response. Keeps waiting as long as the balancer process
+/// sends heartbeats.
 async fn exchange(
     mut stream: UnixStream,
     request: &Request,

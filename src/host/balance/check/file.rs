@@ -12,8 +12,8 @@ use crate::balance::config::FileCheck;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Files whose last read is still blocked (stalled disk, or a FIFO without a writer). Another read
-/// would block too.
+/// Files whose last read is still blocked, for example by a stalled disk or a FIFO without a
+/// writer. They are not read again, because another read would block too.
 static BLOCKED_READS: Mutex<BTreeMap<String, JoinHandle<io::Result<String>>>> =
     Mutex::new(BTreeMap::new());
 

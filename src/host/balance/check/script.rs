@@ -1,4 +1,5 @@
-//! `MISC_CHECK`: runs a script that exits with 0 or sets the weight through its exit status.
+//! `MISC_CHECK`: runs a script and passes if it exits with 0. With `misc_dynamic`, an exit status
+//! of 2 or more also passes and sets the server's weight.
 
 use std::time::Duration;
 

@@ -59,7 +59,8 @@ fn configure_socket(socket: &SockRef<'_>, target: &CheckTarget) -> io::Result<()
             SocketAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             SocketAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
-        // With a fixed source port, the previous check's connection is in `TIME_WAIT` for a minute.
+        // With a fixed source port, the previous check's connection stays in `TIME_WAIT` for a
+        // minute, so allow the port to be reused.
         socket.set_reuse_address(true)?;
         socket.bind(&SocketAddr::new(target.from.unwrap_or(any), target.from_port).into())?;
     }

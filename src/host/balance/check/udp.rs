@@ -1,5 +1,5 @@
-//! `UDP_CHECK`: passes if the port is not reported closed or, if a reply is required, a matching
-//! one arrives.
+//! `UDP_CHECK`: passes if the port is not reported as closed. If a reply is required, it passes
+//! only if a matching reply arrives.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ pub(super) async fn run_check(target: &CheckTarget, check: &UdpCheck) -> Result<
         .map_err(|error| os_error_text(&error))?;
     let mut buffer = vec![0; 65_536];
     let Some(reply) = &check.reply else {
-        // No reply is required, so a timeout passes; only an error, such as a closed port, fails.
+        // No reply is required, so the check passes on a timeout. It fails only on an error, such
+        // as a closed port.
         let limit = Duration::from_millis(target.timeout_ms);
         return match tokio::time::timeout(limit, socket.recv(&mut buffer)).await {
             Ok(Err(error)) => Err(os_error_text(&error)),

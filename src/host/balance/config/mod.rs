@@ -47,7 +47,7 @@ pub struct VirtualServerConfig {
     pub sorry: Option<SorryServer>,
     /// Whether to run the down scripts when the virtual server stops.
     pub omega: bool,
-    /// Whether to suspend checks while the address is on another node.
+    /// Whether to suspend checks while the virtual address is on another node.
     pub suspend: bool,
     /// Idle connection timeouts.
     pub timeouts: Timeouts,
@@ -351,8 +351,8 @@ pub struct ScriptCheck {
 pub struct FileCheck {
     /// Path of the file.
     pub path: String,
-    /// The number times this factor is added to the server's weight. If `None`, any nonzero number
-    /// fails the check.
+    /// Factor for the number in the file. The product is added to the server's weight. If `None`,
+    /// any nonzero number in the file fails the check.
     pub factor: Option<i64>,
 }
 

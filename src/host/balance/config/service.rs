@@ -108,7 +108,8 @@ impl Defaults {
         }
     }
 
-    /// Parses a line if its keyword is valid in every block. Returns whether it was.
+    /// Parses a line if its keyword is one of those that are valid in every block. Returns whether
+    /// the line was parsed.
     pub(super) fn parse_line(&mut self, item: &Item) -> ParseResult<bool> {
         match item.words[0].as_str() {
             "connect_timeout" => self.connect_timeout_ms = values::parse_millis(item, 1)?,

@@ -21,8 +21,8 @@ const VIP: &str = "192.0.2.100";
 const SERVERS: [&str; 3] = ["10.0.1.1", "10.0.2.1", "10.0.3.1"];
 const IO_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs the test on a thread in a new network namespace. Reports a skip and passes if that is not
-/// permitted.
+/// Runs the test on a thread in a new network namespace. If creating a namespace is not permitted,
+/// the test reports a skip and passes.
 fn in_new_namespace<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
     let thread = std::thread::spawn(move || {
         if let Err(error) = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET) {
@@ -229,7 +229,8 @@ fn persistence_survives_changes_until_server_is_drained() {
         plane.install(&table).await.unwrap();
         let next = servers_reached("192.0.2.100:80", 1).await.remove(0);
         assert_ne!(next, first);
-        // The client is now pinned to the second server, and stays there when the first returns.
+        // The client is now pinned to the second server, and stays there when the first server
+        // comes back.
         table.servers[index.unwrap()].weight = 1;
         plane.install(&table).await.unwrap();
         assert_eq!(servers_reached("192.0.2.100:80", 4).await, vec![next; 4]);
@@ -600,8 +601,8 @@ fn hashed_connections_survive_director_failover() {
     assert_eq!(again, names);
 }
 
-/// Failover with round-robin scheduling: the new director has each connection through
-/// synchronization.
+/// Failover with round-robin scheduling: the new director knows every connection, because
+/// connection state is synchronized.
 #[test]
 fn synchronized_connections_survive_director_failover() {
     let Some((_switch, [old, new, client, _one, _two])) = lan(2) else {

@@ -36,8 +36,8 @@ pub enum DataPlaneChoice {
     Nftables,
 }
 
-/// Configuration of connection synchronization between directors (spec keepalived §5.4). `None`
-/// means the kernel default.
+/// Configuration of connection synchronization between directors (spec keepalived §5.4). A field
+/// that is `None` uses the kernel's default.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SyncDaemon {
     /// Sync interface. Any host on its network can read and forge sync messages.
@@ -66,7 +66,7 @@ pub struct SyncRoles {
 /// Error from the data plane.
 #[derive(Debug, thiserror::Error)]
 pub enum DataPlaneError {
-    /// A prerequisite is missing; the text says which and how to get it.
+    /// A prerequisite is missing. The message names it and explains how to get it.
     #[error("{0}")]
     Missing(String),
     /// Insufficient privileges.
@@ -185,8 +185,8 @@ impl DataPlane {
         matches!(self.backend, PlaneBackend::Ipvs(_))
     }
 
-    /// Configures connection synchronization for the given roles; with no role, stops it. The
-    /// setting applies to all virtual servers of a network namespace.
+    /// Configures connection synchronization for the given roles. If no role is given, stops
+    /// synchronization. The setting applies to all virtual servers of a network namespace.
     ///
     /// # Errors
     /// Returns the kernel's error. Always fails with nftables.

@@ -1,5 +1,5 @@
-//! Computes the minimal IPVS requests from the current to the desired state. Unchanged servers are
-//! not touched, and servers are added before others are removed.
+//! Computes the smallest set of IPVS requests that turns the current state into the desired state.
+//! Unchanged servers are not touched, and servers are added before others are removed.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -98,8 +98,8 @@ fn is_v6(frontend: Frontend) -> bool {
     }
 }
 
-/// Returns the IPVS destination for a server, or `None` if the front end's packets cannot reach it
-/// because the IP versions differ.
+/// Returns the IPVS destination for a server. Returns `None` if the front end's packets cannot
+/// reach the server because the two use different IP versions.
 pub(super) fn to_ipvs_dest(server: &Server, frontend: Frontend) -> Option<Dest> {
     if server.ip.is_ipv6() != is_v6(frontend)
         && !matches!(server.method, ForwardingMethod::Tunnel(_))

@@ -110,7 +110,7 @@ impl Message {
     }
 
     /// Returns the real server in this message and its active connection count. Old kernels omit
-    /// the address family, which then equals that of the queried `service`.
+    /// the server's address family; in that case, the family of `service` is used.
     pub(super) fn dest(&self, service: &Service) -> Option<(Dest, u32)> {
         Dest::parse(&self.nested_attributes(2)?, service)
     }

@@ -26,9 +26,9 @@ use diff::{IpvsOperation, ServiceWithDests};
 use message::{Command, Message, Service};
 
 const SYSCTL_DIR: &str = "/proc/sys/net/ipv4/vs";
-/// Sysctls that make IPVS expire the connections of removed servers, expire the persistence entries
-/// of drained servers, and accept connections that started on another director (spec keepalived
-/// §5.3).
+/// Sysctls that IPVS needs (spec keepalived §5.3). They make it expire the connections of removed
+/// servers and the persistence entries of drained servers. They also make it accept connections
+/// that started on another director.
 const REQUIRED_SYSCTLS: [&str; 3] = [
     "expire_nodest_conn",
     "expire_quiescent_template",
@@ -163,7 +163,8 @@ impl Ipvs {
             let is_current = current
                 .iter()
                 .any(|daemon| sync::daemon_matches(daemon, role, sync));
-            // There is one daemon per role, and it cannot be modified.
+            // There is one sync daemon per role. A running daemon cannot be reconfigured, so it
+            // must be stopped first.
             if is_running && !(is_wanted && is_current) {
                 self.stop_sync_daemon(&socket, role, sync).await?;
             }

@@ -10,7 +10,8 @@ use super::message::{
 };
 use crate::balance::dataplane::{SyncDaemon, SyncRoles};
 
-/// Returns the kernel's role numbers and whether each is wanted: "master" sends, "backup" receives.
+/// Returns the kernel's number for each role, and whether that role is wanted. The "master" role
+/// sends connection state and the "backup" role receives it.
 pub(super) fn kernel_roles(roles: SyncRoles) -> [(u32, bool); 2] {
     [(1, roles.tells), (2, roles.listens)]
 }

@@ -180,8 +180,9 @@ pub(super) async fn count_connections(table: &Table) -> io::Result<Vec<u32>> {
 }
 
 /// Deletes the conntrack entries of removed servers. The client's next packet then goes to another
-/// server, which resets the connection so that the client reconnects immediately. `removed` lists
-/// the removed servers, to cover connections matched by a firewall mark.
+/// server, which resets the connection so that the client reconnects immediately. Connections to a
+/// firewall mark front end cannot be matched to the table, so they are identified by the server
+/// addresses in `removed`.
 pub(super) async fn delete_connections(
     table: &Table,
     family: Family,

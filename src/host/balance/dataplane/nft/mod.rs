@@ -40,7 +40,8 @@ impl NftPlane {
     pub(super) async fn detect() -> Result<Self, DataPlaneError> {
         let missing = |e| DataPlaneError::Missing(format!("{e}, or load the module ip_vs"));
         let program = Program::find().map_err(missing)?;
-        // Query one table, which need not exist: listing all tables makes `nft` read every rule.
+        // Query a single table, because listing all tables makes `nft` read every rule. The table
+        // does not have to exist.
         match program.query(&["list", "table", "ip", "systole"]).await {
             Ok(_) => Ok(Self { program }),
             Err(e) if e.is_absent() => Ok(Self { program }),

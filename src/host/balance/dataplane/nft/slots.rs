@@ -1,6 +1,6 @@
 //! Assigns slots to servers in proportion to their weights. An nftables rule picks one of N slots
-//! with a counter or a hash. The same servers give the same assignment on every host, so another
-//! director can take over connections that it has never seen.
+//! with a counter or a hash. Every host computes the same assignment from the same servers, so
+//! another director can take over connections that it has never seen.
 
 use md5::{Digest, Md5};
 
@@ -45,8 +45,8 @@ fn gcd(a: u32, b: u32) -> u32 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
-/// Builds a Maglev hash table: each server claims free slots in its own permutation order. When one
-/// is removed, the others keep nearly all their slots (spec keepalived §4.2, `mh`).
+/// Builds a Maglev hash table: each server claims free slots in its own permutation order. When a
+/// server is removed, the other servers keep nearly all their slots (spec keepalived §4.2, `mh`).
 pub(super) fn maglev_table(servers: &[(String, u32)]) -> Vec<usize> {
     let max_weight = servers.iter().map(|s| u64::from(s.1)).max().unwrap_or(0);
     if max_weight == 0 {

@@ -29,8 +29,8 @@ use crate::balance::table::{
 
 /// Maximum number of clients or connections in a set.
 const MAX_SET_SIZE: u32 = 1_048_576;
-/// Idle timeout of an untracked connection, counted from the client's last data. A client may send
-/// none for a long time during a large download.
+/// Idle timeout of an untracked connection, counted from the client's last data. The timeout is
+/// long because a client may send no data for a long time during a large download.
 const IDLE_TCP_S: u32 = 3600;
 const IDLE_UDP_S: u32 = 300;
 /// Timeout after a connection was closed.
@@ -240,7 +240,8 @@ impl RuleBuilder<'_> {
         self.add_timeout_rules();
     }
 
-    /// Applies the configured conntrack timeouts, before DNAT and after marks are set.
+    /// Adds the rules that apply the configured conntrack timeouts. They run after marks are set
+    /// and before DNAT.
     fn add_timeout_rules(&mut self) {
         let Some((name, declaration)) = timeout_policy(self.table, self.family) else {
             return;
@@ -330,8 +331,8 @@ impl RuleBuilder<'_> {
             "raw"
         };
         let hook = format!("filter hook prerouting priority {priority}");
-        // A standby director that is also a real server holds the address on `lo`. It must not
-        // re-forward packets that the active director has forwarded to it.
+        // A standby director that is also a real server holds the virtual address on `lo`. It must
+        // not re-forward packets that the active director has forwarded to it.
         let is_local_server = self
             .servers
             .iter()
@@ -359,8 +360,8 @@ impl RuleBuilder<'_> {
         }
     }
 
-    /// Builds the chain for new connections: persistent clients first, then the scheduler, then any
-    /// remaining server.
+    /// Builds the chain that picks a server for a new connection. The chain tries the client's
+    /// persistent server first, then the scheduler's choice, then any remaining server.
     fn scheduling_chain(&self, verb: &str, chain: &str, by: Distribution) -> Vec<String> {
         let mut lines = Vec::new();
         let live = || self.servers.iter().filter(|s| s.weight > 0);
@@ -382,7 +383,8 @@ impl RuleBuilder<'_> {
             lines.extend(live().map(|s| format!("jump {}", server_object_name(chain, s))));
         }
         // No server is available: reject immediately, as IPVS does. With NAT, the `ct state` match
-        // enables connection tracking, without which the kernel skips nat chains.
+        // enables connection tracking. The kernel skips nat chains unless connection tracking is
+        // enabled.
         let new = if verb == "jump" { "ct state new " } else { "" };
         lines.push(format!("{new}meta l4proto tcp reject with tcp reset"));
         lines.push(format!("{new}reject"));
@@ -580,8 +582,8 @@ fn server_object_name(prefix: &str, server: &Server) -> String {
     format!("{prefix}_{ip}/{}", server.port)
 }
 
-/// Returns the name of a server's persistence set. A set's timeout is immutable, so it is part of
-/// the name.
+/// Returns the name of a server's persistence set. The name includes the timeout, because the
+/// timeout of an existing set cannot be changed.
 fn persistence_set_name(server: &Server, persistence: &Persistence) -> String {
     format!(
         "{}/{}s",
