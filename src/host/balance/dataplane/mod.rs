@@ -84,7 +84,7 @@ pub enum DataPlaneError {
 
 /// Message for a [`SyncDaemon`] on a data plane that does not support it.
 pub const SYNC_UNSUPPORTED: &str = "parameter sync: nftables cannot synchronize connections between directors; use lvs_sched mh with \
-     mh-port so that they survive a failover";
+     mh-port so that connections survive a failover";
 
 /// A data plane available on this host.
 #[derive(Debug)]
