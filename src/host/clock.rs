@@ -81,8 +81,8 @@ pub fn utc_offset_s(at_s: i64) -> i32 {
         .map_or(0, |at| jiff::tz::TimeZone::system().to_offset(at).seconds())
 }
 
-/// Returns the policy engine input for the given time, with this host's UTC offset: date rules use
-/// local time.
+/// Returns the policy engine input for the given time, with this host's UTC offset. The offset is
+/// needed because date rules use local time.
 pub fn input_at(now_s: i64) -> policy::Input {
     policy::Input {
         utc_offset_s: utc_offset_s(now_s),

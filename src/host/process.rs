@@ -67,8 +67,8 @@ pub struct ProcessSpec {
     pub group: Option<ControlGroup>,
     /// User ID and group ID to run as.
     pub run_as: Option<(u32, u32)>,
-    /// Directory in which the running program is registered, so that the next daemon can find it
-    /// after a crash ([`kill_leftovers`]).
+    /// Directory in which the running program is registered, so that the next daemon can find the
+    /// program if this daemon crashes ([`kill_leftovers`]).
     pub register: Option<PathBuf>,
 }
 
@@ -209,7 +209,7 @@ pub async fn run(mut spec: ProcessSpec, stop: impl Future<Output = ()>) -> Proce
 }
 
 /// Spawns the program, retrying on ETXTBSY. That error is transient: the file is being written, or
-/// a fork briefly holds the writer's descriptor.
+/// a forked process briefly holds a copy of the writer's file descriptor.
 async fn spawn_with_retry(spec: &ProcessSpec) -> io::Result<Child> {
     let mut tries = 0;
     loop {
@@ -341,8 +341,8 @@ pub fn signal_text(signal: i32) -> String {
     text.to_owned()
 }
 
-/// Starts a detached program in its own process group. It outlives this process and inherits its
-/// output streams.
+/// Starts a detached program in its own process group. The program outlives this process and
+/// inherits this process's output streams.
 ///
 /// # Errors
 /// Fails if it cannot be executed.

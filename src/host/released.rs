@@ -1,5 +1,5 @@
-//! The methods that releases exported and that have been renamed since. Each forwards to its
-//! replacement. New code uses the current names.
+//! Old names of methods that were exported by a release and later renamed. Each forwards to the
+//! method with the current name. New code uses the current names.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! keepalived's global settings, which here are parameters of each virtual server with the same
-//! syntax (spec keepalived §8.4).
+//! Parses keepalived's global settings. In Systole, they are parameters of each virtual server, but
+//! they keep keepalived's syntax (spec keepalived §8.4).
 
 use std::net::IpAddr;
 
@@ -75,7 +75,8 @@ pub fn timeouts(text: &str) -> Result<Timeouts, String> {
                 ));
             }
         };
-        // The kernel stores jiffies, up to 1000 per second, in 31 bits.
+        // The kernel stores the timeout as a 31-bit number of jiffies, and a second has up to 1000
+        // jiffies.
         *field = Some(parse_in_range(
             keyword,
             words.next().unwrap_or_default(),

@@ -37,8 +37,8 @@ use crate::ocf;
 pub enum InvocationMode {
     /// An agent action and its arguments.
     Action(Vec<String>),
-    /// The balancer process for this network namespace, or for the current one if the name is
-    /// empty.
+    /// Run the balancer process for the named network namespace. An empty name means the current
+    /// namespace.
     Serve(String),
 }
 

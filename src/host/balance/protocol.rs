@@ -7,8 +7,8 @@ use super::dataplane::DataPlaneError;
 use crate::ocf::{Env, OcfError};
 use crate::terms::OcfExit;
 
-/// Sent by the balancer process while it works on a request, to show that it is busy and not hung.
-/// It is white space before the response, which JSON parsers skip.
+/// The heartbeat that the balancer process sends while it works on a request, to show that it is
+/// not hung. The heartbeat is white space, so the JSON parser skips it when it reads the response.
 pub(super) const HEARTBEAT: &[u8] = b" ";
 
 impl From<DataPlaneError> for OcfError {

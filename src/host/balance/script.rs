@@ -17,7 +17,7 @@ pub(super) async fn run(program: &Program, limit: Duration) -> Result<ProcessOut
         .env("LANG", "C")
         .timeout(limit);
     spec.args = words.map(Into::into).collect();
-    // Many checks may run at once, and their output is unused.
+    // Keep little output, because many checks may run at once and their output is unused.
     spec.output_limit = 1024;
     if let Some(user) = program.user.clone() {
         let ids = tokio::task::spawn_blocking(move || ids(&user.name, user.group.as_deref())).await;

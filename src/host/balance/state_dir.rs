@@ -72,7 +72,8 @@ impl StateDir {
         ocf::enter_namespace(&self.namespace)
     }
 
-    /// Starts a detached balancer process. It exits by itself if one is already running.
+    /// Starts a detached balancer process. The new process exits by itself if another is already
+    /// running.
     pub(super) fn start_process(&self) -> Result<(), OcfError> {
         let mut command = ocf::background_command("VirtualServer", &["serve", &self.namespace]);
         // Remove the resource's variables: the balancer process belongs to no single resource, and
@@ -105,8 +106,8 @@ impl StateDir {
         !self.namespace.is_empty() && self.differs_in("ns/net")
     }
 
-    /// Whether `/proc/PID/{file}` refers to different files for the balancer process and for the
-    /// calling process.
+    /// Whether `/proc/PID/{file}` of the balancer process refers to a different file than the same
+    /// entry of the calling process.
     fn differs_in(&self, file: &str) -> bool {
         let file_id = |pid: &str| {
             let file = fs::metadata(format!("/proc/{pid}/{file}"));
@@ -131,8 +132,8 @@ impl StateDir {
         }
     }
 
-    /// Locks the state directory while the returned file is open. Returns `None` if another process
-    /// holds it.
+    /// Locks the state directory. The lock is held as long as the returned file is open. Returns
+    /// `None` if another process holds the lock.
     pub(super) fn try_lock(&self) -> io::Result<Option<File>> {
         fs::DirBuilder::new()
             .recursive(true)

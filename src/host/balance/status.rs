@@ -98,8 +98,8 @@ impl VirtualServerState {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// Sets failure start times: kept from `last` if the server was already down, otherwise
-    /// `now_s`.
+    /// Sets the start time of each failure. A server that was already down in `last` keeps its
+    /// start time. For a new failure, the start time is `now_s`.
     pub(super) fn set_failure_times(&mut self, last: &Self, now_s: i64) {
         for server in &mut self.servers {
             let mut before = last.servers.iter();

@@ -95,7 +95,8 @@ pub struct Persistence {
     pub timeout_s: u32,
     /// Prefix length that identifies a client.
     pub prefix: u8,
-    /// Persistence engine that identifies clients differently: `sip`.
+    /// Persistence engine, such as `sip`, that identifies clients by something other than their
+    /// address.
     pub engine: Option<String>,
 }
 
@@ -128,7 +129,8 @@ pub struct Server {
     pub ip: IpAddr,
     /// Port; 0 keeps the client's destination port.
     pub port: u16,
-    /// Relative share of new connections. At 0 it only keeps existing ones.
+    /// Relative share of new connections. With weight 0, the server keeps its existing connections
+    /// but gets no new ones.
     pub weight: u32,
     /// Forwarding method.
     pub method: ForwardingMethod,

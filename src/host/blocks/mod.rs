@@ -43,8 +43,8 @@ pub struct IncludedFile {
     pub file: String,
     /// File contents.
     pub text: String,
-    /// If the file is not valid UTF-8 and was read as Latin-1, the number of its first invalid
-    /// line.
+    /// The number of the first line that is not valid UTF-8, if any. A file with such a line is
+    /// read as Latin-1.
     pub guessed_from_line: Option<u32>,
 }
 
@@ -281,8 +281,8 @@ impl BlockParser<'_> {
         self.finish_line(at, words, depth)
     }
 
-    /// Returns the line without its host condition, if that is met. `@^host` matches all other
-    /// hosts.
+    /// Returns the line without its host condition, or `None` if the condition is not met. `@^host`
+    /// matches every host except `host`.
     fn apply_host_condition<'l>(&mut self, at: &SourceLocation, line: &'l str) -> Option<&'l str> {
         let (condition, rest) = split_host_condition(line);
         let Some(condition) = condition else {
@@ -486,7 +486,8 @@ enum Token {
     End,
 }
 
-/// Splits a line into words and braces. A brace counts if it stands alone or ends a word.
+/// Splits a line into words and braces. A brace is a separate token only if it stands alone or ends
+/// a word.
 fn tokenize(
     at: &SourceLocation,
     line: &str,

@@ -1,6 +1,6 @@
-//! Variables: defined as `$NAME=value` or built into keepalived, and used as `$NAME` before
-//! whitespace or as `${NAME}` anywhere. They are resolved on use, so a value may refer to variables
-//! defined later.
+//! Variables in keepalived.conf. A variable is either built in or defined with `$NAME=value`. It is
+//! referenced as `${NAME}`, or as `$NAME` if whitespace follows. Variables are resolved on use, so
+//! a value may refer to variables defined later.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,8 +43,8 @@ impl VariableTable {
         self.values.insert(name.to_owned(), value.to_owned());
     }
 
-    /// Finds the first defined variable at or after `from`. Undefined ones are left alone, since
-    /// they may belong to a script.
+    /// Finds the first reference to a defined variable at or after `from`. References to undefined
+    /// variables are left alone, since they may belong to a script.
     pub(super) fn find(
         &mut self,
         line: &str,

@@ -1,5 +1,5 @@
-//! Counters and histograms. Unlabelled metrics use atomics, for threads that must not block;
-//! labelled ones take a lock only for the update.
+//! Counters and histograms. Unlabelled metrics use atomics, so threads that must not block can
+//! update them. Labelled metrics hold a lock, but only during the update.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

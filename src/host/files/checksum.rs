@@ -1,6 +1,7 @@
-//! Checksummed records. Each carries a digest of its location and content, which detects bit flips,
-//! torn writes and misplaced records before use. MD5 protects against corruption here, not
-//! tampering: an attacker who can write the file already controls the node.
+//! Checksummed records. Each record carries a digest of its location and content. The digest
+//! reveals bit flips, torn writes and misplaced records before a record is used. MD5 protects
+//! against corruption here, not tampering: an attacker who can write the file already controls the
+//! node.
 
 use md5::{Digest, Md5};
 

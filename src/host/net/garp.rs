@@ -1,5 +1,6 @@
 //! Gratuitous ARP. Some switches and hosts learn only from requests and others only from replies,
-//! so each announcement sends one of each. The same socket probes for duplicate addresses.
+//! so each announcement sends both a request and a reply. The same socket probes for duplicate
+//! addresses.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{IntoRawFd, OwnedFd};
@@ -105,8 +106,8 @@ impl PacketSocket {
     }
 
     /// Returns the open socket. The last close of a packet socket blocks for about 10 ms (an RCU
-    /// grace period), so the `start` action passes it to the announcer process instead of closing
-    /// it.
+    /// grace period). To avoid this delay, the `start` action passes the socket to the announcer
+    /// process instead of closing it.
     pub fn into_socket(self) -> OwnedFd {
         self.socket
     }

@@ -52,8 +52,8 @@ pub fn lock() -> io::Result<File> {
     Ok(namespace)
 }
 
-/// Enables `promote_secondaries`, so that removing a subnet's primary address keeps the others.
-/// Returns false if it cannot be set.
+/// Enables `promote_secondaries`, so that removing a subnet's primary address keeps its secondary
+/// addresses. Returns false if the sysctl cannot be set.
 pub fn promotes_secondaries(link: &LinkInfo) -> bool {
     let file = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
     std::fs::read_to_string(&file).is_ok_and(|value| value.trim() == "1")

@@ -1,5 +1,5 @@
-//! The IPv6 counterpart of gratuitous ARP: an unsolicited neighbour advertisement to all nodes of
-//! the link, with the override flag, so that caches take the new MAC at once (RFC 4861 section
+//! The IPv6 counterpart of gratuitous ARP: an unsolicited neighbour advertisement to all nodes on
+//! the link. Its override flag makes neighbour caches take the new MAC at once (RFC 4861 section
 //! 7.2.6).
 
 use std::net::Ipv6Addr;
@@ -12,7 +12,8 @@ const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMPV6: u8 = 58;
 const ADVERTISEMENT: u8 = 136;
 const OVERRIDE_FLAG: u8 = 0x20;
-/// Router flag. If a router omits it, neighbours drop it as default gateway (RFC 4861, 7.2.5).
+/// Router flag. If a router omits this flag, its neighbours stop using the router as their default
+/// gateway (RFC 4861, 7.2.5).
 const ROUTER_FLAG: u8 = 0x80;
 const TARGET_MAC_OPTION: u8 = 2;
 

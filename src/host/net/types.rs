@@ -134,7 +134,8 @@ impl NetworkSnapshot {
 
 impl LinkInfo {
     /// Whether this is an Ethernet link, on which addresses are announced. False for point-to-point
-    /// links and InfiniBand, whose neighbours learn of a move when they next resolve the address.
+    /// links and InfiniBand. On those links, neighbours learn that an address has moved when they
+    /// next resolve it.
     pub fn is_ethernet(&self) -> bool {
         self.broadcast && self.mac.len() == 6
     }

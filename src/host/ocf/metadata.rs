@@ -37,7 +37,7 @@ pub struct Parameter {
     reloadable: bool,
 }
 
-/// Creates an optional parameter whose change restarts the resource.
+/// Creates an optional parameter. Changing its value restarts the resource.
 pub const fn parameter(
     name: &'static str,
     kind: &'static str,

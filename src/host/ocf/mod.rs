@@ -67,7 +67,8 @@ pub fn called_as<'a>(agent: &str, args: &'a [String]) -> Option<&'a [String]> {
 }
 
 /// Runs the requested action and returns the exit status. Exit reasons go to standard error and
-/// metadata to standard output; `run` handles all actions that depend on the environment.
+/// metadata to standard output. The `run` callback handles all actions that depend on the
+/// environment.
 pub fn main(
     agent: &OcfMetadata,
     rest: &[String],
@@ -77,7 +78,7 @@ pub fn main(
     run_action(agent, action, &env(), run)
 }
 
-/// Like [`main`], with the action and the environment given.
+/// Like [`main`], but the caller passes in the action and the environment.
 pub(crate) fn run_action(
     agent: &OcfMetadata,
     action: &str,
@@ -182,7 +183,8 @@ pub fn enter_namespace(name: &str) -> Result<(), OcfError> {
 }
 
 /// Builds a command that runs this binary as `agent` in the background, with all standard streams
-/// on `/dev/null`. The child should call [`detach_session`] immediately so that it survives the action.
+/// on `/dev/null`. The child should call [`detach_session`] immediately so that it keeps running
+/// after the action ends.
 pub fn background_command(agent: &str, args: &[&str]) -> Command {
     #[expect(
         clippy::disallowed_methods,

@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use rustix::process::{Pid, Signal};
 
 /// The cgroup (v2) of one resource. It contains every process that the resource's agents start, so
-/// all can be killed at a deadline even if no agent can stop them.
+/// all of these processes can be killed at a deadline, even if no agent can stop them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControlGroup {
     path: PathBuf,
 }
 
 impl ControlGroup {
-    /// Returns this node's base cgroup below the current process's cgroup, if one can be created.
+    /// Returns this node's base cgroup, which is a child of the current process's cgroup. Returns
+    /// `None` if it cannot be created.
     pub fn base(name: &str) -> Option<Self> {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").ok()?;
         let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
@@ -32,8 +33,8 @@ impl ControlGroup {
         &self.path
     }
 
-    /// Moves a process into the cgroup; used when there is no launcher. Children it has already
-    /// forked stay outside.
+    /// Moves a process into the cgroup. Used when there is no launcher. Children that the process
+    /// has already forked stay outside the cgroup.
     pub(super) fn add_process(&self, pid: Pid) {
         let file = self.path.join("cgroup.procs");
         if let Err(error) = std::fs::write(&file, pid.as_raw_nonzero().to_string()) {
@@ -99,8 +100,8 @@ fn base_path(mountinfo: &str, own: &str) -> Option<PathBuf> {
     Some(Path::new(mount).join(own.trim_start_matches('/')))
 }
 
-/// Sanitizes a name for use in a path. CIB IDs contain no slash, but an invalid one must not escape
-/// the directory.
+/// Sanitizes a name for use in a path. CIB IDs contain no slash, but even an invalid ID must not
+/// produce a path outside the directory.
 fn file_name(name: &str) -> String {
     let safe = |c: char| {
         if c.is_ascii_alphanumeric() || "-_.:".contains(c) {

@@ -1,8 +1,9 @@
 //! Starts a program inside its cgroup.
 //!
-//! Moving a process takes milliseconds, in which an agent can fork a service that then stays
-//! outside and survives `cgroup.kill`. Safe Rust cannot run code between fork and exec, so this
-//! program is executed first: it joins the cgroup and then becomes the agent.
+//! Moving a running process into a cgroup takes milliseconds. In that time, an agent can fork a
+//! service, which then stays outside the cgroup and survives `cgroup.kill`. Safe Rust cannot run
+//! code between fork and exec, so this binary is first executed as a launcher. The launcher joins
+//! the cgroup and then executes the agent.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -15,7 +16,7 @@ use super::{ProcessExit, ProcessSpec};
 
 /// The `argv[0]` that selects launcher mode.
 const LAUNCHER_ARGV0: &str = "systole-launch";
-/// A launcher that cannot execute the agent prints this and the error number, and exits with
+/// A launcher that cannot execute the agent prints this prefix and the error number, and exits with
 /// [`EXEC_FAILED_STATUS`].
 const ERROR_PREFIX: &str = "systole-launch: errno ";
 const EXEC_FAILED_STATUS: u8 = 127;
@@ -23,8 +24,9 @@ const EXEC_FAILED_STATUS: u8 = 127;
 /// Whether this binary can act as the launcher. Other programs that link this library cannot.
 static IS_AVAILABLE: AtomicBool = AtomicBool::new(false);
 
-/// Call first in `main`. If invoked as the launcher, executes the agent, and returns an exit status
-/// only on failure. Otherwise records that the launcher is available.
+/// Call this first in `main`. If the binary was invoked as the launcher, executes the agent and
+/// returns an exit status only if that fails. In any other invocation, records that the launcher is
+/// available and returns `None`.
 #[doc(hidden)]
 pub fn launch_if_called() -> Option<u8> {
     let mut args = std::env::args_os();

@@ -1,8 +1,8 @@
 //! User, group and host name lookups.
 //!
-//! The release binary is linked with its own C library so that it runs on any Linux, and cannot
-//! load the host's NSS modules for LDAP or SSSD. Anything not in the local files is therefore
-//! looked up with `getent`.
+//! The release binary is linked with its own C library so that it runs on any Linux. As a result,
+//! it cannot load the host's NSS modules for LDAP or SSSD. Anything not in the local files is
+//! therefore looked up with `getent`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -162,8 +162,8 @@ fn has_remote_group_source(nsswitch: &str) -> bool {
 
 type GetentCache = BTreeMap<Vec<String>, (Mono, String)>;
 
-/// Returns the cached output of `getent`: empty for an unknown key, `None` if `getent` is
-/// unavailable.
+/// Returns the cached output of `getent`. The output is empty for an unknown key. Returns `None` if
+/// `getent` is unavailable.
 fn getent(args: &[&str]) -> Option<String> {
     static CACHE: Mutex<GetentCache> = Mutex::new(BTreeMap::new());
     let now = Mono::now();

@@ -37,8 +37,9 @@ fn started_at(pid: i32) -> Option<u64> {
         .ok()
 }
 
-/// Kills the process groups that a crashed daemon left running, and returns their number. Otherwise
-/// an orphaned start could complete after the next daemon has probed the resource as stopped.
+/// Kills the process groups that a crashed daemon left running, and returns how many were killed.
+/// If they kept running, an orphaned start action could complete after the next daemon has probed
+/// the resource and found it stopped.
 pub fn kill_leftovers(registry_dir: &Path) -> usize {
     let mut killed = 0;
     for entry in std::fs::read_dir(registry_dir)
@@ -65,8 +66,8 @@ pub fn kill_leftovers(registry_dir: &Path) -> usize {
     killed
 }
 
-/// Limits of [`kill_marked`]: maximum scans, consecutive empty scans before it stops, and the scan
-/// interval.
+/// Limits of [`kill_marked`]: the maximum number of scans, the number of consecutive empty scans
+/// after which it stops, and the interval between scans.
 const MAX_SCANS: usize = 50;
 const MAX_EMPTY_SCANS: usize = 3;
 const SCAN_INTERVAL: Duration = Duration::from_millis(10);
@@ -110,9 +111,9 @@ impl Marks for EnvMarker<'_> {
     }
 }
 
-/// Kills matching processes until none is found, and returns their number. Use this for processes
-/// that are not in a control group. Reads the environment of every process on the host and waits 10
-/// ms between scans, at most half a second in total.
+/// Kills matching processes until none is found, and returns how many were killed. Use this for
+/// processes that are not in a control group. Reads the environment of every process on the host
+/// and waits 10 ms between scans, at most half a second in total.
 pub fn kill_marked(marker: &(impl Marks + ?Sized)) -> usize {
     let (mut killed, mut empty_scans) = (BTreeSet::new(), 0);
     // Scan repeatedly: a process shows no environment during exec, and it may fork during a scan.

@@ -30,8 +30,8 @@ pub struct Secret {
     pub param: String,
     /// The value.
     pub value: String,
-    /// Time when it was set cluster-wide, in milliseconds since 1970; `None` if it was created
-    /// manually.
+    /// Time when the secret was set cluster-wide, in milliseconds since 1970; `None` if it was
+    /// created manually.
     pub since_ms: Option<i64>,
 }
 
@@ -91,8 +91,8 @@ impl Secret {
     }
 }
 
-/// Returns when the local value was set, in milliseconds since 1970. For a manually created one,
-/// this is the file's modification time.
+/// Returns the time at which the local value was set, in milliseconds since 1970. For a manually
+/// created secret, this is the file's modification time.
 pub fn since_ms(secrets: &Path, rsc: &str, param: &str) -> Option<i64> {
     let secret = Secret::read(secrets, rsc, param)?;
     secret.since_ms.or_else(|| {
@@ -157,8 +157,8 @@ pub fn remove_references(params: &mut Vec<(String, String)>) {
     params.retain(|(_, value)| value != REFERENCE);
 }
 
-/// Returns the verified value, without trailing newlines added by editors, and the digest of the
-/// whole file.
+/// Returns the verified value and the digest of the whole file. Trailing newlines, which editors
+/// add, are removed from the value.
 fn read_verified(secrets: &Path, rsc: &str, param: &str) -> Option<(String, String)> {
     if !is_safe_name(rsc) || !is_safe_name(param) {
         return None;

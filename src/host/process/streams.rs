@@ -1,5 +1,5 @@
 //! Standard streams of a child. Output capture is bounded, so large output neither blocks the child
-//! nor accumulates. The child need not read its input.
+//! nor accumulates in memory. The child need not read its input.
 
 use std::collections::VecDeque;
 use std::os::fd::AsFd;
@@ -70,10 +70,11 @@ impl CapturedOutput {
     }
 }
 
-/// Maximum bytes read after the child exits; more than any pipe holds.
+/// Maximum number of bytes read after the child exits. The limit is larger than the capacity of any
+/// pipe.
 const MAX_DRAIN_BYTES: usize = 2 * 1024 * 1024;
 
-/// One captured stream. `fill` is cancel safe: a read either happened or did not.
+/// One captured stream. `fill` is cancel safe: cancelling it loses no data.
 pub(super) struct OutputStream<R> {
     from: Option<R>,
     pub(super) captured: CapturedOutput,

@@ -79,7 +79,8 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         refuse_duplicate(param, &snapshot, placement)?;
     }
     if param.address.lease {
-        // Keep the subnet's other addresses if this one is the primary and its lease expires.
+        // If this address is the subnet's primary address, the expiry of its lease must not remove
+        // the secondary addresses.
         link::promotes_secondaries(snapshot.link(placement.link));
     }
     for step in &steps {
@@ -98,7 +99,7 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         await_dad(&netlink, param, placement).await?;
     }
     // An earlier move may have left the address on `lo` for draining. Remove it from `lo` only now
-    // that it is back on its interface, so that the draining connections survive.
+    // that it is back on its interface. Removing it earlier would break the draining connections.
     let reclaimed = drain::reclaim(&netlink, env, param, param.address.ip).await;
     reclaimed.map_err(|e| {
         OcfError::error(format!(
@@ -147,8 +148,9 @@ async fn stop(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     loss::forget(env);
     announce::stop_announcer(env, param);
     lease::stop_holder(env, param);
-    // Removing a primary address re-adds the secondaries that the kernel drops with it. Take the
-    // lock so that this does not restore an address that another agent is removing.
+    // When the kernel removes a primary address, it drops the secondary addresses too, and this
+    // agent adds them back. Take the lock so that the agent does not add back an address that
+    // another agent is removing.
     let lock = link::lock().map_err(|e| {
         OcfError::error(format!(
             "failed to lock /proc/self/ns/net before removing the address: {e}"
@@ -349,7 +351,7 @@ fn refuse_duplicate(
     }
 }
 
-/// Waits for IPv6 duplicate address detection, and removes the address if it fails.
+/// Waits for IPv6 duplicate address detection, and removes the address if the detection fails.
 async fn await_dad(
     netlink: &RouteNetlink,
     param: &VipParams,

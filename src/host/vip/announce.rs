@@ -28,8 +28,8 @@ use crate::net::link::RouteNetlink;
 use crate::ocf::{self, Env};
 
 /// Spawns this agent with a long-running action such as `announce`. The child gets the environment
-/// and `stdin`. The announcer's `stdin` is the packet socket, which is slow to close, so that
-/// `start` need not close it.
+/// and `stdin`. For the announcer, `stdin` is the packet socket. Closing that socket is slow, and
+/// passing it to the child saves `start` that delay.
 pub(super) fn spawn(env: &Env, action: &str, stdin: OwnedFd) -> io::Result<()> {
     let mut command = ocf::background_command("IPaddr2", &[action]);
     command.env_clear().envs(env).stdin(stdin);
@@ -139,7 +139,7 @@ async fn announce_once(
 }
 
 /// A file that names the current helper process of an address. A helper exits once the file is
-/// removed or names a newer one. If the file cannot be written, the helper always counts as the
+/// removed or names a newer helper. A helper that cannot write the file always considers itself the
 /// owner.
 pub(super) struct OwnershipToken {
     file: Option<PathBuf>,

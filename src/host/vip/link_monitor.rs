@@ -1,6 +1,6 @@
 //! The agent `ocf:systole:linkmonitor`, which publishes the state of an interface as a node
-//! attribute. A watcher process follows netlink events, so a rule on the attribute reacts at once,
-//! and a link that is down is never a resource failure.
+//! attribute. A watcher process follows netlink events, so a rule on the attribute reacts at once.
+//! A link that is down only changes the attribute and is never reported as a resource failure.
 //!
 //! The watcher also reports the virtual addresses that disappear from its interface; see
 //! [`super::loss`].
@@ -150,8 +150,8 @@ async fn start(env: &Env, params: &LinkParams<'_>, path: &Path) -> io::Result<()
     if is_locked(path) {
         return Ok(());
     }
-    // Publish before returning, so that resources ordered after this one see the value. The
-    // watcher retries after a failure.
+    // Publish before returning, so that resources ordered after this one see the value. If
+    // publishing fails, the watcher retries it.
     let netlink = RouteNetlink::connect().map_err(io::Error::other)?;
     let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     publish(env, params, is_usable(&snapshot, params.interface)).await;
@@ -193,7 +193,7 @@ async fn watch(env: &Env, params: &LinkParams<'_>) -> io::Result<()> {
     ];
     let (connection, _handle, events) = rtnetlink::new_multicast_connection(&groups)?;
     tokio::spawn(connection);
-    // Each lease renewal is a `NewAddress` event.
+    // Ignore `NewAddress` events, because every lease renewal causes one.
     let mut events = events.filter(|(message, _)| {
         std::future::ready(!matches!(
             message.payload,

@@ -53,8 +53,9 @@ pub(super) async fn take_lost(env: &Env, netlink: &RouteNetlink, interface: &str
             Some((entry, ip.parse().ok().filter(|_| on == interface)?))
         })
         .collect();
-    // Confirm a loss with a second netlink dump, under the address removal lock: a dump may miss an
-    // entry, and removing a subnet's primary address briefly removes its secondaries too.
+    // Confirm a loss with a second netlink dump, because a dump may miss an entry. Hold the address
+    // removal lock for that dump, because removing a subnet's primary address briefly removes its
+    // secondaries too.
     for is_confirmation in [false, true] {
         if missing.is_empty() {
             break;

@@ -1,5 +1,6 @@
-//! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. It
-//! runs as a separate process, as does `ocf:systole:linkmonitor`, which watches its interface.
+//! The VIP agent `ocf:systole:IPaddr2`, which adds, monitors and announces a virtual address. The
+//! agent `ocf:systole:linkmonitor` watches the address's interface. Both agents run as separate
+//! processes.
 //!
 //! Inputs: an OCF action and `OCF_RESKEY_*`; the kernel's links, addresses and routes.
 //!

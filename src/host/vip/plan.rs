@@ -1,5 +1,5 @@
-//! Computes the steps that add or remove the address, and its health, from the desired and observed
-//! state. Has no side effects.
+//! Compares the desired and observed state to compute the address's health and the steps that add
+//! or remove the address. Has no side effects.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,8 @@ use crate::net::{AddressInfo, LinkInfo, NetworkChange, NetworkSnapshot, NewAddre
 use crate::ocf::OcfError;
 use crate::terms::OcfExit;
 
-/// Initial lifetime of a leased address, covering the holder's startup, in seconds.
+/// Initial lifetime of a leased address, in seconds. It is long enough for the holder process to
+/// start.
 const INITIAL_LIFETIME_S: u32 = 10;
 
 /// The state of the address on this host.
@@ -206,8 +207,8 @@ pub(crate) fn describe_link_problem(link: &LinkInfo) -> String {
     }
 }
 
-/// Returns the interface and prefix for the address: the configured ones, or else those of the
-/// subnet or route that contains it.
+/// Returns the interface and prefix length for the address. Values that are not configured are
+/// taken from the subnet or route that contains the address.
 pub(crate) fn find_placement(
     config: &AddressConfig,
     snapshot: &NetworkSnapshot,
@@ -284,7 +285,8 @@ pub(crate) fn find_placement(
     }
 }
 
-/// Returns the managed instances of the address: on the configured interface, or else on any but
+/// Returns the instances of the address that this resource manages: those on the configured
+/// interface. If no interface is configured, returns the instances on all interfaces except
 /// loopback.
 fn managed_instances<'a>(
     config: &'a AddressConfig,

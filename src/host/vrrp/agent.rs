@@ -123,8 +123,8 @@ async fn query_status(env: &Env) -> Result<SpeakerResponse, OcfError> {
     response.ok_or_else(|| OcfError::error("the VRRP speaker exited unexpectedly".to_owned()))
 }
 
-/// Waits for the addresses of a killed speaker to expire. Any that remain belong to something else
-/// and are not touched.
+/// Waits for the addresses of a killed speaker to expire. Addresses that remain after the wait were
+/// not added by the speaker and are left alone.
 async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
     let netlink = RouteNetlink::connect().map_err(|e| OcfError::error(e.to_string()))?;
     let deadline = Mono::now().plus(lease::MAX_EXPIRY_MS);
@@ -168,7 +168,8 @@ async fn migrate_to(env: &Env) -> Result<(), OcfError> {
     stop_speaker(env, &SpeakerRequest::HandOver).await
 }
 
-/// Starts the speaker, as master immediately if the source node's speaker was master.
+/// Starts the speaker. If the source node's speaker was master, the new speaker becomes master
+/// immediately.
 async fn migrate_from(env: &Env) -> Result<(), OcfError> {
     let source = env.get("OCF_RESKEY_CRM_meta_migrate_source");
     let source_state = match source {

@@ -33,7 +33,8 @@ impl AnnounceSchedule {
         burst.into_iter().chain(self.refresh_us).min()
     }
 
-    /// Whether an announcement is due. One covers all that are overdue.
+    /// Whether an announcement is due. If several are overdue, a single announcement replaces them
+    /// all.
     pub(super) fn is_due(&mut self, now_us: u64, settings: GarpSettings) -> bool {
         let is_due = self.next_us().is_some_and(|at| at <= now_us);
         while self.at_us.front().is_some_and(|at| *at <= now_us) {

@@ -46,9 +46,9 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerStat
                     let value = status.value();
                     updates += 1;
                     let is_new = value != published;
-                    // Rate-limit the updates, or two peers alternating as master would cause a
-                    // cluster-wide write per advert. Skip updates once the speaker stops, because
-                    // `stop` removes both attributes and they must not be set again.
+                    // Rate-limit the updates. Otherwise, two peers that alternate as master would
+                    // cause a cluster-wide write per advert. Skip updates once the speaker stops,
+                    // because `stop` removes both attributes and they must not be set again.
                     let is_due = Mono::now() >= next && statuses.has_changed().is_ok();
                     if is_due && (is_new || updates >= STATUS_REFRESH_EVERY) {
                         let succeeded = run_attrd_updater(&env, "#", &["-U", &value])

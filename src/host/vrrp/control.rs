@@ -16,8 +16,8 @@ use tokio::sync::{mpsc, oneshot};
 use super::sync_group::SyncMemberState;
 use crate::ocf::{Env, OcfError};
 
-/// Response timeout. A speaker normally responds within milliseconds, so exceeding it means that it
-/// is hung.
+/// Response timeout. A speaker normally responds within milliseconds, so a speaker that exceeds
+/// this timeout is considered hung.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a request, which may contain all resource parameters.
 const MAX_REQUEST_BYTES: u64 = 1 << 20;
@@ -155,7 +155,7 @@ pub(super) async fn kill(env: &Env) -> io::Result<()> {
 /// A request and its response channel.
 pub(super) type PendingRequest = (SpeakerRequest, oneshot::Sender<SpeakerResponse>);
 
-/// Listens on the control socket, replacing a stale one, until the receiver is dropped.
+/// Listens on the control socket until the returned receiver is dropped. Replaces a stale socket.
 ///
 /// # Errors
 /// Fails if the socket cannot be created.

@@ -64,7 +64,8 @@ impl AddressManager {
             preferred_s: None,
             valid_s: None,
             proto: None,
-            // The election has chosen the owner; duplicate address detection would cost a second.
+            // Skip duplicate address detection, which would cost a second. The election has already
+            // chosen the owner of the address.
             nodad: true,
             noprefixroute: false,
         };

@@ -37,8 +37,8 @@ pub(super) struct CheckState {
 
 impl CheckState {
     /// Creates the state of a check. `number` staggers the first run. `previous` is the result
-    /// saved by the previous balancer process: `None` if unknown, `Some(None)` if the server was
-    /// down, and otherwise the weight adjustment.
+    /// saved by the previous balancer process: `None` if there is no saved result, `Some(None)` if
+    /// the server was down, and `Some(Some(adjustment))` with the weight adjustment if it was up.
     pub(super) fn new(now: Mono, check: Check, number: u64, previous: Option<Option<i64>>) -> Self {
         // Fibonacci hashing spreads any number of consecutive values evenly.
         let scattered = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
@@ -73,7 +73,8 @@ impl CheckState {
         self.due = Some(due);
     }
 
-    /// Starts a run: all parts for a healthy server, one at a time for a recovering one.
+    /// Starts a run of the check. For a healthy server, the run covers all parts of the check. For
+    /// a recovering server, it covers only the next part.
     pub(super) fn start_run(&mut self) -> CheckScope {
         self.due = None;
         match self.is_recovering() && self.check.probe.parts() > 1 {

@@ -71,7 +71,7 @@ pub struct LocalAddress {
     pub ip: IpAddr,
     /// Whether it is on the loopback interface.
     pub is_on_loopback: bool,
-    /// Whether it is on an interface without ARP or NDP: `lo`, a dummy or a tunnel.
+    /// Whether the address is on an interface without ARP or NDP: `lo`, a dummy or a tunnel.
     pub is_silent: bool,
 }
 
@@ -89,8 +89,9 @@ impl LocalAddress {
 }
 
 /// Returns the standby addresses: virtual addresses that this host holds only on an interface
-/// without ARP, such as `lo`. For these the host is just a real server, and another director does
-/// the balancing. With a firewall mark front end, any non-loopback address counts as virtual.
+/// without ARP, such as `lo`. For these addresses, the host is only a real server, and another
+/// director does the balancing. With a firewall mark front end, any non-loopback address counts as
+/// virtual.
 pub(super) fn standby_addresses(fronts: &[Frontend], local: &[LocalAddress]) -> BTreeSet<IpAddr> {
     let is_virtual = |ip: IpAddr| {
         fronts.iter().any(|front| match front {
@@ -158,7 +159,7 @@ pub enum Effect {
         /// Whether to install it rather than remove it.
         is_wanted: bool,
     },
-    /// Run a script, after all earlier ones of the same virtual server.
+    /// Run a script after all earlier scripts of the same virtual server have run.
     Call {
         /// Resource name.
         name: String,
@@ -298,7 +299,8 @@ impl Machine {
             |pool: &&Pool| pool.is_suspended(before) && !pool.is_suspended(&self.addresses);
         let pools = self.pools.values().filter(resumes);
         let checks: BTreeSet<CheckId> = pools.flat_map(Pool::checks).collect();
-        // Stagger the checks, or they would all run at the same moment from now on.
+        // Stagger the checks. Otherwise they would all run at the same moment in every later
+        // interval.
         for (wait_ms, id) in (0..).zip(checks) {
             let soon = now.plus(wait_ms);
             // A check in progress needs no rescheduling.
@@ -390,7 +392,8 @@ impl Machine {
         });
     }
 
-    /// Starts the checks that are due, unless all their virtual servers are suspended.
+    /// Starts the checks that are due. A check is skipped if all virtual servers that use it are
+    /// suspended.
     fn start_due_checks(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let later = self.schedule.split_off(&(now.plus(1), CheckId(0)));
         for (_, id) in std::mem::replace(&mut self.schedule, later) {

@@ -225,8 +225,8 @@ impl Pool {
     }
 
     /// Whether to keep the table out of the kernel. With DR or TUN, packets keep the virtual
-    /// address, so a standby director that is also a real server would forward them again if it had
-    /// its own table (spec keepalived §9.3).
+    /// address as their destination. A standby director that is also a real server would therefore
+    /// forward them again if it had its own table (spec keepalived §9.3).
     fn is_withheld(&self, addresses: &[LocalAddress]) -> bool {
         let is_local_server = |real: &RealServerConfig| {
             real.method != ForwardingMethod::Nat
@@ -255,8 +255,8 @@ impl Pool {
     fn desired_table(&self, name: &str) -> Table {
         let service = &self.service;
         let sorry = service.sorry.as_ref();
-        // Without quorum, the sorry server gets all new connections; the real servers at most keep
-        // their existing ones.
+        // Without quorum, the sorry server gets all new connections. The real servers get none, but
+        // may keep their existing connections.
         let is_replaced = !self.quorum && sorry.is_some();
         let mut servers = Vec::new();
         for (real, state) in service.servers.iter().zip(&self.states) {
@@ -355,8 +355,8 @@ impl Pool {
 }
 
 impl RealServerState {
-    /// Updates health and weight. The server is up while all checks pass; each may adjust the
-    /// weight.
+    /// Updates health and weight. The server is up while all its checks pass. Each check may adjust
+    /// the weight.
     fn update_health(
         &mut self,
         real: &RealServerConfig,

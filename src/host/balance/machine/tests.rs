@@ -160,7 +160,7 @@ fn quorum_changes_with_hysteresis() {
         "web: call /down\nweb: table 10.0.0.3=1\n\
          web: tell 0 10.0.0.1:80=down:TCP_CHECK 10.0.0.2:80=down:TCP_CHECK 10.0.0.3:80=1"
     );
-    // The weight equals the quorum of 3, but regaining it takes 3 + 1.
+    // The weight equals the quorum of 3, but regaining quorum takes a weight of 3 + 1.
     harness.failing = vec!["10.0.0.3:"];
     harness.advance(2000);
     assert!(
@@ -478,7 +478,8 @@ fn director_that_is_real_server_has_table_only_with_address() {
     ]));
     assert_eq!(harness.output(), "web: table 10.0.0.1=1 10.0.0.2=1");
 
-    // Addresses are known before the first table, so none is installed even briefly.
+    // The addresses are known before the first table is built, so no table is installed even
+    // briefly.
     harness.event(Event::Addresses(vec![own]));
     harness.output();
     harness.configure("other", config, &[], None);

@@ -58,7 +58,8 @@ pub(super) async fn run(mut desired: watch::Receiver<Attributes>, _busy: Arc<()>
     }
 }
 
-/// Sends all updates in one invocation, because spawning a process delays the checks.
+/// Sends all updates in one invocation of `attrd_updater`, because each process spawn delays the
+/// health checks.
 async fn send_updates(updates: &Attributes) -> bool {
     let Some(program) = find_attrd_updater() else {
         return false;

@@ -1,9 +1,9 @@
 //! Connection synchronization between directors, so that connections survive a failover. The kernel
-//! has one setting per network namespace: it starts with the first virtual server that requests it
-//! and stops with the last.
+//! has one setting per network namespace. Synchronization therefore runs as long as at least one
+//! virtual server requests it.
 //!
-//! A node that holds a virtual address sends, and one that does not receives. With addresses on
-//! several nodes, a node may do both.
+//! The node that holds a virtual address sends connection state, and the other nodes receive it. If
+//! the virtual addresses are spread over several nodes, a node may both send and receive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,8 @@ type DesiredSync = Option<(SyncDaemon, SyncRoles)>;
 #[derive(Debug, Default)]
 pub(super) struct ConnectionSync {
     desired: DesiredSync,
-    /// The virtual server whose settings apply. `conflicting` lists those with other settings.
+    /// The virtual server whose settings apply. `conflicting` lists the virtual servers with
+    /// different settings.
     first: String,
     conflicting: Vec<String>,
     task: Option<(watch::Sender<DesiredSync>, watch::Receiver<Option<String>>)>,
@@ -91,7 +92,7 @@ impl ConnectionSync {
     }
 }
 
-/// Combines the requests. The settings of the first apply to all.
+/// Combines the requests. The settings of the first request apply to all virtual servers.
 fn merge_requests(requests: &[SyncRequest<'_>]) -> DesiredSync {
     let first = requests.first()?;
     let roles = SyncRoles {

@@ -51,7 +51,8 @@ const INBOX_CAPACITY: usize = 1024;
 const IDLE_EXIT_MS: u64 = 200;
 /// Delay before exiting if no virtual server was ever requested.
 const UNUSED_EXIT_MS: u64 = 30_000;
-/// Interval of heartbeats to an agent that waits for its response.
+/// Interval at which the balancer process sends heartbeats to an agent while it handles that
+/// agent's request.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Input to the main loop.
@@ -106,8 +107,8 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
         state_dir,
     };
     server.adopt().await;
-    // Listen only after adopting the previous process's virtual servers, or a monitor could report
-    // one as not running.
+    // Listen only after adopting the previous process's virtual servers. Otherwise, a monitor could
+    // report a running virtual server as not running.
     let listener = UnixListener::bind(server.state_dir.socket_path())?;
     tokio::spawn(listen(listener, sender));
     let (mut was_needed, mut idle_since) = (false, None);
@@ -119,9 +120,10 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
             } else {
                 UNUSED_EXIT_MS
             };
-            // Each background task holds a reference to `busy`; the main loop and the attribute
-            // task always hold one each, hence the 2. While scripts still run, keep the state
-            // directory locked and continue to serve requests.
+            // Each background task holds a reference to `busy`. The main loop and the attribute
+            // task always hold one each, so two references remain when no other task is running.
+            // While scripts still run, keep the state directory locked and continue to serve
+            // requests.
             let is_done =
                 Arc::strong_count(&server.busy) <= 2 + server.connection_sync.idle_task_count();
             if now.since(*idle_since.get_or_insert(now)) > timeout_ms && is_done {
@@ -150,7 +152,8 @@ async fn run(state_dir: StateDir) -> io::Result<()> {
             LoopEvent::StatusResult(name, result) => server.on_status_result(&name, result),
         }
     }
-    // From now on, agents start a new process, which takes over once the lock is free.
+    // From now on, an agent finds no socket and starts a new process, which takes over once the
+    // lock is free.
     let _ = std::fs::remove_file(server.state_dir.socket_path());
     server.attributes = None;
     let busy = Arc::clone(&server.busy);
@@ -183,7 +186,7 @@ struct ActiveService {
     tracker: StatusTracker,
     /// Requested connection synchronization.
     sync: Option<SyncDaemon>,
-    /// Whether it has been stopped and awaits removal of its table.
+    /// Whether the virtual server has been stopped and its table is waiting to be removed.
     is_stopping: bool,
 }
 
@@ -288,8 +291,9 @@ impl BalancerProcess {
         });
     }
 
-    /// Starts removing a virtual server's table. A table left by an earlier process is identified
-    /// from the virtual server's state file, or else from the current parameters.
+    /// Starts removing a virtual server's table. If an earlier process left the table behind, it is
+    /// identified from the parameters in the state file. If those are unusable, the current
+    /// parameters are used.
     async fn begin_removal(&mut self, name: &str, params: &Env) -> Result<(), OcfError> {
         if !self.services.contains_key(name) {
             if !self.state_dir.record_path(name).exists() {
@@ -370,8 +374,8 @@ impl BalancerProcess {
             Some(service) => Arc::clone(&service.plane),
             None => self.plane(config.plane).await?,
         };
-        // Agents recognize a started virtual server by its state file, so write that first: without
-        // the file, the virtual server could not be stopped.
+        // Agents recognize a started virtual server by its state file, so write the file first.
+        // Without it, the virtual server could not be stopped.
         if !self.state_dir.record_path(name).exists() {
             let record = StateRecord {
                 params: params.clone(),
@@ -485,8 +489,9 @@ impl BalancerProcess {
                 part: scope,
             } => {
                 let sender = self.sender.clone();
-                // Never abort a script check, since that would cancel its timeout. Holding `busy`
-                // makes the balancer process wait for the script before exiting.
+                // Never abort a script check, because the script would then keep running without a
+                // timeout. Holding `busy` makes the balancer process wait for the script before
+                // exiting.
                 let busy = matches!(definition.probe, CheckKind::Program(_))
                     .then(|| Arc::clone(&self.busy));
                 let is_program = busy.is_some();
@@ -558,7 +563,8 @@ impl BalancerProcess {
         }
     }
 
-    /// Publishes the detailed status, which the next process also resumes from.
+    /// Publishes the detailed status. The next balancer process also uses this status as its
+    /// initial state.
     fn publish_status(&self, name: &str) {
         let service = self.services.get(name).filter(|it| !it.is_stopping);
         if let (Some(attributes), Some(service)) = (&self.attributes, service) {

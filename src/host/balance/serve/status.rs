@@ -92,7 +92,8 @@ impl StatusTracker {
         let table = self.table.clone()?;
         let drained = self.status.servers.iter().any(|it| it.drained);
         let now = Mono::now();
-        // Once a duplicate is known, probe on every query, so that the warning clears promptly.
+        // Once a duplicate address has been found, probe on every query, so that the warning clears
+        // promptly when the duplicate is gone.
         let is_due = self.status.rival.is_some()
             || self
                 .last_probe
@@ -140,7 +141,7 @@ impl StatusTracker {
 }
 
 /// Returns the MAC of another host that answers ARP for the virtual address. With direct routing,
-/// the real servers also hold the address, and one that answers ARP diverts clients from the
+/// the real servers also hold the address. A real server that answers ARP diverts clients from the
 /// director.
 async fn find_duplicate_address(table: &Table) -> Option<String> {
     let snapshot = RouteNetlink::connect().ok()?.snapshot(None).await.ok()?;
@@ -165,7 +166,8 @@ async fn find_duplicate_address(table: &Table) -> Option<String> {
     None
 }
 
-/// Returns the forwarding sysctl if NAT needs it and it is off, which is the kernel default.
+/// Returns the name of the forwarding sysctl if NAT needs forwarding and the sysctl is off. It is
+/// off by default.
 fn disabled_forwarding_sysctl(table: &Table) -> Option<String> {
     let mut servers = table.servers.iter();
     let by_nat = servers.find(|server| server.method == ForwardingMethod::Nat)?;

@@ -21,8 +21,8 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before retrying a table that the kernel rejected.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Limits concurrent table operations. Hundreds of `nft` processes at once would all time out, and
-/// starve the health checks and the heartbeats to agents.
+/// Limits concurrent table operations. Hundreds of `nft` processes at once would all time out. They
+/// would also starve the health checks and the heartbeats to agents.
 static TABLE_OPERATIONS: Semaphore = Semaphore::const_new(4);
 
 /// The sequence number of an update, and the table to install (`true`) or remove (`false`).
@@ -32,8 +32,8 @@ type UpdateResult = (u64, Result<(), OcfError>);
 /// Whether the kernel's table was intact. If not, it has been restored.
 type VerifyResult = Result<bool, OcfError>;
 
-/// Handle to the tasks of one virtual server. After it is dropped, they finish pending work and
-/// exit.
+/// Handle to the tasks of one virtual server. After the handle is dropped, the tasks finish pending
+/// work and exit.
 #[derive(Debug)]
 pub(super) struct WorkerHandle {
     updates: watch::Sender<TableUpdate>,

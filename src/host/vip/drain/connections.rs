@@ -1,5 +1,5 @@
 //! Lists the open TCP connections of an address from `/proc/net/tcp` and `tcp6`. IPv4 connections
-//! of dual-stack sockets appear in the latter.
+//! of dual-stack sockets appear in `tcp6`.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -28,8 +28,8 @@ const ADVERTISEMENT: u8 = 136;
 const ROUTER_FLAG: u8 = 0x80;
 const SOLICITED_FLAG: u8 = 0x40;
 const OVERRIDE_FLAG: u8 = 0x20;
-/// Option header: type, length in units of 8 bytes, and a tag that distinguishes it from other
-/// experiments.
+/// Option header: type, length in units of 8 bytes, and a tag that distinguishes this option from
+/// other uses of the experimental option type.
 const OPTION_HEADER: [u8; 8] = [253, 3, b'd', b'r', b'a', b'i', b'n', b'1'];
 
 /// Sender of a query.

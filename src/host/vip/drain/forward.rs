@@ -3,7 +3,7 @@
 //! are several previous hosts, each gets a copy.
 //!
 //! The kernel stops forwarding when the drain time expires. The optional process that runs
-//! [`watch_keepers`] only ends it earlier.
+//! [`watch_keepers`] can only make forwarding stop sooner.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,7 +20,8 @@ use crate::net::nft::Nft;
 use crate::net::{LinkInfo, NetworkSnapshot};
 use crate::vip::param::VipParams;
 
-/// Interval between keeper queries, and the number of unanswered ones that ends forwarding.
+/// Interval between queries for keepers, and the number of unanswered queries after which
+/// forwarding stops.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_MISSED_QUERIES: u32 = 3;
 /// Maximum number of connections recorded as belonging to this host, and thus not forwarded.
@@ -54,8 +55,9 @@ pub(crate) async fn start_forwarding(
     Ok(true)
 }
 
-/// Removes the table once no keeper responds, because its connections have closed or its host is
-/// down. Remaining clients then get a reset instead of waiting.
+/// Removes the forwarding table once no keeper responds. A keeper stops responding when its
+/// connections have closed or its host is down. Without the table, remaining clients get a reset
+/// instead of waiting.
 pub(crate) async fn watch_keepers(param: &VipParams, ip: IpAddr) -> io::Result<()> {
     // Detach from the agent's session, as the keeper does.
     let _ = rustix::process::setsid();
@@ -103,8 +105,9 @@ pub(crate) async fn remove_table(ip: IpAddr) -> io::Result<()> {
 }
 
 /// Renders the table, which replaces any older one. While the address is in the set `moved`,
-/// packets go to the keepers, except those of new connections and of connections that started on
-/// this host (the set `ours`). Entries in `ours` expire later than the address in `moved`.
+/// packets go to the keepers. The exceptions are packets of new connections and of connections that
+/// started on this host (the set `ours`). Entries in `ours` expire later than the address in
+/// `moved`.
 fn render_table(
     ip: IpAddr,
     nic: &str,

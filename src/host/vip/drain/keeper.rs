@@ -30,8 +30,8 @@ const STARTUP_TIMEOUT_MS: u64 = 2000;
 /// which can never equal this marker.
 const READY_MARKER: &str = "/ready";
 
-/// Puts the address on `lo`, ahead of its removal from the interface, and starts a keeper. Returns
-/// false if there are no connections that can be drained.
+/// Adds the address to `lo` and starts a keeper. Called before the address is removed from its
+/// interface. Returns false if there are no connections that can be drained.
 pub(crate) async fn start_keeper(
     netlink: &RouteNetlink,
     env: &Env,
@@ -70,7 +70,8 @@ pub(crate) async fn start_keeper(
         .truncate(true)
         .write(true)
         .open(&path)?;
-    // The keeper inherits the lock, which shows that it is running.
+    // The keeper inherits the lock. As long as the lock is held, other processes know that the
+    // keeper is running.
     state.try_lock()?;
     let setup = async {
         fs::write(&path, &link.name)?;
@@ -127,8 +128,9 @@ pub(crate) fn is_running(env: &Env, param: &VipParams) -> bool {
     file.is_some_and(|file| file.try_lock().is_err())
 }
 
-/// Cleans up after an earlier move, when the address returns or its keeper was killed. Connections
-/// survive if the address is already back on its interface.
+/// Cleans up after an earlier move. Called when the address returns to this host, or after the
+/// address's keeper was killed. Connections survive if the address is already back on its
+/// interface.
 pub(crate) async fn reclaim(
     netlink: &RouteNetlink,
     env: &Env,
@@ -168,7 +170,7 @@ async fn remove_from_loopback(netlink: &RouteNetlink, ip: IpAddr) -> io::Result<
 
 /// Main loop of the keeper. Its standard input is the locked state file.
 pub(crate) async fn run_keeper(env: &Env, param: &VipParams, ip: IpAddr) -> io::Result<()> {
-    // Detach from the agent's session and process group, so that the keeper survives it.
+    // Detach from the agent's session and process group, so that the keeper outlives the agent.
     let _ = rustix::process::setsid();
     let state = io::stdin().as_fd().try_clone_to_owned()?;
     let Some(path) = state_file_path(env, param) else {

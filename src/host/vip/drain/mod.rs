@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Neither side is configured with its peer: the keeper's reply carries its MAC address, which is
-//! all that is needed. Without a reply, the address moves as usual. Each side is a separate process
-//! that exits by itself if the other is lost.
+//! all that the new host needs. Without a reply, the address moves as usual. Each side is a
+//! separate process that exits by itself if the other is lost.
 //!
 //! Inputs: `migrate_to` and `migrate_from` of an address with `drain`; local TCP connections.
 //!

@@ -2,9 +2,9 @@
 //! needed are kept, along with their clients and connections.
 //!
 //! `nft` lists a table differently from how it was written, and the format varies between versions,
-//! so the two cannot be compared directly. Instead, the table is listed once after writing, and a
-//! digest of both texts becomes the name of an empty chain, the *seal*. Any change to a rule
-//! invalidates the seal.
+//! so the written text and the listing cannot be compared directly. Instead, the table is listed
+//! once after writing. A digest of the written text and the listing becomes the name of an empty
+//! chain, the *seal*. Any change to a rule invalidates the seal.
 
 use std::net::SocketAddr;
 
@@ -19,7 +19,8 @@ const SEAL_PREFIX: &str = "seal_";
 pub(super) struct NftTransaction(String);
 
 impl NftTransaction {
-    /// Builds the transaction from the listed table to the desired one; either may be absent.
+    /// Builds the transaction that turns the listed table into the desired table. Either table may
+    /// be absent.
     pub(super) fn new(
         name: &str,
         family: Family,
@@ -79,8 +80,8 @@ fn timeout_policy_names(listed: &str) -> impl Iterator<Item = &str> {
     lines.filter_map(|line| line.strip_prefix("ct timeout ")?.strip_suffix(" {"))
 }
 
-/// Returns the seal chain name, which certifies that the listing was produced from `family_table`
-/// and is unmodified.
+/// Returns the name of the seal chain: a digest of `family_table` and its listing. A matching name
+/// proves that the listed table was written from `family_table` and has not been modified.
 pub(super) fn seal_chain_name(family_table: &FamilyTable, listed: &str) -> String {
     let mut hasher = Md5::new();
     hasher.update(family_table.body());
