@@ -196,7 +196,8 @@ async fn stop(env: &Env) -> Result<(), OcfError> {
     if let Err(error) = recovery::spawn_watcher(env) {
         drop(writeln!(
             io::stderr(),
-            "WARNING: failed to watch the link: {error}; run `crm resource cleanup` when it returns"
+            "WARNING: failed to watch the link: {error}; run `crm resource cleanup` when the link \
+             is back up"
         ));
     }
     Ok(())

@@ -621,10 +621,10 @@ impl BalancerProcess {
 /// Returns the error for a started virtual server whose state file is unreadable.
 fn state_lost_error(name: &str) -> OcfError {
     OcfError::error(format!(
-        "the state file of {name} is unreadable, so its table may still be in the kernel; restore \
-         the resource's parameters to those it was started with and stop the resource, or remove \
-         the table (nft delete table ip systole_lb_{name}, or ipvsadm -D) and then the state file \
-         {name}.json"
+        "the state file of {name} is unreadable, so its table may still be in the kernel. \
+         Restore the parameters that the resource was started with, then stop the resource. \
+         Alternatively, remove the table (`nft delete table ip systole_lb_{name}` or \
+         `ipvsadm -D`), then delete the state file {name}.json"
     ))
 }
 
