@@ -257,8 +257,8 @@ struct PassthroughArgs {
     args: Vec<OsString>,
 }
 
-/// Runs the VirtualServer agent. Its actions report to their caller; only the long-running process
-/// logs.
+/// Runs the VirtualServer agent. Only its long-running process writes a log; the OCF actions report
+/// to their caller instead.
 fn run_virtual_server_agent(args: &[String]) -> Option<u8> {
     let call = balance::called_as(args)?;
     if matches!(call, balance::InvocationMode::Serve(_)) {

@@ -223,8 +223,8 @@ impl<'a> Cluster<'a> {
         daemons.iter().find(|job| job.host == host).cloned()
     }
 
-    /// Sends a signal to a host's daemon only. After SIGKILL, waits for the exit so that a new
-    /// daemon can open its files.
+    /// Sends a signal to a host's daemon, but not to its other processes. After SIGKILL, waits for
+    /// the exit so that a new daemon can open its files.
     pub fn signal_daemon(&self, host: &str, signal: Signal) -> Result<(), ClusterError> {
         let Some(job) = self.daemon(host) else {
             return Ok(());
@@ -248,7 +248,8 @@ impl<'a> Cluster<'a> {
             .map(drop)
     }
 
-    /// Runs the crm shell on the first host that succeeds, retrying for up to 20 s.
+    /// Runs the crm shell on each powered-on host in turn until it succeeds. Retries for up to 20
+    /// s.
     pub fn crm_on_any_host(&self, args: &[&str]) -> Result<String, ClusterError> {
         let until = Mono::now().plus(20_000);
         loop {

@@ -54,11 +54,11 @@ impl StallTiming {
     }
 }
 
-/// Handle for the freezer process, which exits when this is dropped or this process exits for any
-/// reason.
+/// Handle for the freezer process. The freezer exits when the handle is dropped, or when the
+/// current process exits for any reason.
 pub(super) struct DiskFreezer {
     path: PathBuf,
-    /// An idle connection. The freezer exits when it closes.
+    /// An idle connection to the freezer. When the connection closes, the freezer exits.
     _lifeline: UnixStream,
 }
 
@@ -92,7 +92,7 @@ impl DiskFreezer {
     }
 }
 
-/// An active disk stall, which lasts until its time is up or this is dropped.
+/// An active disk stall. It lasts until its time is up or this value is dropped.
 pub(super) struct ActiveStall {
     connection: UnixStream,
 }
@@ -237,8 +237,8 @@ fn hung_up(connection: &UnixStream, wait_ms: u64) -> bool {
     })
 }
 
-/// Thaws a file system. No other process can thaw it, so this retries until it succeeds or the file
-/// system is not frozen.
+/// Thaws a file system. No other process can thaw it, so this function retries until the file
+/// system is no longer frozen.
 fn thaw(dir: &OwnedFd) {
     while let Err(e) = freeze("--unfreeze", dir)
         && !e.to_string().contains("Invalid argument")

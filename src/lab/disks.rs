@@ -1,5 +1,6 @@
-//! Real disks for lab hosts: one file system per host, on a loop device backed by an unlinked file,
-//! so nothing remains however the lab exits. As on real hardware, a power cut loses unsynced data.
+//! Real disks for lab hosts: each host has its own file system on a loop device. The device's
+//! backing file is unlinked, so nothing is left behind, no matter how the lab exits. As on real
+//! hardware, a power cut loses unsynced data.
 //!
 //! ```text
 //! /run/systole-lab/host1/disk  <-  ext4  <-  /dev/loopN  <-  DIR/(deleted)
@@ -88,7 +89,8 @@ impl Disks {
 }
 
 impl Lab {
-    /// Checks that each host has its own file system. The error gives the reason if not.
+    /// Checks that each host has its own file system. Otherwise, the error explains why none could
+    /// be created.
     pub fn file_systems(&self) -> Result<(), LabError> {
         let unavailable = match self.disks.unavailable_reason.as_str() {
             "" => Ok(()),
@@ -97,8 +99,8 @@ impl Lab {
         with_lab_context("give each host a file system of its own", unavailable)
     }
 
-    /// Stalls the disks of these hosts simultaneously, once or intermittently. Returns when all are
-    /// frozen.
+    /// Stalls the disks of these hosts simultaneously, once or intermittently. Blocks until all of
+    /// the disks are frozen.
     pub fn stall_disks(&self, hosts: &[String], timing: StallTiming) -> Result<(), LabError> {
         self.file_systems()?;
         let disks: Vec<Arc<Disk>> = hosts

@@ -143,8 +143,8 @@ impl PowerSwitch {
                     "switch: received a request to power off {host} ({action})"
                 ));
                 thread::sleep(self.delay);
-                // Unplug first: the kernel answers for a host's addresses until shortly after its
-                // last process exits.
+                // Unplug the host before killing it, because the kernel keeps answering for a
+                // host's addresses until shortly after its last process exits.
                 let service = self.service_network.then(|| format!("{host}.svc"));
                 let mut cables = std::iter::once(host.to_owned()).chain(service);
                 let cut = match power {

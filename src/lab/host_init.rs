@@ -150,8 +150,8 @@ fn run_init(name: &str, lab: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Sets up the state of a freshly booted machine: empty `/run` (except for the lab directory),
-/// `/tmp` and `/dev/shm`, and its own `/proc`, boot ID and host name.
+/// Sets up the state of a freshly booted machine. The host gets its own `/proc`, boot ID and host
+/// name. Its `/tmp` and `/dev/shm` are empty, and its `/run` contains only the lab directory.
 fn set_up_host(name: &str, lab: &Path) -> io::Result<()> {
     // Disk mounts propagate from the lab to this host, but this host's own mounts stay private.
     let follow = MsFlags::MS_REC | MsFlags::MS_SLAVE;
@@ -338,9 +338,9 @@ fn serve_echo(socket: &UdpSocket, name: &str) {
     }
 }
 
-/// Reports address changes from the kernel, the ground truth for which host holds an address.
-/// Netlink events have no timestamps, so this thread timestamps them and runs at realtime priority:
-/// a scheduling delay would look like two hosts holding the address at once.
+/// Reports the kernel's address changes, which are the ground truth for which host holds an
+/// address. Netlink events have no timestamps, so this thread adds them. It runs at realtime
+/// priority, because a late timestamp could look like two hosts holding the address at once.
 fn watch_addresses() {
     if let Err(e) = set_realtime_priority() {
         drop(writeln!(

@@ -151,7 +151,7 @@ impl InstalledImpairment {
         Ok(Self { forwarder })
     }
 
-    /// Removes the impairment and reattaches the host's link, if it still exists, to the bridge.
+    /// Removes the impairment. If the host's link still exists, reattaches it to the bridge.
     pub(super) async fn remove(self, lan: &str, host: &str) -> io::Result<()> {
         self.forwarder.abort();
         // The tap devices are removed when the task ends.

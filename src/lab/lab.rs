@@ -46,7 +46,8 @@ pub struct LabConfig {
     /// but not from the client.
     pub service_network: bool,
     /// Directory for the hosts' disks; `None` keeps them in memory. Each disk is a separate file
-    /// system where supported ([`Lab::file_systems`]), otherwise a directory.
+    /// system if this machine supports that ([`Lab::file_systems`]), and otherwise a plain
+    /// directory.
     pub disks: Option<PathBuf>,
 }
 
@@ -400,8 +401,8 @@ impl Lab {
         Ok(())
     }
 
-    /// Powers a host off: takes its links down and kills all its processes. Returns when they are
-    /// gone.
+    /// Powers a host off: takes its links down and kills all its processes. Blocks until the
+    /// processes are gone.
     pub fn crash(&self, name: &str) -> Result<(), LabError> {
         self.cut(name)?;
         self.switch.kill(name);

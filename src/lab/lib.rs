@@ -31,9 +31,9 @@ mod run;
 mod soak;
 mod suspicions;
 
-/// Dispatches to a lab entry point (such as `demo`, a host's init, the prober or the fence agent)
-/// if the arguments select one, and returns its exit status. Must be called before any thread is
-/// started.
+/// If the arguments select a lab entry point, runs it and returns its exit status. Entry points
+/// include `demo`, a host's init, the prober and the fence agent. Must be called before any thread
+/// is started.
 pub fn dispatch(args: &[String]) -> Option<u8> {
     let argv: Vec<&str> = args.iter().map(String::as_str).collect();
     let fence_agent = argv

@@ -46,8 +46,9 @@ pub enum NamespaceError {
     Furnish(#[from] io::Error),
 }
 
-/// Creates private namespaces and re-executes this program inside them; in the child, sets them up.
-/// Call this first in `main`, because creating a user namespace requires a single-threaded process.
+/// Creates private namespaces and re-executes this program inside them. When called in the
+/// re-executed child, sets the namespaces up instead. Call this first in `main`, because creating a
+/// user namespace requires a single-threaded process.
 pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
     let role = env::var_os(ROLE_ENV);
     if role.as_ref().is_some_and(|role| role == FREEZER_ROLE) {

@@ -1,6 +1,6 @@
 //! `systole lab outages`: cuts power to one host after another and measures the outage that a
-//! client sees, both for an address on the failed host and for one on a healthy host, which should
-//! be unaffected.
+//! client sees. It probes two addresses: one on the failed host, and one on a healthy host. The
+//! second address should be unaffected.
 //!
 //! Inputs: the command options: the number of rounds, and the disk stress on the surviving hosts.
 //! Outputs: a report of the outages and of any harm to healthy hosts.
@@ -83,7 +83,8 @@ struct Round {
     leader: bool,
     /// Duration of the disk stall on the other hosts.
     stall_ms: u64,
-    /// Outage of the failed host's address. A lower bound if it was not recovered.
+    /// Outage of the failed host's address. If the address was not recovered, this is a lower
+    /// bound.
     outage_ms: f64,
     /// Whether another host took over the address.
     back: bool,

@@ -1,6 +1,7 @@
 //! Measures availability from the client. Sends a small UDP probe to the virtual IP every few
-//! milliseconds; each reply carries the name of the replying host. It also broadcasts ARP requests,
-//! to detect two holders even though the probes reach only one of them.
+//! milliseconds; each reply carries the name of the replying host. If two hosts hold the address,
+//! the probes reach only one of them, so the prober also broadcasts ARP requests, which both
+//! answer.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -155,8 +156,8 @@ impl ProbeLog {
     }
 }
 
-/// Counts reply sequences from host A, then B, then A that are too fast to be a move and a move
-/// back.
+/// Counts how often the replying host changes from A to B and back to A so quickly that the address
+/// cannot have moved twice.
 fn count_alternations(replies: &[ProbeReply]) -> usize {
     let mut changes: Vec<&ProbeReply> = Vec::new();
     let mut found = 0;
@@ -165,8 +166,8 @@ fn count_alternations(replies: &[ProbeReply]) -> usize {
         if let Some(last) = previous
             && last.who != next.who
         {
-            // `last` is the final reply of its host. Check whether the new host also replied
-            // shortly before.
+            // The replying host has changed, and `last` is the previous host's final reply. Check
+            // whether the new host had also replied shortly before.
             let again = changes.iter().rev().any(|old| {
                 old.who == next.who && next.at_us.saturating_sub(old.at_us) < OVERLAP_US
             });

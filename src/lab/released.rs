@@ -1,5 +1,5 @@
-//! The methods that releases exported and that have been renamed since. Each forwards to its
-//! replacement. New code uses the current names.
+//! Former names of methods that earlier releases exported. Each forwards to the renamed method. New
+//! code uses the current names.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

@@ -7,7 +7,8 @@ use serde::Serialize;
 pub(super) struct Round {
     /// Host that held the address and received the fault.
     pub(super) active: String,
-    /// Whether that host was also the leader; `None` if the status did not show a leader.
+    /// Whether the host in `active` was also the leader; `None` if the status did not show a
+    /// leader.
     pub(super) leader: Option<bool>,
     /// Host that replies after the fault.
     pub(super) after: Option<String>,

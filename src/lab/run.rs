@@ -192,8 +192,8 @@ struct DemoContext<'a> {
     progress: &'a ProgressOutput,
 }
 
-/// Runs the demo. Returns `true` if every round ended with a host replying and two hosts never held
-/// the address at once.
+/// Runs the demo. Returns `true` if a host was replying at the end of every round, and the address
+/// was never held by two hosts at once.
 fn run_demo(args: &Args) -> Result<bool, HarnessError> {
     let progress = ProgressOutput { json: args.json };
     super::service::check(args.example.name())?;
@@ -260,7 +260,7 @@ fn run_rounds(
         cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }
     if args.hosts == 2 {
-        // Without fencing this is rejected, and the error explains why.
+        // Without fencing, the cluster rejects two-node mode with an error that explains why.
         cluster.crm_on_any_host(&["cluster", "two-node", "on"])?;
         cluster.await_all_online(20_000)?;
     }

@@ -212,8 +212,8 @@ pub(super) fn fetch_main(args: &[&str]) -> u8 {
 }
 
 /// Entry point of `lab-database DIR`, which execs a PostgreSQL server on the data in DIR,
-/// initializing it if needed. PostgreSQL refuses to run as root, so it runs in a user namespace
-/// under another UID.
+/// initializing it if needed. PostgreSQL refuses to run as root, so the server is started in a user
+/// namespace under another UID.
 pub(super) fn database_main(args: &[&str]) -> u8 {
     let Some(dir) = args.first() else { return 64 };
     let e = match exec_postgres(Path::new(dir)) {
@@ -254,8 +254,8 @@ fn exec_postgres(dir: &Path) -> io::Result<std::convert::Infallible> {
             "host all all 10.77.0.0/24 trust\nlocal all all trust\n",
         )?;
     }
-    // A fenced host cannot remove its PID file, and the cluster guarantees that no other instance
-    // is running.
+    // Remove the stale PID file, which a fenced host leaves behind. This is safe because the
+    // cluster guarantees that no other instance is running.
     drop(fs::remove_file(dir.join("postmaster.pid")));
     #[expect(clippy::disallowed_methods, reason = "this process becomes the server")]
     let mut server = Command::new(postgres);

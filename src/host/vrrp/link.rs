@@ -100,7 +100,8 @@ impl LinkEvents {
         Ok(Self(register_fd(fd)?))
     }
 
-    /// Waits for a change, and consumes all queued events, since one query covers them.
+    /// Waits for a change and consumes all queued events. The caller then queries the full state
+    /// once, which covers all of them.
     pub(super) async fn changed(&self) -> io::Result<()> {
         let mut ready = self.0.readable().await?;
         loop {

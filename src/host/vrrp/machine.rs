@@ -8,8 +8,9 @@
 //! ```
 //!
 //! VRRP cannot prove that a peer is dead, so the addresses of a silent master are probed before
-//! they are taken. A reply means that the master still has them and only its adverts are lost
-//! (`contested`). No probe is needed for a lower-priority master whose adverts arrive.
+//! they are taken. A reply means that the master still has the addresses and that only its adverts
+//! are lost; the speaker then enters the state `contested`. A lower-priority master is not probed
+//! as long as its adverts arrive.
 //!
 //! Times are in microseconds, because rounding would give different priorities the same timeout at
 //! short intervals.
@@ -40,7 +41,8 @@ pub struct Settings {
     pub ask: bool,
     /// Whether a master answers a lower-priority advert immediately with its own.
     pub answer_lower: bool,
-    /// Whether to send one more advert before yielding, so that the new master announces again.
+    /// Whether a master sends one more advert before it yields. That advert makes the new master
+    /// announce the addresses again.
     pub last_word: bool,
     /// Source address of adverts. The higher address wins at equal priority.
     pub source: IpAddr,
@@ -88,7 +90,7 @@ pub enum Event {
     Inherited,
     /// The speaker stops, and an external peer should take over.
     Stopped,
-    /// The speaker stops silently, because another cluster node takes over.
+    /// The speaker stops without resigning, because another cluster node takes over.
     HandedOver,
 }
 
@@ -193,7 +195,7 @@ pub struct Machine {
     /// Whether the speaker has not yet joined an election.
     is_new: bool,
     group_state: SyncGroupState,
-    /// Until this time, another speaker counts as master and must not be replaced.
+    /// Until this time, this speaker assumes that another one is master and does not replace it.
     defer_until_us: u64,
 }
 
@@ -218,8 +220,8 @@ impl Machine {
         self.group_state
     }
 
-    /// Returns the time until which this speaker, and thus its sync group, defers to another
-    /// master.
+    /// Returns the time until which this speaker defers to another master. Its sync group defers
+    /// for just as long.
     pub fn defers_until_us(&self) -> u64 {
         self.defer_until_us
     }
@@ -382,7 +384,7 @@ impl Machine {
         ]);
     }
 
-    /// Whether this master has stalled for as long as its backups wait.
+    /// Whether this master's next advert is so overdue that its backups consider it down.
     fn has_stalled(&self, now_us: u64) -> bool {
         let timeout_us = u64::from(self.settings.missed) * self.settings.interval_us;
         now_us > self.next_advert_us + timeout_us
@@ -481,7 +483,8 @@ impl Machine {
     fn become_backup(&mut self, now_us: u64, master: Option<PeerMaster>, intervals: u32) {
         let interval_us = self.master_interval_us;
         let silent_us = now_us + u64::from(intervals) * interval_us;
-        // When waiting for a single advert, allow most of the interval before probing.
+        // When the timer covers only one advert interval, start probing late in that interval, so
+        // that the advert has time to arrive.
         let early_us = if intervals > 1 {
             interval_us * 3 / 4
         } else {
@@ -509,8 +512,8 @@ impl Machine {
             .then(|| first_probe_us + u64::from(probes_sent) * pause_us)
     }
 
-    /// Whether a lower-priority master was heard recently. It needs no probe, since it yields on
-    /// receiving our advert.
+    /// Whether a lower-priority master was heard recently. Its addresses need not be probed, since
+    /// it yields when it receives our advert.
     fn has_lower_priority_master(&self, now_us: u64) -> bool {
         self.lower_adverts_us
             .is_some_and(|(_, last_us)| now_us < last_us + 2 * self.master_interval_us)

@@ -1,6 +1,6 @@
-//! VRRP without accept mode: traffic can be routed through the addresses, but packets from and to
-//! them are dropped. The rules stay for the speaker's lifetime, since they have no effect while the
-//! addresses are elsewhere.
+//! VRRP without accept mode: traffic can be routed through the virtual addresses, but nftables
+//! rules drop packets from and to them. The rules stay installed for the speaker's lifetime, since
+//! they have no effect while another host has the addresses.
 // spec keepalived §3.6
 
 use std::net::IpAddr;

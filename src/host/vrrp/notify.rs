@@ -1,6 +1,6 @@
 //! Runs keepalived-style notify scripts on the node where a state change happened. A dedicated
-//! thread runs them sequentially; keepalived runs them concurrently, so rapid changes can finish
-//! out of order there.
+//! thread runs them one at a time. This differs from keepalived, which runs them concurrently, so
+//! that they can finish out of order after rapid state changes.
 // spec keepalived §7.1
 
 use std::ffi::OsString;
@@ -21,8 +21,8 @@ use crate::process::{ProcessExit, ProcessSpec, run, signal_text};
 
 /// Timeout of a script, so that it cannot block the queue.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Total time allowed for pending scripts after the speaker stops. The agent does not wait for
-/// them.
+/// Total time allowed for pending scripts after the speaker stops. The agent's stop action does not
+/// wait for these scripts.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 

@@ -1,5 +1,6 @@
 //! Encoding and decoding of VRRP adverts. There are three authentication types and four checksum
-//! variants; a peer drops adverts that use the wrong one and becomes a second master.
+//! variants. A peer drops adverts that use a type or variant it does not expect, and then becomes a
+//! second master.
 //!
 //! ```text
 //! IPv4 header | authentication header (AH only) | message | password (version 2 with IPv4 only)
@@ -351,9 +352,9 @@ impl Ipv4HeaderFields<'_> {
     }
 }
 
-/// HMAC-MD5-96 over the packet with its mutable fields zeroed (spec keepalived §2.5).
-// Quirks of keepalived: the key is cut to the length of a plain password, and the TTL, which
-// RFC 4302 always zeroes, is zeroed only with unicast.
+/// HMAC-MD5-96 over the packet with its mutable fields zeroed (spec keepalived §2.5). This follows
+/// two quirks of keepalived. The key is cut to the length of a plain password. The TTL is zeroed
+/// only with unicast, although RFC 4302 always zeroes it.
 fn digest(packet: &[u8], header_len: usize, password: &str) -> [u8; DIGEST_LEN] {
     let mut clean = packet.to_vec();
     clean[1] = 0;

@@ -50,7 +50,8 @@ pub(super) struct VrrpParams {
     pub(super) version: Version,
     /// Addresses listed in adverts.
     pub(super) addresses: Vec<VirtualAddress>,
-    /// Addresses that move with them but are not advertised.
+    /// Addresses that are added and removed with the advertised ones, but are not listed in
+    /// adverts.
     pub(super) excluded: Vec<VirtualAddress>,
     pub(super) source: Option<IpAddr>,
     pub(super) group: IpAddr,

@@ -1,5 +1,5 @@
 //! Probes for an address without claiming it, with an ARP probe (RFC 5227) or a neighbour
-//! solicitation. A host that answers holds the address, regardless of its adverts.
+//! solicitation. A host that answers holds the address, whether or not it sends adverts.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
@@ -179,7 +179,7 @@ fn icmp_socket(link: &LinkInfo) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
     socket.set_nonblocking(true)?;
     socket.bind_device(Some(link.name.as_bytes()))?;
-    // Receivers treat a lower hop limit as a routed packet.
+    // Receivers assume that a packet with a hop limit below 255 was routed, and discard it.
     socket.set_multicast_hops_v6(255)?;
     socket.set_multicast_loop_v6(false)?;
     Ok(socket)
@@ -228,7 +228,8 @@ fn parse_ndp_claim(message: &[u8]) -> Option<(Mac, IpAddr)> {
         return None;
     }
     let ip = Ipv6Addr::from(<[u8; 16]>::try_from(message.get(8..24)?).ok()?);
-    // Only replies to a unicast solicitation may omit the MAC; ours is multicast.
+    // The reply must contain the MAC, because our solicitation is multicast. Only a reply to a
+    // unicast solicitation may omit it.
     let mac = match message.get(24..26)? {
         [2, 1] => Mac::try_from(message.get(26..32)?).ok()?,
         _ => return None,

@@ -1,5 +1,6 @@
-//! Makes a node eligible again when its link returns. A link fault fails the monitor and the start,
-//! so that the cluster tries another node; that ban must not outlast the fault.
+//! Makes a node eligible again when its link returns. During a link fault, the monitor and start
+//! actions fail, so that the cluster bans the resource from this node and tries another. The ban
+//! must not outlast the fault.
 //!
 //! ```text
 //! monitor or start fails   writes NAME.fault
@@ -7,7 +8,7 @@
 //! the link returns         the watcher cleans up the resource's failures on this node and exits
 //! ```
 //!
-//! The watcher starts with the stop because by then the cluster has recorded the failure.
+//! The stop action starts the watcher, because by then the cluster has recorded the failure.
 
 use std::fs;
 use std::io;
@@ -23,8 +24,8 @@ use crate::ocf::{self, Env};
 
 /// Agent action that runs the watcher.
 pub(super) const WATCH_ACTION: &str = "await-link";
-/// Interval at which the watcher checks for a new source address or a newer watcher, and retries
-/// the cleanup.
+/// Interval at which the watcher checks whether the interface has gained a source address and
+/// whether a newer watcher has replaced it. Failed cleanups are retried at the same interval.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum attempts to clean up the failures. The cleanup fails temporarily while the daemon
 /// restarts, and permanently if the resource was deleted.

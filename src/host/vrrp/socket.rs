@@ -106,8 +106,9 @@ impl AdvertSocket {
         ah_password: Option<&str>,
     ) -> io::Result<()> {
         let mut outcome = Ok(());
-        // Use one sequence number for all peers. Incrementing per peer would outrun the wall clock,
-        // from which the next speaker starts counting.
+        // Use one sequence number for all peers. The next speaker takes its first sequence number
+        // from the wall clock, and a counter incremented once per peer would run ahead of that
+        // clock.
         self.sequence = self.sequence.wrapping_add(1);
         for to in &self.to {
             let message = advert.message(self.from, *to, variant);

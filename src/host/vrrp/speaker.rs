@@ -26,7 +26,8 @@ use crate::clock::{boot_us, wall_s};
 use crate::net::{LinkInfo, garp};
 use crate::ocf::{Env, OcfError};
 
-/// Interval for rechecking the interface during a fault, in addition to netlink notifications.
+/// During a fault, the interface is rechecked at this interval, as well as on each netlink
+/// notification.
 const RECHECK_INTERVAL_US: u64 = 500_000;
 /// How long replies to a probe are accepted.
 const PROBE_REPLY_WINDOW_US: u64 = 2_000_000;
@@ -116,9 +117,9 @@ struct Speaker {
     attribute: watch::Sender<SpeakerState>,
     status_tracker: SpeakerStatusTracker,
     notifier: ScriptNotifier,
-    /// Whether it is handing over to another speaker of the cluster.
+    /// Whether this speaker is handing over to another speaker of the cluster.
     is_moving: bool,
-    /// Whether it was master when it stopped, so that a backup notification is due.
+    /// Whether this speaker was master when it stopped. If so, a backup notification is due.
     was_master: bool,
     sync_group: SyncGroupTracker,
     /// Local fault, independent of the sync group.
@@ -274,7 +275,8 @@ impl Speaker {
         }
     }
 
-    /// Updates the state for the sync group, sending it immediately if the change is significant.
+    /// Updates the state that this speaker reports to its sync group. A significant change is sent
+    /// immediately.
     fn publish_member_state(&self) {
         let now = (self.param.sync_group.clone(), self.member_state());
         let is_new = |(names, before): &(Vec<String>, SyncMemberState)| {
@@ -323,7 +325,8 @@ impl Speaker {
             notifier,
             ..
         } = self;
-        // Stop publishing: the agent removes the attribute, and it must not be set again.
+        // Stop publishing the node attribute. The agent is about to remove it, and the speaker must
+        // not set it again.
         drop(attribute);
         drop(requests);
         notifier.finish().await;

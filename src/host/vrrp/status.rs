@@ -1,6 +1,6 @@
 //! Detailed speaker status, published as JSON in the node attribute `#vrrp-NAME` alongside
-//! `vrrp-NAME`. Status output, explanations and metrics are built from it. It changes only on
-//! significant events, not per advert, because every update is written on all nodes.
+//! `vrrp-NAME`. Status output, explanations and metrics are built from it. The attribute changes
+//! only on significant events, not per advert, because every update is written on all nodes.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,7 @@
 //! Sync groups, like keepalived's `vrrp_sync_group`: either all member speakers on a host are
-//! master or none is. Each is a separate process that sends its state to the others on every change
-//! and several times per second. If one does not respond, none can be master.
+//! master or none is. Each member is a separate process. It sends its state to the other members on
+//! every change, and also several times per second. If any member does not respond, no member can
+//! be master.
 // spec keepalived §3.7
 
 use std::collections::BTreeMap;
@@ -13,7 +14,8 @@ use super::control::{self, SpeakerRequest};
 use super::machine::SyncGroupState;
 use crate::ocf::Env;
 
-/// Interval of state updates, in addition to those on change.
+/// Interval at which a member sends its state to the others. It also sends its state on every
+/// change.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 /// Response timeout, after which a member counts as absent.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -25,7 +27,7 @@ const MOVE_GRACE_US: u64 = 10_000_000;
 pub(super) struct SyncMemberState {
     /// Resource name.
     pub(super) name: String,
-    /// Its own fault, independent of the other members.
+    /// The member's own fault, independent of the other members.
     pub(super) fault: Option<String>,
     pub(super) is_master: bool,
     /// Time until which it defers to another master.

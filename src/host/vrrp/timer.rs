@@ -1,5 +1,5 @@
-//! Readiness and timer wake-ups. The timer counts suspend, so a host that resumes knows immediately
-//! that it is late.
+//! Readiness and timer wake-ups. The timer includes time spent in system suspend, so a host that
+//! resumes detects immediately that it is late.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

@@ -87,8 +87,8 @@ pub struct AdvertValidator {
 }
 
 impl AdvertValidator {
-    /// Resets the state when the master changes, since a restarted speaker restarts its sequence
-    /// numbers.
+    /// Resets the state when the master changes. A restarted speaker may send lower AH sequence
+    /// numbers than before, so the recorded numbers no longer apply.
     pub fn reset(&mut self) {
         *self = Self::default();
     }

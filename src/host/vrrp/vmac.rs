@@ -1,5 +1,6 @@
-//! Virtual MAC: it belongs to the virtual router rather than a host, so clients' caches stay valid
-//! when the master changes. It is on a separate interface that exists for the speaker's lifetime.
+//! The virtual MAC address. It belongs to the virtual router rather than to a host, so clients'
+//! caches stay valid when the master changes. The address is assigned to a separate interface that
+//! exists for the speaker's lifetime.
 // spec keepalived §3.6
 
 use std::fs;
@@ -9,9 +10,9 @@ use rtnetlink::{Handle, LinkMacVlan};
 
 use crate::net::{LinkInfo, NetworkSnapshot};
 
-/// Sysctls for two interfaces in one subnet. The kernel must not answer ARP for the other
-/// interface's addresses, nor send requests from a virtual address, which would teach clients the
-/// host's own MAC.
+/// Sysctls for the parent interface, which shares a subnet with the virtual MAC interface. The
+/// parent must not answer ARP requests for the virtual addresses, nor send ARP requests from them.
+/// In both cases, clients would learn the host's own MAC for a virtual address.
 const PARENT_SYSCTLS: [(&str, &str); 3] = [
     ("ipv4/conf/{}/arp_ignore", "1"),
     ("ipv4/conf/{}/arp_filter", "1"),
@@ -26,8 +27,8 @@ const VMAC_SYSCTLS: [(&str, &str); 5] = [
     ("ipv6/conf/{}/addr_gen_mode", "1"),
 ];
 
-/// Returns the candidate interface names: `vrrp.51` as in keepalived or, if another interface uses
-/// the same VRID, with the parent's index appended, as in `vrrp.51.3`.
+/// Returns the two candidate interface names. The first is `vrrp.51`, as in keepalived. The second
+/// appends the parent's index, as in `vrrp.51.3`, for when another interface uses the same VRID.
 fn candidate_names(parent: u32, vrid: u8, is_v4: bool) -> [String; 2] {
     let kind = if is_v4 { "vrrp" } else { "vrrp6" };
     [format!("{kind}.{vrid}"), format!("{kind}.{vrid}.{parent}")]
@@ -97,9 +98,10 @@ pub(super) async fn create(
     handle.link().set(up).execute().await.map_err(failed)
 }
 
-/// Returns the `rp_filter` value for the virtual MAC interface. Strict mode (1) would drop all its
-/// traffic, since the route to the clients uses the parent. The kernel applies the higher of the
-/// `all` and per-interface values, so only loose mode (2) overrides a strict `all`.
+/// Returns the `rp_filter` value for the virtual MAC interface. Strict mode (1) would drop all
+/// traffic that arrives there, since the route back to the clients uses the parent interface. The
+/// kernel applies the higher of the `all` and per-interface values, so only loose mode (2)
+/// overrides a strict `all`.
 fn rp_filter_mode() -> &'static str {
     match fs::read_to_string("/proc/sys/net/ipv4/conf/all/rp_filter") {
         Ok(all) if all.trim() == "0" => "0",

@@ -16,8 +16,9 @@ use crate::xml::{Limits, parse};
 /// Time limit for the cluster to settle.
 const SETTLE_TIMEOUT_MS: u64 = 120_000;
 
-/// Shell test for whether the counter service with PID file `$1` is running; sets `$pid`. It also
-/// compares the start time, because the file survives a power cut and the PID may have been reused.
+/// Shell test for whether the counter service with PID file `$1` is running. The test sets `$pid`.
+/// It also checks the process's start time, because the PID file survives a power cut and the PID
+/// may have been reused.
 pub(super) const COUNTER_RUNNING_TEST: &str = "read -r pid since < \"$1\" && read -r line < \"/proc/$pid/stat\" && set -- ${line##*) } && [ \"${20}\" = \"$since\" ]";
 
 /// State carried over from earlier audits.

@@ -295,8 +295,8 @@ impl ChaosTest<'_> {
         Ok(())
     }
 
-    /// Heals a lasting fault. A host that lost power in the meantime has a new link and no
-    /// processes.
+    /// Heals a lasting fault. If the host lost power during the fault, its original link and
+    /// processes no longer exist.
     pub(super) fn heal(&mut self, fault: Fault, host: &str) -> Result<(), HarnessError> {
         match fault {
             Fault::DiskFull => self.free_disk(host),
@@ -358,8 +358,8 @@ impl ChaosTest<'_> {
         ))?)
     }
 
-    /// Stalls disks once, or repeatedly for `for_ms`. A host that has just lost power has no disk
-    /// to stall.
+    /// Stalls the hosts' disks for `stop_ms`, and repeats the stall until `for_ms` has passed.
+    /// Hosts that have just lost power are skipped.
     fn stall_disks(&self, hosts: &[String], stop_ms: u64, for_ms: u64) -> Result<(), HarnessError> {
         let timing = StallTiming {
             stop_ms,
@@ -383,8 +383,8 @@ impl ChaosTest<'_> {
     fn fill_disk(&self, host: &str) -> io::Result<()> {
         let mut file = std::fs::File::create(self.lab.disk(host).join(FILLER_FILE))?;
         let block = vec![0; 64 << 10];
-        // Stop at ENOSPC, or after writing more data than the disk can hold. The latter means that
-        // the disk was unmounted when its host lost power.
+        // Stop at ENOSPC. Also stop after writing more data than the disk can hold, which is
+        // possible only if the disk was unmounted because its host lost power.
         let mut blocks = 0..8192;
         while blocks.next().is_some() && io::Write::write_all(&mut file, &block).is_ok() {}
         Ok(())

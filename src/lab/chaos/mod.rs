@@ -400,8 +400,8 @@ impl ChaosTest<'_> {
         self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.is_running(&daemon))
     }
 
-    /// Heals due faults and acts as administrator and systemd: powers hosts on and restarts
-    /// daemons.
+    /// Heals the faults whose time is up. Also powers hosts on and restarts daemons, as an
+    /// administrator and systemd would.
     fn supervise_hosts(&mut self, now: Mono) -> Result<(), HarnessError> {
         for host in self.lab.names() {
             if self.has_disk_fault(&host) {
@@ -451,7 +451,8 @@ impl ChaosTest<'_> {
             self.report.guard_acted += 1;
             return self.print_progress(&format!("{host}: the guard killed the daemon"));
         }
-        // The daemon takes a moment to exit, so the disk may be healed before the exit is seen.
+        // Also accept a disk fault that ended recently. The daemon takes a moment to exit, so the
+        // disk may be healed before the exit is seen.
         let failed_at = self.disk_failed_at.get(host);
         if failed_at.is_some_and(|at| now.since(*at) < 2_000) {
             return self.print_progress(&format!(
@@ -482,8 +483,8 @@ impl ChaosTest<'_> {
         all[all.len().saturating_sub(lines)..].join("\n")
     }
 
-    /// Prints the tail of each host's log and saves the full logs, because the cause may be much
-    /// earlier.
+    /// Prints the tail of each host's log. Also saves the full logs, because the cause of a failure
+    /// may lie long before the tail.
     fn dump_logs(&self) -> io::Result<()> {
         let log_dir = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
         std::fs::create_dir_all(&log_dir)?;

@@ -1,5 +1,6 @@
-//! Decodes frames captured from keepalived and re-encodes them from its configuration. A few are
-//! inline; the full set is outside the repository, and its test reports a skip if it is missing.
+//! Decodes frames captured from keepalived, and re-encodes them from keepalived's configuration. A
+//! few frames are inline. The full set is outside the repository; the test that needs it reports a
+//! skip if the set is missing.
 
 use proptest::prelude::*;
 

@@ -17,7 +17,7 @@ impl RealCluster<'_> {
         self.resources.iter().find_map(|resource| {
             let on = self.active_on(resource);
             // Hosts are probed one at a time, so a moving resource can appear on both its old and
-            // its new host, but not in two consecutive rounds of probes.
+            // its new host. Probe again: a move cannot produce that result twice in a row.
             let is_duplicated = on.len() > 1 && self.active_on(resource) == on;
             is_duplicated.then(|| format!("{resource} is active on {}", on.join(" and ")))
         })

@@ -5,8 +5,8 @@
 //! Outputs: the same report as in the lab.
 //! Side effects: the actions of `machine.sh` on those hosts, run through ssh or a similar program.
 //!
-//! Differences from the lab: the machines must reboot and restart their daemons by themselves, the
-//! test uses whatever resources are configured, and fewer than half of the hosts are faulty at any
+//! Differences from the lab: the machines must reboot and restart their daemons by themselves. The
+//! test uses whatever resources are configured. Fewer than half of the hosts are faulty at any
 //! time.
 
 mod audit;

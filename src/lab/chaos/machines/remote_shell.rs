@@ -47,7 +47,8 @@ impl RemoteShell {
     /// Returns the error message from the machine or from the remote shell program.
     pub(super) fn run(&self, host: &str, args: &[&str], limit: Duration) -> Result<String, String> {
         let failed = |why: String| format!("{host}: {}: {why}", args.join(" "));
-        // The remote shell program may join the arguments and pass them to a shell again.
+        // Accept only shell-safe characters, because the remote shell program may join the
+        // arguments and pass them to another shell.
         let plain = |c: char| c.is_ascii_alphanumeric() || "._:%=,@+-".contains(c);
         if let Some(unsafe_arg) = args.iter().find(|word| !word.chars().all(plain)) {
             return Err(failed(format!(
