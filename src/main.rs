@@ -68,8 +68,8 @@ enum Command {
              crm configure primitive web1 ocf:pacemaker:remote params server=192.0.2.21 op \
              monitor interval=30s\n\nSIGTERM requests a graceful shutdown: this node's resources \
              are moved away first. Without a connection to the cluster,\nresources keep running. \
-             Can also be invoked as pacemaker-remoted; bundle containers do so, and get their \
-             certificate\nfrom the cluster."
+             This command can also be invoked as pacemaker-remoted. Bundle containers use that \
+             name,\nand get their certificate from the cluster."
     )]
     Remote(RemoteCommandLine),
     /// Stop the daemon on this node, after moving its resources away

@@ -38,11 +38,12 @@ primitive power stonith:fence_hook params hook=\"/run/systole-lab/bin/fence_netn
 #[derive(Debug, Parser)]
 #[command(
     name = "outages",
-    after_help = "Examples:\n  systole lab outages --rounds 10\n  systole lab outages --rounds 100 --disks \
-         /var/tmp --stall 5000 --busy-disk\n\nEach round has one address on the host that fails, \
-         and one on another host, which must not move.\nExit status 0: every address was \
-         recovered, and no healthy host lost its run lease or a resource. 1: otherwise.\nIt needs \
-         root or user namespaces; with --disks, root and e2fsprogs."
+    after_help = "Examples:\n  systole lab outages --rounds 10\n  systole lab outages --rounds \
+                  100 --disks /var/tmp --stall 5000 --busy-disk\n\nEach round has one address on \
+                  the host that fails, and one on another host, which must not move.\nExit status \
+                  0: every address was recovered, and no healthy host lost its run lease or a \
+                  resource. 1: otherwise.\nThe lab needs root or user namespaces. With --disks, it \
+                  needs root and e2fsprogs."
 )]
 struct Args {
     /// Number of leader failures to test; the same number of follower failures is also tested

@@ -214,9 +214,9 @@ const PARAMETERS: &[Parameter] = &[
         "boolean",
         Some("true"),
         "Probe for the addresses before taking them",
-        "Do not take over from a master whose adverts have stopped while a host still answers \
-         probes for its addresses. In that case only the adverts are being lost, and taking over \
-         would create two masters.",
+        "If true, a backup probes for the addresses when the master's adverts stop, and does not \
+         take over while a host answers. An answer means that only the adverts are being lost, and \
+         taking over would create two masters.",
     ).reloadable(),
     parameter(
         "skip_check_adv_addr",

@@ -52,20 +52,21 @@ const TICK: Duration = Duration::from_millis(25);
 #[derive(Debug, Parser)]
 #[command(
     name = "chaos",
-    after_help = "Examples:\n  systole lab chaos --minutes 10\n  systole lab chaos --minutes 120 --seed 7 \
-         --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only power-off,pause\n  \
-         systole lab chaos --disks /var/tmp --only power-off,storage-stall\n  systole lab chaos \
-         --list\n  systole lab chaos --on h1,h2,h3 --minutes 30\n  systole lab chaos --on \
-         h1,h2,h3 --only power-off,cut --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every \
-         audit passed. 1: an audit failed; the seed and the violation are printed.\nAll effects \
-         stay inside the lab's namespaces, unless --on names real machines. On those, daemons are \
-         killed and paused, the cluster ports are blocked and resources are made to fail; --only \
-         enables further faults (power-off, loss, delay, duplicate, slow, disk-full). Each \
-         machine heals its own lasting faults, fewer than half are faulty at once, and audits ask \
-         the resource agents where the resources run. A power cut writes `b` to \
-         /proc/sysrq-trigger, so the machine must reboot and start its daemon \
-         automatically.\n\nThe lab needs root or user namespaces, iproute2, and /dev/net/tun for \
-         packet loss and delay."
+    after_help = "Examples:\n  systole lab chaos --minutes 10\n  systole lab chaos --minutes 120 \
+                  --seed 7 --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only \
+                  power-off,pause\n  systole lab chaos --disks /var/tmp --only \
+                  power-off,storage-stall\n  systole lab chaos --list\n  systole lab chaos --on \
+                  h1,h2,h3 --minutes 30\n  systole lab chaos --on h1,h2,h3 --only power-off,cut \
+                  --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every audit passed. 1: an \
+                  audit failed; the seed and the violation are printed.\nAll effects stay inside \
+                  the lab's namespaces, unless --on names real machines. On those, daemons are \
+                  killed and paused, the cluster ports are blocked and resources are made to fail; \
+                  --only enables further faults (power-off, loss, delay, duplicate, slow, \
+                  disk-full). Each machine heals its own lasting faults. Fewer than half of the \
+                  machines are faulty at once. Audits ask the resource agents where the resources \
+                  run. A power cut writes `b` to /proc/sysrq-trigger, so the machine must reboot \
+                  and start its daemon automatically.\n\nThe lab needs root or user namespaces, \
+                  iproute2, and /dev/net/tun for packet loss and delay."
 )]
 struct Args {
     /// Test duration in minutes

@@ -154,8 +154,8 @@ impl<'a> RealCluster<'a> {
         if !non_members.is_empty() {
             let members: Vec<&str> = self.addresses.keys().map(String::as_str).collect();
             return Err(HarnessError::Machine(format!(
-                "not a member of this cluster: {}; its members are {}; pass node names to --on, \
-                 and use --reach to say how to connect",
+                "these hosts are not cluster members: {}. The members are {}. Pass node names to \
+                 --on, and use --reach to specify how to connect to them",
                 non_members.join(", "),
                 members.join(", ")
             )));
@@ -172,7 +172,7 @@ impl<'a> RealCluster<'a> {
         self.print_progress(&format!(
             "injecting faults into {} for {} min: {}. Services will be interrupted, and nodes \
              will be put in standby and may be fenced. If the test is interrupted, run `crm node \
-             online HOST` for each host, and `cibadmin --delete -o crm_config -X \
+             online HOST` for each host, then run `cibadmin --delete -o crm_config -X \
              '<cluster_property_set id=\"systole-chaos\"/>'`.",
             self.hosts.join(", "),
             self.args.minutes,
