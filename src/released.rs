@@ -1,5 +1,5 @@
-//! The names that releases exported and that have been replaced since. Each module here re-exports
-//! the module of that path and adds the former names as aliases. New code uses the current names.
+//! Former names of items that earlier releases exported. Each module here re-exports the current
+//! module of the same path, and adds the former names as aliases. New code uses the current names.
 
 #![allow(
     missing_docs,

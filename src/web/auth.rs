@@ -1,7 +1,7 @@
-//! Authentication of web requests. Local users are identified by the kernel's owner of their TCP
-//! connection, so a user who connects through `ssh -L` is identified by their account on this host
-//! and needs no further login. Remote clients have passed the admission check
-//! (`remote_access/admission.rs`) and are identified by their access token.
+//! Authentication of web requests. A local user is identified as the owner of the client's TCP
+//! socket, according to the kernel. A user who connects through `ssh -L` is therefore identified by
+//! their account on this host and needs no further login. Remote clients have passed the admission
+//! check (`remote_access/admission.rs`) and are identified by their access token.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -56,8 +56,8 @@ pub(super) struct WebRequest {
     addrs: Option<ConnectionAddrs>,
     auth: Option<AuthMethod>,
     host: String,
-    /// The `Sec-Fetch-Site` header, which says where the request came from. For older browsers,
-    /// which lack it, the `Origin` header in the next field is used.
+    /// The `Sec-Fetch-Site` header, which says where the request came from. Older browsers do not
+    /// send it; for them, `origin` (the `Origin` header) is used instead.
     fetch_site: String,
     origin: String,
     /// The requested path.
@@ -205,7 +205,7 @@ impl WebRequest {
     }
 
     /// Authenticates the caller, and also admits users whose role may read only part of the CIB.
-    /// They must be shown that part, and nothing derived from the rest.
+    /// Handlers must show these users only that part, and nothing derived from the rest of the CIB.
     ///
     /// # Errors
     /// Explains how to get access.
@@ -234,7 +234,8 @@ impl WebRequest {
         }
     }
 
-    /// Requires a local administrator, for hosts without a cluster whose permissions would apply.
+    /// Requires a local administrator. Used on hosts that belong to no cluster, where there are no
+    /// cluster permissions to check.
     ///
     /// # Errors
     /// Explains how to get access.
@@ -294,8 +295,8 @@ fn is_loopback_host(host: &str) -> bool {
         .any(|own| name.eq_ignore_ascii_case(own))
 }
 
-/// Looks up the user who owns the client end of a connection in a kernel TCP table. Closed sockets
-/// are ignored: they have no owner but are listed as root's.
+/// Looks up, in a kernel TCP table, the user who owns the client end of a connection. Closed
+/// sockets are ignored, because they have no owner and the kernel lists them with uid 0.
 fn socket_owner(table: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let canonical = |at: SocketAddr| SocketAddr::new(at.ip().to_canonical(), at.port());
     let wanted = (canonical(peer), canonical(own));

@@ -1,6 +1,6 @@
-//! Loads the policy engine's decisions from before this process started, from the transition
-//! archive of every former coordinator, so that restarting the web process does not empty the
-//! timeline.
+//! Loads the policy engine's decisions from before this process started, so that restarting the web
+//! process does not empty the timeline. The decisions come from the transition archives of all
+//! former coordinators.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use systole_admin::ops::transition_archive;
 
 /// Number of recent transitions loaded.
 const MAX_TRANSITIONS: usize = 50;
-/// Time limit for loading. A large cluster's transitions are slow to explain, and they are
-/// optional.
+/// Time limit for loading past decisions. Explaining a large cluster's transitions is slow, and the
+/// timeline works without them.
 const LOAD_TIMEOUT_MS: u64 = 20_000;
 /// Delay before each attempt; the data is not needed until a page is opened.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
@@ -52,7 +52,7 @@ fn load_decisions(socket: &Path, data: &Path) -> Option<Vec<EventLogEntry>> {
         if Mono::now().since(started) > LOAD_TIMEOUT_MS {
             break;
         }
-        // The input may have been overwritten in the meantime.
+        // The archived scheduler input may have been overwritten since it was listed.
         let Ok(saved) = transition_archive::read(&mut *access, data, archived) else {
             continue;
         };

@@ -55,7 +55,7 @@ pub(super) struct ChangeFeed {
     has_gap: bool,
 }
 
-/// The retained changes, up to a requested log index, that a subscriber has not yet received.
+/// The retained changes that a subscriber has not yet received, up to a requested log index.
 pub(super) struct Unsent {
     /// The changes that the subscriber lacks.
     pub(super) entries: Vec<FeedEntry>,
@@ -64,7 +64,8 @@ pub(super) struct Unsent {
 }
 
 impl ChangeFeed {
-    /// Starts a subscription at this index. Earlier changes are discarded if there may be a gap.
+    /// Records that the subscription to the daemon's changes starts at index `from`. If changes
+    /// before that index may have been missed, the retained changes are discarded.
     pub(super) fn start_at(&mut self, from: u64) {
         if from > self.latest_index() {
             self.entries.clear();
@@ -113,8 +114,8 @@ impl ChangeFeed {
     }
 
     /// Returns the changes after index `sent` and up to index `until`, or `None` if not all of them
-    /// are retained. Given the `serial` from the previous call, it also returns changes at index
-    /// `sent` that have arrived since that call.
+    /// are retained. More changes with index `sent` may have arrived since the previous call. To
+    /// receive those too, pass the `serial` that the previous call returned.
     pub(super) fn unsent(&self, sent: u64, serial: Option<u64>, until: u64) -> Option<Unsent> {
         if !(self.from..=self.latest_index()).contains(&sent.min(until)) {
             return None;

@@ -1,5 +1,5 @@
-//! Reconstructs the CIB after every change from the daemon's change notices. Polling would miss a
-//! node loss whose recovery completes between two polls.
+//! Reconstructs the CIB after every change from the daemon's change notices. Polling would miss the
+//! loss of a node if the cluster recovered from it before the next poll.
 
 use crate::cib::{Cib, Patch};
 use crate::clock::Mono;

@@ -88,7 +88,8 @@ pub(super) async fn collect_metrics() -> Result<Vec<MetricFamily>, String> {
         .arg("--json")
         .timeout(DRBDSETUP_TIMEOUT);
     spec.output_limit = MAX_OUTPUT_BYTES;
-    // A process stuck in the kernel cannot be killed, and would block every scrape.
+    // Run the command in its own task, with a second timeout. A process stuck in the kernel cannot
+    // be killed, and waiting for it would block every scrape.
     let run = tokio::spawn(process::run(spec, std::future::pending()));
     let Ok(Ok(finished)) = tokio::time::timeout(2 * DRBDSETUP_TIMEOUT, run).await else {
         return Err(format!(

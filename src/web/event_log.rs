@@ -109,8 +109,8 @@ impl EventLog {
         }
     }
 
-    /// Records how the cluster reacts to the latest event and why, by running the policy engine on
-    /// the same CIB.
+    /// Records how the cluster reacts to the latest event, and why. Both are found by running the
+    /// policy engine on the CIB from the time of that event.
     pub(super) fn record_decision(&mut self) {
         let Some((at, cib)) = self.pending_trigger.take() else {
             return;

@@ -1,8 +1,8 @@
 //! Writes metric families in the two text formats that Prometheus reads.
 //!
-//! This is a custom writer because no library gives these three guarantees: a series never appears
-//! twice, whatever the cluster's names and configuration; the order is stable; and a name
-//! containing quotes or line breaks stays one label.
+//! This is a custom writer because no library gives these three guarantees. A series never appears
+//! twice, whatever the cluster's names and configuration. The order is stable. A name that contains
+//! quotes or line breaks remains a single label value.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -75,7 +75,7 @@ fn write_family(out: &mut String, family: &MetricFamily, format: ExpositionForma
         ""
     };
     let name = &family.name;
-    // A counter's family name has the suffix in the Prometheus format, but not in OpenMetrics.
+    // A counter's family name ends in `_total` in the Prometheus format, but not in OpenMetrics.
     let family_name = match format {
         ExpositionFormat::Prometheus => format!("{name}{total}"),
         ExpositionFormat::OpenMetrics => name.clone(),
@@ -85,8 +85,8 @@ fn write_family(out: &mut String, family: &MetricFamily, format: ExpositionForma
         out,
         "# HELP {family_name} {help}\n# TYPE {family_name} {kind}"
     );
-    // Of samples with equal labels, keep the greatest: a duplicate series makes the scraper reject
-    // the whole response.
+    // If several samples have the same labels, keep only the one with the greatest value. A
+    // duplicate series would make the scraper reject the whole response.
     let mut lines: BTreeMap<String, &Value> = BTreeMap::new();
     for sample in &family.samples {
         let labels = sample.labels.iter();

@@ -1,6 +1,6 @@
-//! Forecast of the effect of losing any single node. It simulates the loss of every node, so only
-//! the leader's web process computes it, at a limited rate, after the configuration or the set of
-//! online nodes changes.
+//! Forecast of the effect of losing any single node. Simulating the loss of each node is expensive,
+//! so only the leader's web process computes the forecast. It does so at a limited rate, and only
+//! after the configuration or the set of online nodes changes.
 
 use std::collections::BTreeMap;
 

@@ -71,7 +71,8 @@ impl Locale {
         })
     }
 
-    /// Renders the language links. They need no JavaScript or login, and return to `back`.
+    /// Renders the language links, which work without JavaScript or a login. Each link switches the
+    /// language and then redirects to `back`.
     pub(super) fn render_language_links(self, back: &str) -> Markup {
         let link = |it: Self| {
             format!(
@@ -159,9 +160,10 @@ pub(super) async fn switch_locale(Query(choice): Query<LocaleQuery>) -> Response
 /// }
 /// ```
 ///
-/// Placeholders go in braces, wherever the language needs them. In a string that returns
-/// [`maud::Markup`], arguments may be markup; all others are escaped. A language with several forms
-/// names the argument that selects one.
+/// Placeholders go in braces, wherever the language needs them. If the method returns
+/// [`maud::Markup`], arguments that are markup are inserted unchanged, and all other arguments are
+/// escaped. A translation with several forms, such as singular and plural, starts with the name of
+/// the argument that selects the form.
 macro_rules! texts {
     ($($(#[$note:meta])* $key:ident $(($($put:tt)*))? $(-> $out:ident)? { en $en:tt de $de:tt zh $zh:tt })+) => {
         impl $crate::i18n::Locale {

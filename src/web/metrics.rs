@@ -1,6 +1,7 @@
-//! The `/metrics` response, shared by all scrapes within one second. It combines metrics derived
-//! from the CIB, cached until it changes, with the daemon's current values and what this process
-//! has observed. If the daemon is down, it reports that instead.
+//! The `/metrics` response, shared by all scrapes within one second. It combines three sources:
+//! metrics derived from the CIB, the daemon's current values, and this process's own observations.
+//! The CIB-derived metrics are cached until the CIB changes. If the daemon is down, the response
+//! reports that instead.
 
 use super::cib_follower::{CibFollower, TimedNotice};
 use super::daemon::{DaemonClient, DaemonSnapshot};
@@ -67,7 +68,7 @@ pub(super) struct Metrics {
     cib_metrics: Option<CibMetrics>,
     scrape_cache: Option<(Mono, RenderedFamilies)>,
     follower: CibFollower,
-    /// Time that the last pass needed to analyse one CIB version for outages.
+    /// Time that it took to analyse one CIB version for outages, when changes were last processed.
     step_ms: u64,
     outages: OutageTracker,
     /// The observed events.

@@ -1,8 +1,8 @@
 //! Tracks each service's current outage and total downtime. Pure: the caller supplies what is
 //! running and when nodes were last heard.
 //!
-//! An outage on a lost node starts when that node was last heard, which matches what its clients
-//! saw.
+//! An outage on a lost node starts when that node was last heard from. This matches the outage that
+//! the service's clients saw.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,8 +38,8 @@ struct ServiceOutageState {
 }
 
 impl OutageTracker {
-    /// Updates the state from a new observation. `last_heard` returns when a node was last heard
-    /// from, if known.
+    /// Updates the state from a new observation. `last_heard` returns the time at which a node was
+    /// last heard from, if known.
     pub(super) fn observe(
         &mut self,
         now: Mono,

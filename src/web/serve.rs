@@ -121,7 +121,8 @@ async fn handle_sigterm(
     Ok(())
 }
 
-/// Binds the given address, or else all addresses; only IPv4 if the host has no IPv6.
+/// Binds the given address, or all addresses if none is given. If the host has no IPv6, binds only
+/// the IPv4 addresses.
 pub(super) async fn bind(listen: Option<SocketAddr>) -> Result<TcpListener, String> {
     let all = |ip| SocketAddr::new(ip, super::PORT);
     let wanted = listen.unwrap_or_else(|| all(IpAddr::V6(Ipv6Addr::UNSPECIFIED)));
@@ -181,7 +182,8 @@ async fn authorize_token(
     request: WebRequest,
 ) -> Result<MetricsSettings, (StatusCode, String)> {
     let snapshot = shared.metrics.lock().await.snapshot().await;
-    // If the daemon is down, skip the permission check: the metrics then reveal only that fact.
+    // If the daemon is down, skip the permission check. The metrics then reveal only that the
+    // daemon is down.
     if let Ok(snapshot) = snapshot {
         let authorized = tokio::task::spawn_blocking(move || {
             request.authenticate_full_reader(&snapshot).map(|_| ())

@@ -173,8 +173,8 @@ const ZERO_INITIALIZED_COUNTERS: [(&str, &str, &str, &[&str]); 8] = [
     ("systole_action_failures", "resource", "", &[""]),
 ];
 
-/// Aligns the daemon's counters with the configuration: configured objects start at 0, and deleted
-/// ones are dropped.
+/// Aligns the daemon's counters with the configuration. Adds missing counters for configured
+/// objects, with the value 0, and drops the counters of deleted objects.
 pub(super) fn align_with_configuration(
     mut families: Vec<MetricFamily>,
     status: &ClusterStatus,
@@ -235,7 +235,8 @@ const RENAMED: [(&str, &str); 4] = [
 ];
 
 /// Adds a copy of each renamed family under its new name, and marks the original as deprecated. The
-/// exporter does this, so that the new names also exist with a daemon of an earlier release.
+/// web process does this rather than the daemon, so that the new names exist even if the daemon is
+/// from an earlier release.
 pub(super) fn add_standard_names(families: &mut Vec<MetricFamily>) {
     for (old_name, new_name) in RENAMED {
         let Some(old) = families.iter_mut().find(|it| it.name == old_name) else {

@@ -15,11 +15,11 @@ use systole_admin::analysis::forecast::worst_cases;
 
 /// Delay before reconnecting to the daemon.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// Maximum time between passes while the CIB does not change. Passes are still needed then, because
-/// a forecast that the rate limit postponed may have become due.
+/// Maximum time between two processing passes while the CIB does not change. A pass is needed even
+/// without changes, because the rate limit may have postponed a forecast that is now due.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// Pause after each pass, as a multiple of its duration, so that a large, busy cluster does not
-/// saturate a processor.
+/// Pause after each processing pass, as a multiple of the time that the pass took. The pause keeps
+/// this process from saturating a processor in a large, busy cluster.
 const PAUSE_FACTOR: u32 = 4;
 /// Maximum number of changes processed in one pass.
 const MAX_CHANGES_PER_PASS: usize = 256;

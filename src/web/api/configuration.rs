@@ -1,5 +1,5 @@
-//! The configuration in a form that can be sent back: passwords appear as `******`, and that value
-//! leaves them unchanged.
+//! The configuration in a form that a client can edit and send back. Passwords appear as
+//! `******`; sending that value back leaves the password unchanged.
 
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};

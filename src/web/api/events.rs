@@ -1,14 +1,15 @@
 //! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
 //! that reconnects, to this node or another, sends the last index it received and either gets all
-//! later changes or a `reset`. Writes that are committed together share an index, so a client that
-//! has received only some of these writes and resumes from their index misses the others.
+//! later changes or a `reset`. Writes that are committed together share an index. A client that
+//! resumed from that index after receiving only some of those writes would miss the rest. Events
+//! are therefore sent in batches:
 //!
 //! ```text
 //!   operation, change, ...   individual events, each containing its index
 //!   status  id: 4711         diff since the last status; all events up to this index were sent
 //! ```
-//! Only the last event of such a batch has an id, so a client that disconnects in the middle of a
-//! batch receives all of it again.
+//! Only the last event of a batch has an id, so a client that disconnects in the middle of a batch
+//! receives all of it again.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -121,8 +122,8 @@ impl EventSubscriber {
             match self.wait_for_wakeup().await? {
                 WakeReason::Changed => self.queue_new_events().await,
                 WakeReason::Heartbeat if Instant::now() >= self.deadline => {
-                    // Without a retry interval, browsers wait 3 to 5 s to reconnect, and their
-                    // pages are marked stale.
+                    // Set a short retry interval. By default, browsers wait 3 to 5 s to reconnect,
+                    // which is long enough for the page to be marked stale.
                     let last = self.heartbeat_event().retry(HEARTBEAT_INTERVAL);
                     self.queue.push_back(last);
                     self.is_closing = true;
@@ -148,7 +149,8 @@ impl EventSubscriber {
         }
     }
 
-    /// Returns the heartbeat event, with this node's local state, which is not in the log.
+    /// Returns the heartbeat event. It carries this node's local state, because that state is not
+    /// in the replicated log.
     fn heartbeat_event(&self) -> Event {
         let mut data = Map::new();
         if let Some(state) = self
@@ -174,7 +176,8 @@ impl EventSubscriber {
         let state = match self.status_cache.state_after(number).await {
             Ok(state) => state,
             Err(why) => {
-                // Report this only once. When the daemon returns, the full state is sent again.
+                // Report the unavailable daemon only once. When the daemon returns, the full state
+                // is sent again.
                 if !std::mem::replace(&mut self.reported_unavailable, true) {
                     let unavailable = json!({ "silent": why });
                     self.queue.push_back(sse_event("status", &unavailable));

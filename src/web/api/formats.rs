@@ -1,5 +1,6 @@
-//! Value formats shared by all responses, normalized where `crm` output differs: times are RFC 3339
-//! in UTC, and states are one lower-case word with their details in sibling fields.
+//! Value formats shared by all responses. Values from `crm` output are converted to these formats.
+//! Times are RFC 3339 in UTC. A state is one lower-case word, and its details are in sibling
+//! fields.
 
 use serde::Serialize;
 use serde_json::{Map, Value};

@@ -58,7 +58,8 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 /// Stack size of request threads, since configuration parsing is recursive. Only touched pages use
 /// memory.
 const STACK_BYTES: usize = 16 << 20;
-/// Concurrency limits per kind of request. A forecast may use all processors.
+/// Concurrency limits per kind of request. Only one forecast runs at a time, because it may use all
+/// processors.
 const MAX_CONCURRENT_READS: usize = 4;
 const MAX_CONCURRENT_FORECASTS: usize = 1;
 const MAX_CONCURRENT_CHANGES: usize = 8;
@@ -182,7 +183,8 @@ async fn serve_events(
         Ok(user) => user,
         Err(why) => return rejection_problem((StatusCode::FORBIDDEN, why)).into_response(),
     };
-    // The names of changed objects would reveal objects that this caller may not see.
+    // This caller may read only part of the CIB. Events name the changed objects, which could
+    // reveal hidden ones, so send only notifications without content.
     if user.readable_cib.is_some() {
         return serve_notifications(&state.hub);
     }

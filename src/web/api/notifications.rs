@@ -1,5 +1,6 @@
-//! Change notifications without content, for users who may read only part of the configuration and
-//! for pages about other clusters. Clients reload what they are allowed to see.
+//! Change notifications without content. They are sent to users who may read only part of the
+//! configuration, and to pages about other clusters. On each notification, the client reloads what
+//! it is allowed to see.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -173,8 +173,9 @@ impl DesiredConfiguration {
     }
 }
 
-/// Splits the request body into the change and its commit options. Unknown fields are rejected: the
-/// client may have meant one to limit the change, so ignoring it could change too much.
+/// Splits the request body into the change and its commit options. Unknown fields are rejected. The
+/// client may have sent such a field to limit the change, so ignoring the field could change more
+/// than intended.
 fn parse_change_body<T: DeserializeOwned>(
     request: &ApiRequest,
 ) -> Result<(T, CommitParameters), Problem> {
@@ -269,8 +270,9 @@ fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Proble
 }
 
 impl ActionParameters {
-    /// Rejects parameters that this action does not accept. The client may have meant one to limit
-    /// the action, for example to one node, so ignoring it would be unsafe.
+    /// Rejects parameters that this action does not accept. The client may have sent such a
+    /// parameter to limit the action, for example to one node, so ignoring the parameter would be
+    /// unsafe.
     fn check_parameters(&self, action: &str, of_resource: bool) -> Result<(), Problem> {
         let for_one_node = matches!(action, "cleanup" | "refresh");
         let for_maintenance = of_resource && action == "maintenance";

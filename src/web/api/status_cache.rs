@@ -147,8 +147,8 @@ fn change_summary(entry: &HistoryEntry) -> Value {
     })
 }
 
-/// Returns the full state, for a subscriber whose previous state is unknown. Any object whose id is
-/// not listed has been removed.
+/// Returns the full state, for a subscriber whose previous state is unknown. The `order` field
+/// lists the ids of all current objects, so that the subscriber can discard any others.
 pub(super) fn full_state(state: &Map<String, Value>) -> Map<String, Value> {
     let ids = |name: &str| -> Value {
         let all = state.get(name).and_then(Value::as_array).into_iter();
@@ -160,9 +160,9 @@ pub(super) fn full_state(state: &Map<String, Value>) -> Map<String, Value> {
     event
 }
 
-/// Returns the diff from `old` to `new`: the changed fields and, for object lists, the changed
-/// objects, plus all ids if any were added or removed. Returns `None` if only volatile fields
-/// differ.
+/// Returns the diff from `old` to `new`, which contains the changed fields. For a list of objects,
+/// it contains only the changed objects. If objects were added or removed, it also contains all ids
+/// of that list. Returns `None` if only volatile fields differ.
 pub(super) fn diff_states(
     old: &Map<String, Value>,
     new: &Map<String, Value>,

@@ -94,8 +94,8 @@ fn schemas() -> Map<String, Value> {
 }
 
 /// Moves each renamed schema to its new name. The released name stays as a deprecated alias, so
-/// that generated clients keep working. This is done here because types in other crates still
-/// declare their released names.
+/// that generated clients keep working. The renaming happens in this function because types in
+/// other crates still declare their released names.
 fn apply_standard_names(schemas: &mut Map<String, Value>) {
     schemas.values_mut().for_each(rename_references);
     for (released, standard) in RENAMED_SCHEMAS {

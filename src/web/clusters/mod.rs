@@ -1,10 +1,10 @@
-//! Overview of other clusters: each one's status in a sentence, or since when it has been
-//! unreachable.
+//! Overview of other clusters. For each cluster, it shows a one-sentence status, or the time at
+//! which the cluster became unreachable.
 //!
 //! Inputs: `clusters` under `[web]` in this host's settings; responses from the clusters' web
 //! servers.
-//! Outputs: the latest response of each, for the local web UI. Their tokens never leave this
-//! process.
+//! Outputs: each cluster's latest response, for the local web UI. The access tokens never leave
+//! this process.
 //! Side effects: TLS requests with read-only tokens; reads the token files.
 
 mod client;

@@ -56,7 +56,8 @@ pub(crate) async fn run(paths: Paths, listen: Option<SocketAddr>) -> Result<(), 
         .map_err(|e| e.to_string())
 }
 
-/// Rejects everyone but this host's administrators, who could read the tokens anyway.
+/// Rejects everyone but this host's administrators. They may see the overview because they could
+/// read the other clusters' token files anyway.
 async fn reject_non_admin(request: &WebRequest) -> Option<Response> {
     if let Err(rejection) = request.require_local() {
         return Some(rejection.into_response());

@@ -1,5 +1,5 @@
-//! Admission check for remote requests. Each must use one of this host's names, stay within the
-//! rate and size limits, and present an access token. The daemon verifies the token on every
+//! Admission check for remote requests. Each request must use one of this host's names, stay within
+//! the rate and size limits, and present an access token. The daemon verifies the token on every
 //! request, and authorizes each operation when it is requested.
 
 use std::collections::BTreeMap;
@@ -30,8 +30,8 @@ use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 use crate::{allowlist, i18n};
 
-/// Timeout for daemon requests. The daemon asks other members about a login code that it does not
-/// know.
+/// Timeout for requests to the daemon. It includes the time that the daemon needs to ask other
+/// members about an unknown login code.
 pub(super) const DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// Response timeout; a forecast may take 30 seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
@@ -383,7 +383,8 @@ pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, bool
 /// Returns whether the request is user activity rather than an automatic refresh. An unattended
 /// page must not keep a session alive.
 fn is_user_activity(head: &Parts) -> bool {
-    // Plan previews are not GET requests, and count as activity because the user is typing.
+    // Only GET requests can be automatic refreshes. A plan preview uses another method and counts
+    // as activity, because the user is typing.
     let is_automatic =
         head.method == Method::GET && !header_text(&head.headers, "x-part").is_empty();
     !is_automatic && !head.uri.path().starts_with("/api/v1/events")
@@ -438,7 +439,8 @@ fn unauthenticated_response(head: &Parts, why: &str) -> Response {
     let wants_page = header_text(&head.headers, "accept").contains("text/html");
     if wants_page && head.method == Method::GET {
         let to = head.uri.path_and_query().map_or("/", |it| it.as_str());
-        // A link from another site or from an email carries no cookie, even if the browser has one.
+        // When the user follows a link from another site or from an email, the browser does not
+        // send its cookie, even if it has one.
         if header_text(&head.headers, "sec-fetch-site") == "cross-site"
             && presented_token(&head.headers).is_none()
         {

@@ -20,10 +20,11 @@ use crate::rpc::{BearerSecret, Scope, WebAuthRequest};
 /// Name of the session cookie. The `__Host-` prefix makes browsers send it only to the host that
 /// set it, and only over TLS.
 pub(super) const SESSION_COOKIE: &str = "__Host-systole";
-/// Cookie lifetime: the maximum length of a session. The token inside expires sooner.
+/// Lifetime of the session cookie, equal to the maximum length of a session. The token in the
+/// cookie expires sooner.
 const SESSION_COOKIE_MAX_AGE_S: u32 = 12 * 3600;
-/// Cookie lifetime for an API token, such as on a wall display. This is the maximum that browsers
-/// allow.
+/// Lifetime of a cookie that holds an API token, as used for a wall display. The value is the
+/// maximum that browsers allow.
 const TOKEN_COOKIE_MAX_AGE_S: u32 = 400 * 86_400;
 /// Maximum length of a login code. Longer input is treated as a token.
 const MAX_CODE_LEN: usize = 64;
@@ -241,8 +242,9 @@ pub(super) fn serve_stylesheet() -> Response {
     (headers, STYLE).into_response()
 }
 
-/// Returns a page that redirects by meta refresh. An HTTP redirect would count as part of the
-/// cross-site navigation, for example from an email, and the browser would not send the cookie.
+/// Returns a page that redirects by meta refresh. The user may have followed a link from another
+/// site or from an email. An HTTP redirect would count as part of that cross-site navigation, so
+/// the browser would not send the cookie.
 fn redirect_after_login(locale: Locale, cookie: HeaderValue, to: &str) -> Response {
     let body = html! {
         section.answer.ok #answer {

@@ -46,7 +46,7 @@ pub fn bearer(header: &str) -> Option<&str> {
 pub fn field(form: &str, name: &str) -> Option<String> {
     let mut fields = form.split('&').filter_map(|field| field.split_once('='));
     let (_, value) = fields.find(|field| field.0 == name)?;
-    // `form_urlencoded` would accept malformed escapes and replace invalid UTF-8.
+    // Do not use `form_urlencoded`: it would accept malformed escapes and replace invalid UTF-8.
     percent_decode(&value.replace('+', " "))
 }
 

@@ -1,5 +1,5 @@
-//! Token-bucket rate limiter, keyed by IPv4 address or IPv6 /64 prefix, since one client can own a
-//! whole IPv6 network.
+//! Token-bucket rate limiter, keyed by IPv4 address or IPv6 /64 prefix. IPv6 is keyed by prefix
+//! because one client can own a whole IPv6 network.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};

@@ -28,7 +28,8 @@ use crate::serve::ConnectionAddrs;
 
 /// Maximum number of open connections.
 const MAX_CONNECTIONS: usize = 256;
-/// Number of further connections that are accepted only to report the limit.
+/// Number of connections beyond `MAX_CONNECTIONS` that are accepted only to tell the client that
+/// the limit is reached.
 const MAX_OVERFLOW_CONNECTIONS: usize = 16;
 /// Timeout for the TLS handshake and for request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,8 +40,8 @@ const MAX_HTTP2_STREAMS: u32 = 64;
 /// Interval between checks for a new certificate. It is short because members that start
 /// simultaneously each create a CA, and soon afterwards all switch to one of these CAs.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
-/// Timeout for fetching the first certificate. The daemon may have to create a CA first, and then
-/// waits for unreachable members.
+/// Timeout for fetching the first certificate. The daemon may have to create a CA first, which can
+/// involve waiting for unreachable members.
 const FIRST_CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a renewal check, during which no connections are accepted.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -122,7 +123,8 @@ pub(crate) async fn serve_remote(paths: Paths, routes: Router) {
     }
 }
 
-/// Binds the configured address, or else all addresses; only IPv4 if the host has no IPv6.
+/// Binds the configured address, or all addresses if none is configured. If the host has no IPv6,
+/// binds only the IPv4 addresses.
 async fn bind(settings: &WebSettings) -> Result<(TcpListener, SocketAddr), String> {
     let listen = settings.address().map_err(|e| e.to_string())?;
     let all = |ip| SocketAddr::new(ip, WEB_PORT);

@@ -38,7 +38,8 @@ pub(super) const CONFIRM_TIMEOUT_S: u64 = 300;
 pub(super) enum ActionTarget {
     Resource(String),
     Node(String),
-    /// The number of a configuration change. A rollback restores the configuration after it.
+    /// The number of a configuration change. A rollback restores the configuration as it was just
+    /// after that change.
     Change(u64),
 }
 
@@ -216,8 +217,8 @@ impl UiAction {
     }
 }
 
-/// Renders the action buttons. A button is disabled, with the reason, if the action is currently
-/// impossible, and omitted if the user lacks permission.
+/// Renders the action buttons. If an action is currently impossible, its button is disabled and
+/// shows the reason. If the user lacks permission, the button is omitted.
 pub(super) fn render_buttons(
     context: &PageContext,
     target: &ActionTarget,
@@ -352,7 +353,7 @@ pub(super) fn commit_options(
 /// A candidate node for a resource.
 struct CandidateNode {
     node: String,
-    /// Why the resource cannot run there, if it cannot.
+    /// The reason why the resource cannot run on this node, or `None` if it can.
     hindrance: Option<&'static str>,
     is_current: bool,
     /// Whether this is the most likely choice for the action.
@@ -386,7 +387,7 @@ fn candidate_nodes(
             is_default: false,
         })
         .collect();
-    // A ban defaults to the current node, and a move to the first of the others.
+    // A ban defaults to the current node. A move defaults to the first of the other nodes.
     let is_ban = action.kind == UiActionKind::Ban;
     if let Some(best) = candidates
         .iter_mut()
@@ -522,8 +523,9 @@ pub(super) fn render_commit_fields(context: &PageContext, form: &FormFields) -> 
         context.locale,
         context.check_allowed(UiPermission::ConfigureWithRollback),
     );
-    // An unticked checkbox is not submitted. A request without the comment field is therefore the
-    // first display of the form, where the box is ticked by default.
+    // Browsers do not submit an unticked checkbox, so its absence does not show whether the user
+    // has seen the form. The comment field is always submitted. If that field is missing, the form
+    // is being displayed for the first time, and the box is ticked by default.
     let confirm = form.raw_text("comment").is_none() || form.get("confirm").is_some();
     html! {
         label.field { (locale.comment()) " " input name="comment" size="40" value=(form.get("comment").unwrap_or_default()); }

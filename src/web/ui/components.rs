@@ -205,7 +205,8 @@ pub(super) fn tile(id: &str, title: &str, small: &str, body: &Markup) -> Markup 
     }
 }
 
-/// Renders a submit button with its equivalent command, disabled if the action is not allowed.
+/// Renders a submit button that also shows the equivalent command. The button is disabled if the
+/// action is not allowed.
 pub(super) fn submit_button(
     key: &str,
     value: &str,

@@ -171,7 +171,8 @@ fn configuration_text(cib: &Cib) -> String {
     cib.configuration().map(text_of).unwrap_or_default()
 }
 
-/// Returns the base configuration of an edit, if still retained, and the changes since.
+/// Returns the configuration on which an edit is based, if it is still retained. Also returns the
+/// changes made since that version.
 fn base_and_changes_since(
     context: &PageContext,
     version: &str,

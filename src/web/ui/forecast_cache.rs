@@ -1,5 +1,5 @@
-//! Cached node loss forecast. It simulates the loss of every node, so it is computed once per
-//! cluster state, by one thread at a time.
+//! Cached node loss forecast. Simulating the loss of each node is expensive, so the forecast is
+//! computed once per cluster state, by one thread at a time.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,7 +27,8 @@ struct CachedForecast {
     state_key: String,
     forecast: Option<Arc<Vec<DrillResult>>>,
     in_progress: bool,
-    /// Whether a request timed out waiting for the forecast, so that open pages must be notified.
+    /// Whether a request timed out waiting for the forecast. If so, open pages must be notified
+    /// when the forecast is ready.
     missed: bool,
 }
 
@@ -44,8 +45,8 @@ impl ForecastCache {
         }
     }
 
-    /// Returns the forecast for this state, or `None` on timeout. Open pages are then notified when
-    /// it is ready.
+    /// Returns the forecast for this state, or `None` on timeout. After a timeout, open pages are
+    /// notified when the forecast is ready.
     pub(super) async fn get_or_compute(
         &self,
         snapshot: &DaemonSnapshot,

@@ -59,8 +59,8 @@ pub(super) fn three_way_merge(base: &str, mine: &str, theirs: &str) -> MergeResu
     }
 }
 
-/// Splits a text into statements with their continuation lines, keyed by their first two words:
-/// kind and name.
+/// Splits a text into statements, each including its continuation lines. A statement's key is its
+/// first two words: the kind and the name.
 fn split_statements(text: &str) -> IndexMap<String, String> {
     let mut all: IndexMap<String, String> = IndexMap::new();
     let mut is_continuation = false;

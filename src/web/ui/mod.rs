@@ -169,8 +169,9 @@ impl View {
         context: &mut PageContext,
         form: &FormFields,
     ) -> Result<PageResponse, Failure> {
-        // Reject a submission that the user has no permission for. The UI shows no button in that
-        // case, so the page was out of date or the request did not come from the page.
+        // Reject a submission that the user has no permission for. The UI shows no button to such a
+        // user, so this happens only if the page was out of date or the request came from
+        // elsewhere.
         if form.is_submission
             && let Some(permission) = self.required_permission()
             && let Err(why) = context.check_permission(permission)

@@ -216,8 +216,8 @@ pub(super) fn choose_headline(
 
 /// Renders the current problems with their next steps; empty if there are none.
 fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -> Markup {
-    // Without quorum, omit resource problems: resources that this node stopped because it lost
-    // quorum recover automatically.
+    // Without quorum, omit resource problems. This node stops resources when it loses quorum, and
+    // they recover without an operator.
     let counts = |it: &&ClusterProblem| quorate || !it.what.starts_with("resource ");
     let problems: Vec<&ClusterProblem> = problems.iter().filter(counts).collect();
     let about = |what: &str| match what.split_once(' ') {
@@ -231,8 +231,8 @@ fn render_problems(locale: Locale, problems: &[ClusterProblem], quorate: bool) -
                 li.bad {
                     (render_icon("bad"))
                     h3 { (about(&it.what)) }
-                    // If the text is already a full sentence, it starts with a name, which must not
-                    // be capitalized.
+                    // Do not capitalize a text that is already a full sentence. It starts with a
+                    // name, whose case must be preserved.
                     p { @if it.is_sentence { (crm_message(&format!("{}.", it.why))) } @else { (crm_message(&format!("{}.", capitalize(&it.why)))) } }
                     p { (locale.details_prefix()) " " span lang="en" { (render_hint(&it.look)) } }
                 }

@@ -1,5 +1,5 @@
-//! Links to the same page on other nodes, shown when this node stops responding. They are part of
-//! every page, because a lost node cannot be asked for them.
+//! Links to the same page on other nodes, shown when this node stops responding. Every page
+//! contains these links in advance, because the browser cannot fetch them once this node is lost.
 
 use std::net::IpAddr;
 

@@ -16,7 +16,7 @@ use crate::rpc::{AdminRequest, Scope, authorise};
 pub(super) enum UiPermission {
     /// Changing the configuration.
     Configure,
-    /// Changing the configuration with automatic rollback unless confirmed.
+    /// Changing the configuration so that the change is rolled back unless it is confirmed.
     ConfigureWithRollback,
     /// Confirming or rolling back an unconfirmed change.
     EndTrial,
@@ -74,8 +74,8 @@ impl PageContext {
         Ok(())
     }
 
-    /// Checks that the current user has permission for this operation. Without it, no button is
-    /// shown.
+    /// Checks that the current user has permission for this operation. A user without permission
+    /// sees no button.
     ///
     /// # Errors
     /// The reason, as shown in place of the button.

@@ -61,8 +61,8 @@ impl From<&Failure> for FormRejection {
     }
 }
 
-/// Returns the severity of an action's effect on services, and a sentence describing it that starts
-/// with `subject`.
+/// Returns the severity of an action's effect on services, and a sentence that describes the
+/// effect. The sentence starts with `subject`.
 pub(super) fn describe_effect(
     locale: Locale,
     subject: &Markup,
@@ -205,8 +205,8 @@ pub(super) fn commit_change(
     let (connect, (sender, receiver)) = (context.connect.clone(), mpsc::channel());
     std::thread::spawn(move || {
         let done = commit(&mut *connect(), &change, &options);
-        // If sending fails, the request has timed out; the result then appears on the affected
-        // object's page.
+        // If sending fails, the web request has already timed out. The user then sees the result on
+        // the affected object's page.
         if let Err(late) = sender.send(done)
             && let Err(CommitRejection::Failed(failure)) = late.0
         {

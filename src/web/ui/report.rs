@@ -11,8 +11,8 @@ use crate::i18n::Locale;
 use crate::terms::CrmExit;
 use systole_admin::failure::Failure;
 
-/// Tolerance for matching a start time: after this process restarts, times are known only to the
-/// second.
+/// Tolerance for finding an incident by its start time. After this process restarts, the times of
+/// earlier events are known only to the second.
 const START_TOLERANCE_MS: i64 = 1_000;
 
 /// The export format.

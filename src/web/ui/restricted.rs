@@ -1,5 +1,6 @@
 //! Views for users whose ACLs allow reading only part of the CIB. Plans, explanations and forecasts
-//! depend on the whole CIB and would leak the rest or be wrong, so they are omitted with a notice.
+//! depend on the whole CIB, so they would either reveal the hidden part or be wrong. They are
+//! omitted, and a notice says so.
 
 use std::collections::BTreeSet;
 
@@ -66,8 +67,8 @@ impl RestrictedView<'_> {
         resources.is_some_and(|all| all.find_id(id).is_some())
     }
 
-    /// Returns whether all status records of these resources are readable too. Partial records
-    /// would give a wrong state.
+    /// Returns whether the user may read all status records of these resources. A state computed
+    /// from only some of the records would be wrong.
     fn is_status_readable(&self, ids: &BTreeSet<String>) -> bool {
         let all = |cib: &Cib| {
             let records = cib.root().descendants();

@@ -110,7 +110,8 @@ fn daemon_families() -> Vec<MetricFamily> {
 
 fn sbd_families(missing_disk: std::path::PathBuf) -> Vec<MetricFamily> {
     let mut families = Health::new(vec![missing_disk]).families();
-    // Without a readable disk there may be no samples to take the labels from.
+    // Add a sample to each family, so that the page lists its labels. Without a readable disk, the
+    // families may have no samples of their own.
     for (family, label) in families.iter_mut().zip(["status", "type"]) {
         family.add(&[("device", ""), (label, "")], 0.0);
     }
