@@ -65,8 +65,8 @@ pub struct WebArgs {
     /// Listen address, as ADDRESS:PORT; defaults to port 9664 on all addresses
     #[arg(long)]
     listen: Option<SocketAddr>,
-    /// Show only other clusters, on a host that belongs to none; reads `clusters` under [web] in
-    /// /etc/systole/systole.toml or DIR/systole.toml
+    /// Show only the overview of other clusters, for a host that is not a cluster node. Reads
+    /// `clusters` under [web] in /etc/systole/systole.toml or DIR/systole.toml
     #[arg(long)]
     only_clusters: bool,
 }

@@ -251,7 +251,7 @@ impl AdmissionControl {
         }
         let why = format!(
             "unknown host name `{authority}`; this machine accepts {}. To add a name, edit {} and \
-             set names = [\"NAME\"] in [web], then run: systemctl restart systole-web",
+             set names = [\"NAME\"] in [web], then run `systemctl restart systole-web`",
             names.join(", "),
             MetricsSettings::file(&self.paths).display()
         );

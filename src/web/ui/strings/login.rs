@@ -24,8 +24,8 @@ texts! {
     }
     run_on_a_node { en "On a cluster node, run" de "Auf einem Clusterknoten ausführen:" zh "在任一集群节点上运行：" }
     link_and_code(minutes: u32) {
-        en "It prints a link and a code, valid for {minutes} minutes. The link logs you in \
-             directly."
+        en "The command prints a link and a code, valid for {minutes} minutes. The link logs you \
+             in directly."
         de "Der Befehl gibt einen Link und einen Code aus, die {minutes} Minuten gültig sind. Der \
              Link meldet Sie direkt an."
         zh "该命令会输出链接和验证码，{minutes} 分钟内有效。打开链接即可直接登录。"
