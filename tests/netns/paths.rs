@@ -187,10 +187,7 @@ fn second_network_is_added_online() {
                 "can't listen on 10.79.0.9",
             ),
             (vec![lan(&other), svc(&leader)], "can't listen on"),
-            (
-                vec![lan(&other), "0.0.0.0".into()],
-                "not the address of one machine",
-            ),
+            (vec![lan(&other), "0.0.0.0".into()], "not a unicast address"),
             (
                 vec![lan(&other), "nowhere.invalid".into()],
                 "is not an address",

@@ -24,7 +24,7 @@ pub fn validate_node_addresses(addresses: &[SocketAddr]) -> Result<(), String> {
     for (index, address) in addresses.iter().enumerate() {
         let broadcast = matches!(address.ip(), IpAddr::V4(ip) if ip.is_broadcast());
         if address.ip().is_unspecified() || address.ip().is_multicast() || broadcast {
-            return Err(format!("{address} is not the address of one machine"));
+            return Err(format!("{address} is not a unicast address"));
         }
         // Lease traffic uses the next port (port + 1), which must be valid too.
         if address.port() == 0 || address.port() == u16::MAX {
@@ -32,7 +32,7 @@ pub fn validate_node_addresses(addresses: &[SocketAddr]) -> Result<(), String> {
         }
         if let Some(other) = addresses[..index].iter().find(|it| collide(it, address)) {
             return Err(format!(
-                "{other} and {address} are in each other's way: each address uses its port and the next one"
+                "{other} and {address} conflict: each address uses two consecutive ports"
             ));
         }
     }
@@ -79,15 +79,12 @@ mod tests {
         );
         for (text, why) in [
             ("", "at least one"),
-            (
-                "0.0.0.0:5405",
-                "0.0.0.0:5405 is not the address of one machine",
-            ),
-            ("[ff02::1]:5405", "not the address of one machine"),
+            ("0.0.0.0:5405", "0.0.0.0:5405 is not a unicast address"),
+            ("[ff02::1]:5405", "not a unicast address"),
             ("10.0.0.1:0", "use a port from 1 to 65534"),
             ("10.0.0.1:65535", "use a port from 1 to 65534"),
-            ("10.0.0.1:5405 10.0.0.1:5405", "in each other's way"),
-            ("10.0.0.1:5405 10.0.0.1:5406", "in each other's way"),
+            ("10.0.0.1:5405 10.0.0.1:5405", "conflict"),
+            ("10.0.0.1:5405 10.0.0.1:5406", "conflict"),
         ] {
             let refused = validate_node_addresses(&addresses(text)).expect_err(text);
             assert!(refused.contains(why), "{text}: {refused}");

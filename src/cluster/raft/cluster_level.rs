@@ -71,14 +71,15 @@ pub(super) fn apply_level_upgrade(
     supported_levels: &[(NodeId, Level)],
 ) -> Result<(), (CrmExit, String)> {
     if level <= state.level {
-        let message = format!("the cluster's level is {} already", state.level);
+        let message = format!("the cluster level is already {}", state.level);
         return Err((CrmExit::EXISTS, message));
     }
     if let Some(limit) = state.level_limit()
         && level > limit
     {
-        let message =
-            format!("the cluster option `{LEVEL_LIMIT_OPTION}` keeps the level at {limit}");
+        let message = format!(
+            "the cluster option `{LEVEL_LIMIT_OPTION}` limits the cluster level to {limit}"
+        );
         return Err((CrmExit::UNSAFE, message));
     }
     let supports_level = |id: &NodeId| {
@@ -92,7 +93,7 @@ pub(super) fn apply_level_upgrade(
         .find(|member| !supports_level(&member.id))
     {
         let message = format!(
-            "`{}` has not said that it speaks level {level}: upgrade it first",
+            "`{}` has not reported support for cluster level {level}: upgrade it first",
             behind.name
         );
         return Err((CrmExit::UNSAFE, message));
@@ -110,8 +111,8 @@ pub(super) fn check_joining_level(
         return Ok(());
     }
     let message = format!(
-        "the members speak level {}, and the new node has not said that it does: install the members' release there and use \
-         the token again",
+        "the new node does not support cluster level {}: install the members' release on it, \
+         then retry with the same token",
         state.level
     );
     Err((CrmExit::UNSATISFIED, message))
@@ -201,7 +202,7 @@ mod tests {
         Arc::make_mut(&mut joined.members).insert(late.id, late);
         let refused = joined.apply_cluster_change(&upgrade);
         let why = refused.message().expect("4 has joined meanwhile");
-        assert!(why.contains("`n4` has not said"), "{why}");
+        assert!(why.contains("`n4` has not reported"), "{why}");
         assert_eq!(joined.level(), Level::FIRST);
 
         assert_eq!(state.apply_cluster_change(&upgrade), Outcome::Done(None));

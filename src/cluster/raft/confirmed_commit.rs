@@ -167,7 +167,7 @@ mod tests {
         assert!(
             second
                 .message()
-                .is_some_and(|why| why.contains("change 2 is still on trial"))
+                .is_some_and(|why| why.contains("change 2 still awaits confirmation"))
         );
 
         // A snapshot carries the pending change to a node that was offline.

@@ -52,7 +52,7 @@ pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExi
             // A delayed message must not make an older certificate valid again.
             if *generation < credential.generation {
                 let newer = credential.generation;
-                let why = format!("node {id} has used its certificate {newer}");
+                let why = format!("node {id} already uses its newer certificate {newer}");
                 return Err((CrmExit::OLD, why));
             }
             credential.generation = *generation;
@@ -72,7 +72,7 @@ pub(super) fn apply(state: &mut State, change: &KeyChange) -> Result<(), (CrmExi
                 issuer.is_none_or(|issuer| issuer == fingerprint)
             });
             if let Some(id) = used {
-                let why = format!("node {id} still has a certificate of that authority");
+                let why = format!("node {id} still has a certificate issued by that CA");
                 return Err((CrmExit::UNSAFE, why));
             }
             let all = Arc::make_mut(&mut state.authorities);
@@ -92,13 +92,13 @@ fn add_authority(
     if let Some(signing_ca) = state.authorities.first()
         && signing_ca.fingerprint != present.fingerprint
     {
-        let why = "the authority was replaced meanwhile: ask again".to_owned();
+        let why = "the CA has changed since the request was made: retry".to_owned();
         return Err((CrmExit::OLD, why));
     }
     let newest = state.authorities.get(1).map(|it| it.fingerprint.clone());
     if newest.is_some_and(|newest| state.is_trusted_by_all(&newest)) {
         // Members may already have certificates from the new CA.
-        let why = "the authority is being replaced already: `crm cluster status` shows who has no new certificate yet";
+        let why = "a CA rotation is already in progress: `crm cluster status` shows the nodes that have no new certificate yet";
         return Err((CrmExit::EXISTS, why.into()));
     }
     state.authorities = Arc::new(vec![present.clone(), new.clone()]);

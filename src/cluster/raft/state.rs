@@ -100,7 +100,8 @@ pub(crate) fn apply(
         _ if let Some(write_term) = stale_term
             && !seeded(Bug::OldTermWrites) =>
         {
-            let message = format!("it was meant for term {write_term}, and this is term {term}");
+            let message =
+                format!("the write is from term {write_term}, but the current term is {term}");
             (rejected_outcome(CrmExit::OLD, message), None)
         }
         WriteBody::Cib(command) => apply_cib(state, command),
@@ -140,7 +141,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
             now_s,
         } => {
             if state.uuid.is_some() {
-                return refuse(CrmExit::EXISTS, "the cluster has been founded".into());
+                return refuse(CrmExit::EXISTS, "the cluster is already initialized".into());
             }
             state.name.clone_from(name);
             state.uuid = Some(*uuid);
@@ -149,7 +150,7 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
         ClusterChange::AddToken(token) => {
             if state.tokens.len() >= MAX_JOIN_TOKENS {
                 let message = format!(
-                    "{MAX_JOIN_TOKENS} tokens are waiting: withdraw some or let them expire"
+                    "the limit of {MAX_JOIN_TOKENS} unused join tokens is reached: wait for some to expire"
                 );
                 return refuse(CrmExit::UNSATISFIED, message);
             }
@@ -250,14 +251,14 @@ fn apply_unconfirmed(
     let refuse = |exit, message| (rejected_outcome(exit, message), None);
     if let Some(trial) = &state.trial {
         let message = format!(
-            "change {} is still on trial: end it with `crm configure confirm` or `crm configure revert` first",
+            "change {} still awaits confirmation: run `crm configure confirm` or `crm configure revert` first",
             trial.number
         );
         return refuse(CrmExit::EXISTS, message);
     }
     if !CONFIRM_TIMEOUT_RANGE_S.contains(&within_s) {
         let message = format!(
-            "a change can be on trial for {} to {} seconds, not for {within_s}",
+            "the confirmation timeout must be from {} to {} seconds, not {within_s}",
             CONFIRM_TIMEOUT_RANGE_S.start(),
             CONFIRM_TIMEOUT_RANGE_S.end()
         );
@@ -290,9 +291,8 @@ fn resolve_unconfirmed(
     now_s: i64,
 ) -> (Outcome, Option<Patch>) {
     let Some(trial) = state.trial.clone().filter(|trial| trial.number == number) else {
-        let message = format!(
-            "change {number} is not on trial: it was confirmed or taken back already (`crm cib log` tells)"
-        );
+        let message =
+            format!("change {number} was already confirmed or rolled back: see `crm cib log`");
         return (rejected_outcome(CrmExit::NO_SUCH, message), None);
     };
     // The change is resolved even if the rollback fails, so that the leader does not retry forever.
@@ -367,7 +367,7 @@ fn apply_join(
     }
     if let Some(other) = state.member_named(name.as_str()) {
         let message = format!(
-            "a member called `{name}` exists already (id {}): give another name, \
+            "a member named `{name}` already exists (id {}): choose another name, \
              or remove the old one with `crm cluster remove {name}`",
             other.id
         );
@@ -454,7 +454,7 @@ fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<
     };
     if member.role.votes() && count_voters(state) == 1 {
         let message = format!(
-            "`{}` is the last voter of this cluster: to end the cluster, stop it and delete its data",
+            "`{}` is the last voter and cannot be removed: to shut down the cluster, run `systole stop`",
             member.name
         );
         return (rejected_outcome(CrmExit::UNSAFE, message), None);

@@ -7,8 +7,8 @@ use crate::raft::types::Member;
 use crate::xml::Element;
 
 /// The remedy that always applies: adding a witness.
-const ADD_WITNESS_HINT: &str = "add a third machine that only votes (`systole token --role witness` here, then `systole join` there); \
-     it may be small, and one machine can be the witness of many clusters";
+const ADD_WITNESS_HINT: &str = "add a witness (run `systole token --role witness` here, then `systole join` on a third \
+     machine); a small machine is enough, and it can serve many clusters";
 
 /// Checks whether these members may use two-node mode.
 pub(crate) fn check_preconditions<'a>(
@@ -18,14 +18,14 @@ pub(crate) fn check_preconditions<'a>(
     let voters: Vec<&Member> = members.filter(|m| m.role.votes()).collect();
     if voters.len() > 2 {
         return Err(format!(
-            "two-node mode is for two voters, and {} nodes vote here: a majority of them goes on anyway, \
-             so there is nothing to switch on",
+            "two-node mode is not needed: this cluster has {} voters, so it keeps quorum when \
+             one is lost",
             voters.len()
         ));
     }
     if let Some(witness) = voters.iter().find(|m| m.role == MemberRole::Witness) {
         return Err(format!(
-            "`{}` is a witness: with two nodes beside it, no two-node mode is needed",
+            "two-node mode is not needed: this cluster has the witness `{}`",
             witness.name
         ));
     }
@@ -33,15 +33,15 @@ pub(crate) fn check_preconditions<'a>(
         .is_none_or(|value| !matches!(value, "false" | "no" | "off" | "0" | "n"));
     if !enabled {
         return Err(format!(
-            "fencing is off (`stonith-enabled=false`), and two nodes without a witness are safe only with it: a node \
-             that hears its peer no more can't know whether it is dead; switch it on, or {ADD_WITNESS_HINT}"
+            "fencing is off (`stonith-enabled=false`). Two-node mode needs it, because a node \
+             cannot tell a dead peer from an unreachable one. Enable fencing, or {ADD_WITNESS_HINT}"
         ));
     }
     if !has_fence_device(cib) {
         return Err(format!(
-            "there is no fence device, and two nodes without a witness are safe only with one: a node that hears its \
-             peer no more goes on after it has fenced it (a watchdog is not enough: both would reset themselves); \
-             configure one (`crm configure primitive fence-NODE stonith:AGENT ...`), or {ADD_WITNESS_HINT}"
+            "there is no fence device. In two-node mode a node must fence its peer before it \
+             continues alone; with only watchdogs, both nodes would reset. Configure a device \
+             (`crm configure primitive fence-NODE stonith:AGENT ...`), or {ADD_WITNESS_HINT}"
         ));
     }
     Ok(())
