@@ -391,18 +391,18 @@ fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
             followers.entry(other.clone()).or_default().push(id.clone());
         }
     }
-    let mut action_command: Vec<RscId> = open
+    let mut order: Vec<RscId> = open
         .extract_if(.., |_, n| *n == 0)
         .map(|(id, _)| id)
         .collect();
     let mut next = 0;
-    while let Some(id) = action_command.get(next) {
+    while let Some(id) = order.get(next) {
         next += 1;
         for follower in followers.remove(id).unwrap_or_default() {
             open.entry(follower.clone()).and_modify(|n| *n -= 1);
             if open.get(&follower) == Some(&0) {
                 open.remove(&follower);
-                action_command.push(follower);
+                order.push(follower);
             }
         }
     }
@@ -411,8 +411,8 @@ fn sort_topologically(rules: &mut BTreeMap<RscId, StopRule>) -> Vec<RscId> {
             rule.after.retain(|other| !open.contains_key(other));
         }
     }
-    action_command.extend(open.into_keys());
-    action_command
+    order.extend(open.into_keys());
+    order
 }
 
 #[cfg(test)]

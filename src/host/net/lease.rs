@@ -9,7 +9,7 @@ pub const LIFETIME_S: u32 = 2;
 /// Upper bound on the time until the kernel removes an unrenewed address. The kernel checks for
 /// expiry once a second, or less often under load.
 pub const MAX_EXPIRY_MS: u64 = 1000 * LIFETIME_S as u64 + 2000;
-/// Renewal interval, which allows three renewals to fail.
+/// Renewal interval, short enough that two renewals in a row may fail.
 pub const RENEW_MS: u64 = 500;
 
 impl RouteNetlink {

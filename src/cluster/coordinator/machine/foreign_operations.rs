@@ -200,8 +200,8 @@ fn add_containment_edges(rsc: &Element, edge: &mut impl FnMut(&str, &str)) {
 }
 
 /// Adds an edge between each pair of consecutive resources in the constraint's sets.
-fn add_set_edges(command: &Element, edge: &mut impl FnMut(&str, &str)) {
-    let named = command.descendants().filter(|e| e.is("resource_ref"));
+fn add_set_edges(constraint: &Element, edge: &mut impl FnMut(&str, &str)) {
+    let named = constraint.descendants().filter(|e| e.is("resource_ref"));
     let ids: Vec<&str> = named.filter_map(Element::id).collect();
     for pair in ids.windows(2) {
         edge(pair[0], pair[1]);
