@@ -190,8 +190,12 @@ mod tests {
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }
-        let free = "127.0.0.1:0".parse().expect("any port");
-        assert_eq!(check(&"host1".into(), &[free], Some(wall_s())), Ok(()));
+        // A node needs two consecutive free ports, so some candidates may be rejected.
+        let is_accepted = |port| {
+            let address = SocketAddr::from(([127, 0, 0, 1], port));
+            check(&"host1".into(), &[address], Some(wall_s())).is_ok()
+        };
+        assert!((25405..25425).any(is_accepted));
     }
 
     #[test]
