@@ -428,7 +428,7 @@ async fn bad_tokens_and_foreign_certificates_are_rejected_with_reason() {
         .expect_err("name taken")
         .to_string();
     assert!(
-        taken.contains("a member called `n2` exists already"),
+        taken.contains("a member named `n2` already exists"),
         "{taken}"
     );
 
