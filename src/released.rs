@@ -292,6 +292,7 @@ pub mod daemon {
         pub use self::{RemoteArgs as Options, RemoteJoinArgs as Join};
         pub use systole_daemon::remote::*;
     }
+    #[cfg(any(debug_assertions, feature = "simulation"))]
     pub mod simulation {
         pub use self::{
             LeaderCpuTime as Work, SeedReport as Report, SimArgs as Sim,
