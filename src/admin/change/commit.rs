@@ -66,6 +66,20 @@ pub fn commit(
     change: &ChangeRequest,
     options: &CommitOptions,
 ) -> Result<CommitOutcome, CommitRejection> {
+    commit_with_check(access, change, options, |_, _| Ok(Vec::new()))
+}
+
+/// Like [`commit`], but first passes the old and the new CIB of a configuration write to `check`,
+/// which rejects the change or returns further notes.
+///
+/// # Errors
+/// Returns the reason why nothing was changed.
+pub fn commit_with_check(
+    access: &mut dyn Access,
+    change: &ChangeRequest,
+    options: &CommitOptions,
+    check: impl FnOnce(&Element, &Element) -> Result<Vec<String>, Failure>,
+) -> Result<CommitOutcome, CommitRejection> {
     access.comment_on(options.comment.as_deref().unwrap_or_default());
     let old = match &options.shown {
         Some(_) => access.deciding()?,
@@ -77,7 +91,9 @@ pub fn commit(
     if change.is_daemon_action() {
         return perform_action(access, change, options, old);
     }
-    let evaluated = change.evaluate(access, old)?;
+    let mut evaluated = change.evaluate(access, old)?;
+    let notes = check(evaluated.old.root(), evaluated.final_cib())?;
+    evaluated.notes.extend(notes);
     let (old, new) = (evaluated.old.root(), evaluated.final_cib());
     if patch::diff(old, new).without_versions().changes.is_empty() {
         return Ok(CommitOutcome {

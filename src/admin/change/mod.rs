@@ -14,14 +14,16 @@ mod request;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
 pub use commit::{
-    CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, outdated_error,
-    resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
+    CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, commit_with_check,
+    outdated_error, resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
 };
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,
     why_confirmation_unneeded,
 };
-pub use plan::{Interrupted, Mark, Plan, config_version, forecast_steps, plan, query_quorum};
+pub use plan::{
+    Interrupted, Mark, Plan, config_version, forecast_steps, plan, plan_with_check, query_quorum,
+};
 pub use request::{ChangeRequest, MoveLifetime, NodeOperation, ResourceOperation};
 
 #[cfg(test)]

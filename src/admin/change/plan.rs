@@ -169,8 +169,23 @@ pub fn config_version(cib: &Cib) -> String {
 /// Fails if the change is invalid, or if the user may not read enough of the CIB to compute its
 /// effect.
 pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Failure> {
+    plan_with_check(access, change, |_, _| Ok(Vec::new()))
+}
+
+/// Like [`plan`], but first passes the old and the new CIB to `check`, which rejects the change or
+/// returns further notes.
+///
+/// # Errors
+/// As for [`plan`], or the error from `check`.
+pub fn plan_with_check(
+    access: &mut dyn Access,
+    change: &ChangeRequest,
+    check: impl FnOnce(&Element, &Element) -> Result<Vec<String>, Failure>,
+) -> Result<Plan, Failure> {
     let old = access.deciding()?;
-    let evaluated = change.evaluate(access, old)?;
+    let mut evaluated = change.evaluate(access, old)?;
+    let notes = check(evaluated.old.root(), evaluated.final_cib())?;
+    evaluated.notes.extend(notes);
     let predicted = forecast_change(access, &evaluated)?;
     Ok(Plan::new(change, evaluated, &predicted))
 }
