@@ -9,6 +9,7 @@
 mod checks;
 mod completions;
 mod configuration;
+mod deletions;
 mod events;
 mod formats;
 mod history;
@@ -17,6 +18,7 @@ mod load_balancer;
 mod notifications;
 mod plans;
 mod problem;
+mod query_flags;
 mod request;
 mod routes;
 mod status;
@@ -238,7 +240,8 @@ async fn try_handle_route(
     }
     let expected = request.headers().get(header::IF_MATCH).cloned();
     let body = read_body(route, request.into_body()).await?;
-    for (name, value) in parse_query(query.as_deref().unwrap_or_default()) {
+    let query: Vec<_> = parse_query(query.as_deref().unwrap_or_default()).collect();
+    for (name, value) in query.iter().cloned() {
         params.entry(name).or_insert(value);
     }
     let snapshot = state.metrics.lock().await.snapshot().await;
@@ -250,6 +253,7 @@ async fn try_handle_route(
         let mut api_request = ApiRequest {
             access: SnapshotAccess::new(snapshot, user.access(&paths.socket)),
             params,
+            query,
             body,
             data_dir: paths.data,
         };

@@ -7,14 +7,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::deletions::DeletionPolicy;
 use super::formats::Trial;
 use super::problem::Problem;
+use super::query_flags::QueryFlags;
 use super::request::{ApiRequest, ApiResponse, deserialize_body};
 use super::status::full_status;
-use systole_admin::access::Access;
 use systole_admin::change::{
     ChangeRequest, CommitOptions, CommitOutcome, InputFormat, Interrupted, LoadMode, Mark,
-    MoveLifetime, NodeOperation, Plan, ResourceOperation, commit, plan, resolve_unconfirmed_change,
+    MoveLifetime, NodeOperation, Plan, ResourceOperation, commit_with_check, plan_with_check,
+    resolve_unconfirmed_change,
 };
 use systole_admin::duration::parse_seconds;
 use systole_admin::failure::Failure;
@@ -60,6 +62,9 @@ pub(super) struct CommitParameters {
     /// Return the plan without applying the change.
     #[serde(default)]
     dry_run: bool,
+    /// Refuse the change if it would delete a resource, constraint, property or other object.
+    #[serde(default)]
+    safe: bool,
     /// `version` and `digest` of the plan that was reviewed. If the plan has changed since, nothing
     /// is applied.
     shown: Option<Mark>,
@@ -70,7 +75,7 @@ pub(super) struct CommitParameters {
 }
 
 /// Field names of the commit options.
-const COMMIT_OPTION_FIELDS: [&str; 4] = ["dry_run", "shown", "comment", "confirm_within_s"];
+const COMMIT_OPTION_FIELDS: [&str; 5] = ["dry_run", "safe", "shown", "comment", "confirm_within_s"];
 
 /// Parameters of an action on a resource or a node.
 #[derive(Debug, Default, Deserialize)]
@@ -135,7 +140,7 @@ pub(super) struct ChangeResult {
     command: String,
     /// Whether anything was changed.
     changed: bool,
-    /// Notes about the change.
+    /// Notes about the change, including one for each deleted object.
     notes: Vec<String>,
 }
 
@@ -192,10 +197,17 @@ fn parse_change_body<T: DeserializeOwned>(
 }
 
 /// Computes the plan for a change. Plans are CPU-bound, so only one is computed at a time.
-fn compute_plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<ApiResponse, Problem> {
+fn compute_plan(
+    request: &mut ApiRequest,
+    change: &ChangeRequest,
+    deletions: DeletionPolicy,
+) -> Result<ApiResponse, Problem> {
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
-    ApiResponse::json(PlanPreview::from(plan(access, change)?))
+    let plan = plan_with_check(&mut request.access, change, |old, new| {
+        deletions.check(old, new)
+    })?;
+    ApiResponse::json(PlanPreview::from(plan))
 }
 
 /// Commits the change, or returns its plan for a dry run.
@@ -204,15 +216,24 @@ fn commit_or_plan(
     change: &ChangeRequest,
     options: CommitParameters,
 ) -> Result<ApiResponse, Problem> {
-    if options.dry_run {
-        return compute_plan(&mut request.access, change);
+    // A flag applies if it is set in the body or in the query.
+    let flags = QueryFlags::parse(&request.query)?;
+    let deletions = match options.safe || flags.safe {
+        true => DeletionPolicy::Refuse,
+        false => DeletionPolicy::Report,
+    };
+    if options.dry_run || flags.dry_run {
+        return compute_plan(request, change, deletions);
     }
     let options = CommitOptions {
         shown: options.shown,
         comment: options.comment,
         confirm_within_s: options.confirm_within_s.filter(|seconds| *seconds > 0),
     };
-    let CommitOutcome { changed, notes } = commit(request.cluster(), change, &options)?;
+    let CommitOutcome { changed, notes } =
+        commit_with_check(request.cluster(), change, &options, |old, new| {
+            deletions.check(old, new)
+        })?;
     ApiResponse::json(ChangeResult {
         command: change.command_line(),
         changed,
@@ -221,9 +242,10 @@ fn commit_or_plan(
 }
 
 pub(super) fn preview_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
-    let (desired, _): (DesiredConfiguration, _) = parse_change_body(request)?;
+    let (desired, mut options): (DesiredConfiguration, _) = parse_change_body(request)?;
     // A preview changes nothing, so it works without quorum.
-    compute_plan(&mut request.access, &desired.change())
+    options.dry_run = true;
+    commit_or_plan(request, &desired.change(), options)
 }
 
 pub(super) fn submit_change(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
@@ -260,8 +282,13 @@ pub(super) fn revert(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
 
 fn end_trial(request: &mut ApiRequest, keep: bool) -> Result<ApiResponse, Problem> {
     let body: EndTrialRequest = request.json_body()?;
-    resolve_unconfirmed_change(request.cluster(), keep, &body.comment)?;
     let command = if keep { "confirm" } else { "revert" };
+    if QueryFlags::parse(&request.query)? != QueryFlags::default() {
+        let text = format!("nothing was done: {command} accepts neither \"dry_run\" nor \"safe\"");
+        let hint = "GET /api/v1/trial shows the change that is awaiting confirmation";
+        return Err(Failure::usage(text).with_hint(hint).into());
+    }
+    resolve_unconfirmed_change(request.cluster(), keep, &body.comment)?;
     ApiResponse::json(ChangeResult {
         command: format!("crm configure {command}"),
         changed: true,

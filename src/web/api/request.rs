@@ -26,6 +26,8 @@ pub(super) struct ApiRequest {
     pub(super) access: SnapshotAccess,
     /// Path and query parameters.
     pub(super) params: BTreeMap<String, String>,
+    /// The query parameters in order, including repeated ones.
+    pub(super) query: Vec<(String, String)>,
     /// The request body.
     pub(super) body: Vec<u8>,
     /// The daemon's data directory, for the files that it stores there.

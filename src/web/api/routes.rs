@@ -244,7 +244,7 @@ pub(super) const ROUTES: &[Route] = &[
         "crm apply -f FILE",
         (
             "Commit a configuration",
-            r#"{"text": "primitive p ocf:systole:Dummy", "how": "update", "comment": "why"}"#,
+            r#"{"text": "primitive p ocf:systole:Dummy", "how": "update", "safe": true, "comment": "why"}"#,
         ),
     ),
     get(
