@@ -102,10 +102,9 @@ impl TokenRegistry {
     /// Returns the secret names under which the state is replicated, for member ids below
     /// `next_id`.
     pub fn names(next_id: u32) -> Vec<(String, String)> {
-        // Include removed members, which may have revoked a token. Only the last 256 ids are
-        // covered; older members' entries have expired.
-        let ids = next_id.saturating_sub(256).max(1)..next_id;
-        let ledgers = ids.map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
+        // Include every id ever assigned. The founder may still be a member, and a revocation by
+        // a removed member applies for as long as the token is valid, which can be ten years.
+        let ledgers = (1..next_id).map(|id| format!("{TOKEN_LEDGER_PREFIX}{id}"));
         let all = std::iter::once(WEB_CA_SECRET.to_owned()).chain(ledgers);
         all.map(|param| (OWNER.to_owned(), param)).collect()
     }
@@ -311,6 +310,7 @@ mod tests {
         let names = TokenRegistry::names(3);
         let params: Vec<&str> = names.iter().map(|it| it.1.as_str()).collect();
         assert_eq!(params, ["authority", "register.1", "register.2"]);
-        assert_eq!(TokenRegistry::names(1_000).len(), 257);
+        let names = TokenRegistry::names(1_000);
+        assert_eq!((names.len(), names[1].1.as_str()), (1_000, "register.1"));
     }
 }
