@@ -57,6 +57,20 @@ impl SubscriberHub {
         self.lock_feed().unsent(sent, serial, until)
     }
 
+    /// Returns the changes that a client may lack when it resumes at index `sent`. Several writes
+    /// can share that index, and the client is only known to have received the first of them, so
+    /// the others are included.
+    pub(super) fn unsent_on_resume(&self, sent: u64, until: u64) -> Option<Unsent> {
+        let feed = self.lock_feed();
+        // Serial number 0 precedes every change, so this includes all retained changes at `sent`.
+        let mut unsent = feed.unsent(sent, Some(0), until)?;
+        let is_first_retained = sent > 0 && feed.unsent(sent - 1, None, sent - 1).is_some();
+        if is_first_retained && unsent.entries.first().is_some_and(|it| it.index == sent) {
+            unsent.entries.remove(0);
+        }
+        Some(unsent)
+    }
+
     /// Returns the log index of the latest change.
     pub(super) fn latest_index(&self) -> u64 {
         self.lock_feed().latest_index()
@@ -164,4 +178,35 @@ fn state_fingerprint(snapshot: &Result<DaemonSnapshot, String>) -> String {
     let links: Vec<_> = links.collect();
     let quorate = status.quorate;
     format!("{quorate} {:?} {trial:?} {links:?}", status.leader)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::patch::diff;
+    use crate::xml::{Element, write};
+
+    #[test]
+    fn resuming_delivers_the_other_writes_of_the_same_index() {
+        let cib = |epoch: u64| Element::new("cib").with("epoch", epoch.to_string());
+        let notices = [(6, 1), (7, 2), (7, 3), (8, 4)].map(|(index, epoch)| ChangeNotice {
+            index,
+            version: format!("0.{epoch}.0"),
+            patch: Some(write::compact(
+                &diff(&cib(epoch - 1), &cib(epoch)).to_element(),
+            )),
+        });
+        let hub = SubscriberHub::new();
+        hub.start_at(5);
+        hub.record(notices.iter());
+        let resume_at = |sent| {
+            let entries = hub.unsent_on_resume(sent, 8)?.entries.into_iter();
+            Some(entries.map(|it| it.version).collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(resume_at(4), None, "earlier changes are unknown");
+        assert_eq!(resume_at(5).as_deref(), Some("0.1.0 0.2.0 0.3.0 0.4.0"));
+        assert_eq!(resume_at(6).as_deref(), Some("0.2.0 0.3.0 0.4.0"));
+        assert_eq!(resume_at(7).as_deref(), Some("0.3.0 0.4.0"));
+        assert_eq!(resume_at(8).as_deref(), Some(""));
+    }
 }

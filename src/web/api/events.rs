@@ -1,15 +1,15 @@
 //! Server-sent event stream. Each change has a log index, which is the same on all nodes. A client
 //! that reconnects, to this node or another, sends the last index it received and either gets all
-//! later changes or a `reset`. Writes that are committed together share an index. A client that
-//! resumed from that index after receiving only some of those writes would miss the rest. Events
-//! are therefore sent in batches:
+//! later changes or a `reset`. Events are sent in batches:
 //!
 //! ```text
 //!   operation, change, ...   individual events, each containing its index
 //!   status  id: 4711         diff since the last status; all events up to this index were sent
 //! ```
 //! Only the last event of a batch has an id, so a client that disconnects in the middle of a batch
-//! receives all of it again.
+//! receives all of it again. Writes that are committed together share an index, and may be spread
+//! over several batches. A client that resumes at such an index receives all but the first of these
+//! writes again.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -189,7 +189,10 @@ impl EventSubscriber {
             self.is_closing = true;
             return;
         }
-        let unsent = self.hub.unsent(self.sent_index, self.serial, state.index);
+        let unsent = match self.resumes && self.last_state.is_none() {
+            true => self.hub.unsent_on_resume(self.sent_index, state.index),
+            false => self.hub.unsent(self.sent_index, self.serial, state.index),
+        };
         let missed = unsent.is_none() && (self.resumes || self.last_state.is_some());
         let before = self.last_state.replace(Arc::clone(&state));
         self.serial = unsent.as_ref().and_then(|it| it.serial);
