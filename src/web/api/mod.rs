@@ -35,6 +35,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Path, RawQuery, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, post};
 use tokio::sync::{Mutex, Semaphore, oneshot};
@@ -47,6 +48,7 @@ use crate::terms::CrmExit;
 use crate::xml::Limits;
 use events::EventSubscriber;
 use problem::Problem;
+pub(super) use problem::with_problem_details;
 use request::{ApiRequest, ApiResponse, SnapshotAccess};
 use routes::{Method, ROUTES, RequestClass, Route};
 use status_cache::StatusCache;
@@ -123,7 +125,15 @@ pub(super) fn routes(
     for (path, methods) in by_path {
         router = router.route(&format!("/api/v1{path}"), methods);
     }
-    router.with_state(shared)
+    router
+        .route_layer(from_fn(convert_errors))
+        .with_state(shared)
+}
+
+/// Turns the router's own errors, such as an unsupported method, into problem details.
+async fn convert_errors(request: Request, next: Next) -> Response {
+    let path = request.uri().path().to_owned();
+    with_problem_details(&path, next.run(request).await).await
 }
 
 async fn openapi() -> Response {

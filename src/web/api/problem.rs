@@ -1,5 +1,6 @@
 //! Error responses in RFC 9457 format, with the same wording as the CLI.
 
+use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -10,6 +11,11 @@ use systole_admin::failure::Failure;
 
 /// Value of the `Retry-After` header, in seconds.
 const RETRY_AFTER_S: u16 = 2;
+
+/// The media type of problem details.
+const MEDIA_TYPE: &str = "application/problem+json";
+/// Maximum size of a plain-text error that is converted to problem details.
+const MAX_TEXT_BYTES: usize = 64 << 10;
 
 /// A rejected or failed request.
 #[derive(Debug)]
@@ -60,9 +66,10 @@ impl Problem {
         hint: &str,
     ) -> Self {
         let exit = match status {
-            StatusCode::FORBIDDEN => CrmExit::INSUFFICIENT_PRIV,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CrmExit::INSUFFICIENT_PRIV,
             StatusCode::NOT_FOUND => CrmExit::NO_SUCH,
-            StatusCode::SERVICE_UNAVAILABLE => CrmExit::TEMPORARY,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => CrmExit::TEMPORARY,
+            StatusCode::INTERNAL_SERVER_ERROR => CrmExit::SOFTWARE,
             _ => CrmExit::USAGE,
         };
         Self(Box::new(ProblemDetails {
@@ -83,6 +90,47 @@ impl Problem {
         self.0.object = object;
         self
     }
+}
+
+/// Converts a plain-text or empty error response for an API path to problem details, and keeps its
+/// headers. Such responses come from the router and from the admission check, which serve the web
+/// UI too.
+pub(crate) async fn with_problem_details(path: &str, response: Response) -> Response {
+    let status = response.status();
+    let is_api = path.starts_with("/api/v1/");
+    let is_error = status.is_client_error() || status.is_server_error();
+    let is_unhealthy = path == "/api/v1/health" && status == StatusCode::SERVICE_UNAVAILABLE;
+    let kind = response.headers().get(header::CONTENT_TYPE);
+    if !is_api || !is_error || is_unhealthy || kind.is_some_and(|kind| kind == MEDIA_TYPE) {
+        return response;
+    }
+    let (mut head, body) = response.into_parts();
+    let text = to_bytes(body, MAX_TEXT_BYTES).await.unwrap_or_default();
+    let text = String::from_utf8_lossy(&text);
+    let (detail, hint) = match status {
+        StatusCode::METHOD_NOT_ALLOWED => (
+            "this endpoint does not accept the request's method",
+            "the Allow header lists its methods, and GET /api/v1/ lists all endpoints",
+        ),
+        _ => text.split_once('\n').unwrap_or((&text, "")),
+    };
+    let problem_type = match status {
+        StatusCode::FORBIDDEN => "no-right",
+        StatusCode::NOT_FOUND => "no-such",
+        StatusCode::REQUEST_TIMEOUT => "late",
+        StatusCode::PAYLOAD_TOO_LARGE => "too-large",
+        StatusCode::MISDIRECTED_REQUEST => "other-host",
+        StatusCode::TOO_MANY_REQUESTS => "rate-limit",
+        StatusCode::SERVICE_UNAVAILABLE => "busy",
+        _ if status.is_client_error() => "usage",
+        _ => "failed",
+    };
+    let problem = Problem::new(status, problem_type, detail, hint);
+    let body = serde_json::to_vec(&problem.0).unwrap_or_default();
+    head.headers.remove(header::CONTENT_LENGTH);
+    let kind = HeaderValue::from_static(MEDIA_TYPE);
+    head.headers.insert(header::CONTENT_TYPE, kind);
+    Response::from_parts(head, Body::from(body))
 }
 
 fn lines(text: &str) -> Vec<String> {
@@ -186,7 +234,7 @@ impl IntoResponse for Problem {
         let body = serde_json::to_vec(&self.0).unwrap_or_default();
         let mut response = (status, body).into_response();
         let headers = response.headers_mut();
-        let kind = HeaderValue::from_static("application/problem+json");
+        let kind = HeaderValue::from_static(MEDIA_TYPE);
         headers.insert(header::CONTENT_TYPE, kind);
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         if status == StatusCode::SERVICE_UNAVAILABLE {

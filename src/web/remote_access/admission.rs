@@ -19,6 +19,7 @@ use tower::ServiceExt as _;
 
 use super::rate_limit::{RateLimit, RateLimiter};
 use super::{login, parse};
+use crate::api::with_problem_details;
 use crate::auth::{AuthMethod, TokenClient};
 use crate::clock::Mono;
 use crate::i18n::Locale;
@@ -132,8 +133,10 @@ impl AdmissionControl {
 
     /// Handles a request, and adds security headers to every response.
     pub(super) async fn handle(&self, addrs: ConnectionAddrs, request: Request) -> Response {
+        let path = request.uri().path().to_owned();
         let response = self.admit(addrs, request).await;
-        let mut response = response.unwrap_or_else(|rejection| rejection);
+        let response = response.unwrap_or_else(|rejection| rejection);
+        let mut response = with_problem_details(&path, response).await;
         let headers = response.headers_mut();
         for (name, value) in [
             (header::CONTENT_SECURITY_POLICY, login::CSP_HEADER),
@@ -456,6 +459,7 @@ fn unauthenticated_response(head: &Parts, why: &str) -> Response {
         "title": "Authentication required",
         "status": 401,
         "detail": why,
+        "exit": CrmExit::INSUFFICIENT_PRIV.0,
         "cure": [format!("create a token with `{command}` on a cluster node, and send it as: Authorization: \
              Bearer TOKEN")],
     });

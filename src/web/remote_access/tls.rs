@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::admission::{AdmissionControl, AdmissionError, rejection_response};
+use crate::api::with_problem_details;
 use crate::process::describe_bind_error;
 use crate::rpc::{
     Paths, WEB_PORT, WebAuthRequest, WebAuthResponse, WebCertificate, WebSettings, names_in,
@@ -250,7 +251,9 @@ pub(super) async fn serve_connection(
             if is_full {
                 let why =
                     format!("too many open connections (limit: {MAX_CONNECTIONS}): try again soon");
-                return Ok(rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why));
+                let response = rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why);
+                let path = request.uri().path().to_owned();
+                return Ok(with_problem_details(&path, response).await);
             }
             Ok::<_, std::convert::Infallible>(admission.handle(addrs, request.map(Body::new)).await)
         }
