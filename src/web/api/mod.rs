@@ -52,6 +52,7 @@ pub(super) use problem::with_problem_details;
 use request::{ApiRequest, ApiResponse, SnapshotAccess};
 use routes::{Method, ROUTES, RequestClass, Route};
 use status_cache::StatusCache;
+use systole_admin::access::connect_to_socket;
 use systole_admin::change::config_version;
 use systole_admin::failure::Failure;
 
@@ -258,24 +259,30 @@ async fn try_handle_route(
     let snapshot = snapshot.map_err(|why| daemon_unavailable(&why))?;
     let (paths, handler) = (state.paths.clone(), route.handler);
     let work = move || {
-        let user = web_request.authenticate_full_reader(&snapshot);
+        let user = match route.admits_partial_readers {
+            true => web_request.authenticate_partial_reader(&snapshot),
+            false => web_request.authenticate_full_reader(&snapshot),
+        };
         let user = user.map_err(|why| rejection_problem((StatusCode::FORBIDDEN, why)))?;
+        let version = format!("\"{}\"", config_version(&snapshot.cib));
+        let mut access = SnapshotAccess::new(snapshot, user.access(&paths.socket));
+        if let Some(readable_cib) = user.readable_cib {
+            access.restrict_to(readable_cib);
+        }
         let mut api_request = ApiRequest {
-            access: SnapshotAccess::new(snapshot, user.access(&paths.socket)),
+            access,
             params,
             query,
             body,
             data_dir: paths.data,
         };
-        let (view, version) = (
-            api_request.access.view(),
-            format!("\"{}\"", api_request.access.version()),
-        );
+        let view = api_request.access.view();
         // The snapshot was taken before this request waited for its concurrency permit, so read the
-        // version again for the `If-Match` check.
+        // version again for the `If-Match` check. ACLs may hide it from the user's own connection.
         let current_version = match &expected {
             Some(_) if route.class == RequestClass::Change => {
-                format!("\"{}\"", config_version(&api_request.cluster().cib()?))
+                let cib = connect_to_socket(paths.socket).cib()?;
+                format!("\"{}\"", config_version(&cib))
             }
             _ => version.clone(),
         };

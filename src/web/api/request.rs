@@ -15,9 +15,9 @@ use crate::cib::{Cib, Command};
 use crate::clock;
 use crate::daemon::DaemonSnapshot;
 use crate::rpc::{AdminRequest, AdminResponse, ClusterStatus};
+use crate::terms::CrmExit;
 use crate::xml::Element;
 use systole_admin::access::Access;
-use systole_admin::change::config_version;
 use systole_admin::failure::Failure;
 
 /// An API request with its context.
@@ -84,6 +84,8 @@ impl ApiRequest {
 pub(super) struct SnapshotAccess {
     cib: Cib,
     status: ClusterStatus,
+    /// Whether ACLs hide a part of the CIB from the caller.
+    is_partial: bool,
     daemon: Box<dyn Access>,
 }
 
@@ -93,7 +95,19 @@ impl SnapshotAccess {
         Self {
             cib: snapshot.cib,
             status: snapshot.status,
+            is_partial: false,
             daemon,
+        }
+    }
+
+    /// Limits the snapshot to the part of the CIB that the caller may read. Also drops the parts of
+    /// the status that could name hidden objects.
+    pub(super) fn restrict_to(&mut self, readable_cib: Cib) {
+        self.cib = readable_cib;
+        self.is_partial = true;
+        self.status.more = Value::Null;
+        if let Some(trial) = &mut self.status.trial {
+            trial.comment.clear();
         }
     }
 
@@ -108,16 +122,21 @@ impl SnapshotAccess {
             at: Time::from_unix_ms(clock::wall_ms()),
         }
     }
-
-    /// Returns the configuration version of the snapshot.
-    pub(super) fn version(&self) -> String {
-        config_version(&self.cib)
-    }
 }
 
 impl Access for SnapshotAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.cib.clone())
+    }
+
+    fn deciding(&mut self) -> Result<Cib, Failure> {
+        if !self.is_partial {
+            return self.cib();
+        }
+        let text = "nothing was done: a plan depends on the whole CIB, and ACLs hide a part of it \
+             from this user";
+        let hint = "send the change without \"dry_run\", or use a role with `read xpath:/cib`";
+        Err(Failure::new(CrmExit::INSUFFICIENT_PRIV, text).with_hint(hint))
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {

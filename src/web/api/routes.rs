@@ -50,6 +50,9 @@ pub(super) struct Route {
     /// Name of the response's schema, a media type for text, or empty for an untyped object.
     pub(super) response_schema: &'static str,
     pub(super) class: RequestClass,
+    /// Whether users who may read only part of the CIB can call the endpoint. If so, the handler
+    /// must get all its data from the request's `Access`, which applies the ACLs.
+    pub(super) admits_partial_readers: bool,
     pub(super) handler: fn(&mut ApiRequest) -> Result<ApiResponse, Problem>,
 }
 
@@ -69,6 +72,7 @@ const fn get(
         request_schema: "",
         response_schema,
         class: RequestClass::Read,
+        admits_partial_readers: false,
         handler,
     }
 }
@@ -89,6 +93,7 @@ const fn post(
         request_schema,
         response_schema,
         class: RequestClass::Change,
+        admits_partial_readers: true,
         handler,
     }
 }
@@ -96,19 +101,27 @@ const fn post(
 const fn mark_as_forecast(route: Route) -> Route {
     Route {
         class: RequestClass::Forecast,
+        admits_partial_readers: false,
+        ..route
+    }
+}
+
+const fn admit_partial_readers(route: Route) -> Route {
+    Route {
+        admits_partial_readers: true,
         ..route
     }
 }
 
 /// All API endpoints.
 pub(super) const ROUTES: &[Route] = &[
-    get(
+    admit_partial_readers(get(
         "/status",
         "Status",
         status::get,
         "crm status --json",
         "Full cluster status",
-    ),
+    )),
     get(
         "/cluster",
         "Cluster",
@@ -116,20 +129,20 @@ pub(super) const ROUTES: &[Route] = &[
         "crm cluster status --json",
         "Members, leader and network paths",
     ),
-    get(
+    admit_partial_readers(get(
         "/nodes",
         "Nodes",
         status::nodes,
         "crm node show",
         "All nodes",
-    ),
-    get(
+    )),
+    admit_partial_readers(get(
         "/nodes/{name}",
         "Node",
         status::node,
         "crm node show NODE",
         "One node",
-    ),
+    )),
     mark_as_forecast(get(
         "/nodes/{name}/explain",
         "",
@@ -137,20 +150,20 @@ pub(super) const ROUTES: &[Route] = &[
         "crm explain node NODE --json",
         "Explain a node's state",
     )),
-    get(
+    admit_partial_readers(get(
         "/resources",
         "Resources",
         status::resources,
         "crm resource status",
         "All resources",
-    ),
-    get(
+    )),
+    admit_partial_readers(get(
         "/resources/{id}",
         "Resource",
         status::resource,
         "crm resource status RESOURCE",
         "One resource",
-    ),
+    )),
     mark_as_forecast(get(
         "/resources/{id}/explain",
         "Explanations",
@@ -207,13 +220,13 @@ pub(super) const ROUTES: &[Route] = &[
         "crm cib show N --json",
         "One change; 5..7 returns the diff between two",
     ),
-    get(
+    admit_partial_readers(get(
         "/configuration",
         "text/x-crm",
         configuration::get,
         "crm configure show",
         "The configuration in crm shell syntax, or as XML with ?as=xml",
-    ),
+    )),
     Route {
         class: RequestClass::Read,
         ..post(
@@ -247,13 +260,13 @@ pub(super) const ROUTES: &[Route] = &[
             r#"{"text": "primitive p ocf:systole:Dummy", "how": "update", "safe": true, "comment": "why"}"#,
         ),
     ),
-    get(
+    admit_partial_readers(get(
         "/trial",
         "TrialStatus",
         plans::get_unconfirmed_change,
         "crm status",
         "The change awaiting confirmation",
-    ),
+    )),
     post(
         "/trial/confirm",
         ("EndTrialRequest", "ChangeResult"),
@@ -278,13 +291,13 @@ pub(super) const ROUTES: &[Route] = &[
             r#"{"dry_run": true}"#,
         ),
     ),
-    get(
+    admit_partial_readers(get(
         "/moves",
         "Moves",
         checks::list_moves,
         "crm status",
         "Active moves and bans",
-    ),
+    )),
     post(
         "/moves",
         ("MoveRequest", "ChangeResult"),
