@@ -2,7 +2,10 @@
 
 use crate::{
     access::Access,
-    cib::{self, Cib, Command},
+    cib::{
+        self, Cib, Command, Op, Patch,
+        schema::{self, SchemaStrictness},
+    },
     clock,
     failure::Failure,
     rpc::{AdminRequest, AdminResponse},
@@ -19,7 +22,17 @@ impl Access for InMemoryCib {
     }
 
     fn write(&mut self, command: Command) -> Result<Option<Element>, Failure> {
-        let applied = cib::apply(&self.0, &command.at(clock::wall_s()));
+        let command = command.at(clock::wall_s());
+        let applied = cib::apply(&self.0, &command);
+        // A CIB of which ACLs hide a part violates the schema before any change. Apply the patch
+        // anyway: the daemon validates the whole CIB when the change is committed.
+        if let (Err(cib::Error::Schema(_)), Op::Patch, Some(patch)) =
+            (&applied.answer, &command.op, &command.input)
+            && !schema::check_replicated(&self.0, SchemaStrictness::Lenient).is_empty()
+        {
+            self.0 = Cib::new(Patch::from_element(patch)?.apply(self.0.root())?);
+            return Ok(None);
+        }
         let result = applied.answer?;
         self.0 = applied.cib;
         Ok(result)
