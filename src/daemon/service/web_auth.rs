@@ -37,7 +37,7 @@ const SERVER_CERTIFICATE_FILE: &str = "web.pem";
 
 /// A member's web authentication state.
 pub(crate) struct WebAuthState {
-    paths: Paths,
+    pub(super) paths: Paths,
     secrets: PathBuf,
     pub(super) registry: TokenRegistry,
     pub(super) login_codes: LoginCodeStore,
@@ -338,7 +338,7 @@ impl Service {
         Ok(WebAuthResponse::Text(String::new()))
     }
 
-    fn web_client(
+    pub(super) fn web_client(
         &self,
         claims: &AccessTokenClaims,
         signed: Option<BearerSecret>,
@@ -353,7 +353,7 @@ impl Service {
     /// Returns a copy of the caller that keeps only the admin group and the groups that the ACLs
     /// mention. The rest are dropped because users in large organisations belong to hundreds of
     /// groups.
-    fn with_relevant_groups(&self, caller: &Caller) -> Caller {
+    pub(super) fn with_relevant_groups(&self, caller: &Caller) -> Caller {
         let mut filtered = caller.clone();
         let cib = self.raft.local().cib.clone();
         let admin_group = &self.common.config.admin_group;
@@ -376,7 +376,7 @@ impl Service {
         others.map(|it| it.id).collect()
     }
 
-    async fn with_token_store<T: Send + 'static>(
+    pub(super) async fn with_token_store<T: Send + 'static>(
         &self,
         read: impl FnOnce(&TokenRegistry) -> T + Send + 'static,
     ) -> Result<T, Failure> {
@@ -386,7 +386,7 @@ impl Service {
     }
 
     /// Updates this member's token register and sends it to all others.
-    async fn update_token_register(
+    pub(super) async fn update_token_register(
         &self,
         change: impl FnOnce(&mut TokenLedger),
     ) -> Result<Vec<(NodeId, JoinHandle<Result<PeerResponse, String>>)>, Failure> {
@@ -425,7 +425,7 @@ impl Service {
 
     /// Returns the key and certificate of the web CA. The CA is created on first use, because
     /// clusters set up by earlier releases have no web CA.
-    async fn web_ca_key(&self) -> Result<String, Failure> {
+    pub(super) async fn web_ca_key(&self) -> Result<String, Failure> {
         let _lock = self.web_auth.update_lock.lock().await;
         if let Some(ca_pem) = self.with_token_store(TokenRegistry::web_ca_pem).await? {
             return Ok(ca_pem);

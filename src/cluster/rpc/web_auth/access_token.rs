@@ -4,6 +4,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -93,6 +94,14 @@ impl AccessTokenClaims {
         }
     }
 
+    /// Returns the name of an API token, or `None` for a session. The signature is not checked, so
+    /// the token must have been verified before.
+    #[doc(hidden)]
+    pub fn unverified_name(token: &BearerSecret) -> Option<String> {
+        let (coded, _) = token.0.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
+        decode::<Self>(coded)?.name
+    }
+
     /// Returns the label under which the token is revoked.
     pub fn label(&self) -> String {
         match &self.name {
@@ -134,12 +143,9 @@ impl TokenSigner {
     /// # Errors
     /// Fails if the result is too long for a browser.
     pub fn sign(&self, claims: &AccessTokenClaims) -> Result<BearerSecret, String> {
-        let json = serde_json::to_vec(claims).map_err(|e| e.to_string())?;
-        let payload = format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(json));
-        let seal = hmac::sign(&self.0, payload.as_bytes());
-        let text = format!("{payload}.{}", URL_SAFE_NO_PAD.encode(seal));
-        match text.len() <= MAX_TOKEN_LENGTH {
-            true => Ok(BearerSecret(text)),
+        let token = self.sign_value(TOKEN_PREFIX, claims)?;
+        match token.0.len() <= MAX_TOKEN_LENGTH {
+            true => Ok(token),
             false => Err(format!(
                 "user `{}` belongs to too many groups that are used in ACLs: the group names do \
                  not fit into an access token",
@@ -153,12 +159,33 @@ impl TokenSigner {
         if text.len() > MAX_TOKEN_LENGTH {
             return None;
         }
+        self.verify_value(TOKEN_PREFIX, text)
+    }
+
+    /// Encodes a value after `prefix`, and signs both.
+    pub(super) fn sign_value(
+        &self,
+        prefix: &str,
+        value: &impl Serialize,
+    ) -> Result<BearerSecret, String> {
+        let json = serde_json::to_vec(value).map_err(|e| e.to_string())?;
+        let payload = format!("{prefix}{}", URL_SAFE_NO_PAD.encode(json));
+        let seal = URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, payload.as_bytes()));
+        Ok(BearerSecret(format!("{payload}.{seal}")))
+    }
+
+    /// Decodes a value if it was signed with this key and prefix.
+    pub(super) fn verify_value<T: DeserializeOwned>(&self, prefix: &str, text: &str) -> Option<T> {
         let (payload, seal) = text.rsplit_once('.')?;
-        let coded = payload.strip_prefix(TOKEN_PREFIX)?;
+        let coded = payload.strip_prefix(prefix)?;
         let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
         hmac::verify(&self.0, payload.as_bytes(), &seal).ok()?;
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(coded).ok()?).ok()
+        decode(coded)
     }
+}
+
+fn decode<T: DeserializeOwned>(coded: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(coded).ok()?).ok()
 }
 
 #[cfg(test)]

@@ -10,16 +10,23 @@
 //! Side effects: reads this member's secrets. The caller performs the writes.
 
 mod access_token;
+mod attribution;
+mod handover;
 mod login_codes;
 mod scope;
+mod session_call;
 mod token_registry;
+mod trusted_proxy;
 mod web_tls;
 
 use serde::{Deserialize, Serialize};
 
 pub use access_token::{AccessTokenClaims, TokenSigner};
+pub use handover::HandoverTicket;
 pub use login_codes::LoginCodeStore;
+pub use session_call::{WEB_SESSION_CALL, WebSessionRequest, WebSessionResponse};
 pub use token_registry::{ApiTokenInfo, OWNER, TokenLedger, TokenRegistry};
+pub use trusted_proxy::{ProxySettings, proxy_user};
 pub use web_tls::{
     LinkedCluster, WEB_PORT, WebCa, WebCertificate, WebSettings, load_custom_certificate,
     matches_host, names_in,

@@ -45,7 +45,7 @@ pub struct ApiTokenInfo {
 /// A revocation of an access token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct TokenRevocation {
-    /// The API token name or session id.
+    /// The API token name, session id or handover ticket id.
     label: String,
     /// Tokens created up to this time, in Unix milliseconds, are revoked. A token created later may
     /// reuse the name.
@@ -76,6 +76,12 @@ impl TokenLedger {
             made_ms,
             until_s,
         });
+    }
+
+    /// Returns whether this ledger revokes a token with this label and creation time.
+    pub(super) fn has_revoked(&self, label: &str, made_ms: i64) -> bool {
+        let mut revocations = self.revocations.iter();
+        revocations.any(|it| it.label == label && made_ms <= it.made_ms)
     }
 
     /// Removes expired tokens and revocations.
@@ -203,11 +209,31 @@ impl TokenRegistry {
     /// # Errors
     /// Returns the reason and a remedy.
     pub fn check(&self, token: &str, now_s: i64) -> Result<AccessTokenClaims, String> {
-        let ca_pem = self.web_ca_pem().ok_or(NO_SIGNING_KEY_ERROR)?;
-        let claims = TokenSigner::new(&ca_pem).verify(token).ok_or(
+        let claims = self.signer()?.verify(token).ok_or(
             "this access token was not issued by this cluster: create one with `systole token \
              --web` on a cluster node",
         )?;
+        self.check_claims(&claims, now_s)?;
+        Ok(claims)
+    }
+
+    /// Returns the signer with the cluster's key.
+    pub(super) fn signer(&self) -> Result<TokenSigner, String> {
+        let ca_pem = self.web_ca_pem().ok_or(NO_SIGNING_KEY_ERROR)?;
+        Ok(TokenSigner::new(&ca_pem))
+    }
+
+    /// Returns whether any member has revoked a token with this label and creation time.
+    pub(super) fn has_revoked(&self, label: &str, made_ms: i64) -> bool {
+        is_revoked(&self.ledgers(), label, made_ms)
+    }
+
+    /// Checks that authentic claims have not expired and were not revoked.
+    pub(super) fn check_claims(
+        &self,
+        claims: &AccessTokenClaims,
+        now_s: i64,
+    ) -> Result<(), String> {
         let expired_hint =
             "has expired: create a new one with `systole token --web` on a cluster node";
         let what = match &claims.name {
@@ -217,7 +243,7 @@ impl TokenRegistry {
         if claims.until_s <= now_s {
             return Err(format!("{what} {expired_hint}"));
         }
-        if is_revoked(&self.ledgers(), &claims.label(), claims.made_ms) {
+        if self.has_revoked(&claims.label(), claims.made_ms) {
             return Err(match claims.name {
                 Some(_) => {
                     format!("{what} was revoked: create a new one with `systole token --web`")
@@ -225,7 +251,7 @@ impl TokenRegistry {
                 None => format!("{what} {expired_hint}"),
             });
         }
-        Ok(claims)
+        Ok(())
     }
 }
 
@@ -235,10 +261,7 @@ const NO_SIGNING_KEY_ERROR: &str = "this node has no key for access tokens yet: 
      fetch it from the other nodes";
 
 fn is_revoked(ledgers: &[TokenLedger], label: &str, made_ms: i64) -> bool {
-    let revocations = ledgers.iter().flat_map(|it| &it.revocations);
-    revocations
-        .into_iter()
-        .any(|it| it.label == label && made_ms <= it.made_ms)
+    ledgers.iter().any(|it| it.has_revoked(label, made_ms))
 }
 
 #[cfg(test)]
