@@ -12,6 +12,7 @@ mod removal;
 mod scheduler_inputs;
 mod status;
 pub(super) mod web_auth;
+mod web_sessions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -354,6 +355,9 @@ impl Service {
                 format!("`crm explain {object}` runs the policy engine in the client; the daemon does \
                      not handle it"),
             )),
+            (None, AdminRequest::Call(name, body)) if name == rpc::WEB_SESSION_CALL => {
+                self.handle_web_session(&caller, body).await
+            }
             (None, AdminRequest::Call(name, body)) => {
                 let call = AdminCall::read(&name, body);
                 let call = call.map_err(|error| (CrmExit::USAGE, error.to_string()))?;

@@ -91,6 +91,11 @@ pub use web_auth::{
     WEB_AUTH_CALL, WEB_PORT, WebAuthRequest, WebAuthResponse, WebCa, WebCertificate, WebSettings,
     load_custom_certificate, matches_host, names_in,
 };
+#[doc(hidden)]
+pub use web_auth::{
+    HandoverTicket, ProxySettings, WEB_SESSION_CALL, WebSessionRequest, WebSessionResponse,
+    proxy_user,
+};
 
 use crate::terms::{CrmExit, NodeId};
 

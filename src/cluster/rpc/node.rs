@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
-use super::{Error, WebSettings};
+use super::{Error, ProxySettings, WebSettings};
 use crate::files;
 use crate::process::nss;
 use crate::raft::{Identity, MemberRole, Timing};
@@ -108,6 +108,9 @@ pub(super) struct Settings {
     pub metrics: Option<MetricsSettings>,
     /// Remote access to this node's web UI.
     pub web: Option<WebSettings>,
+    /// The reverse proxy that may authenticate web users.
+    #[serde(rename = "web-proxy")]
+    pub web_proxy: Option<ProxySettings>,
 }
 
 impl Settings {
@@ -502,6 +505,10 @@ mod tests {
                     addresses: vec!["unset".into()],
                     token_file: "unset".into(),
                 }],
+            }),
+            web_proxy: Some(ProxySettings {
+                from: vec!["unset".into()],
+                secret_file: "unset".into(),
             }),
         }
     }

@@ -16,6 +16,7 @@ use crate::node::reports;
 use crate::route::Router;
 use crate::rpc::{
     AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ToRemote, WEB_AUTH_CALL,
+    WEB_SESSION_CALL,
 };
 use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
@@ -100,7 +101,7 @@ fn is_members_only(request: &AdminRequest) -> bool {
         | AdminRequest::Log { .. }
         | AdminRequest::Show { .. }
         | AdminRequest::About { .. } => false,
-        AdminRequest::Call(name, _) => name == WEB_AUTH_CALL,
+        AdminRequest::Call(name, _) => name == WEB_AUTH_CALL || name == WEB_SESSION_CALL,
     }
 }
 
