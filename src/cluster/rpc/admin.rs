@@ -117,7 +117,7 @@ impl AdminGrpcService {
             // Looking up users and access tokens reads files.
             let looked_up = tokio::task::spawn_blocking(move || {
                 let user = impersonated.resolve_caller(&caller, &admin_group, service.as_ref());
-                user.map(|user| (user, impersonated.request))
+                user.map(|user| (user, impersonated.into_attributed_request()))
             });
             let user = looked_up.await;
             let user = user.map_err(|e| AdminRejection::Status(e.to_string()))?;
