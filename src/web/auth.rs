@@ -16,9 +16,15 @@ use crate::cib::acl::Acl;
 use crate::cib::{Cib, Origin};
 use crate::daemon::DaemonSnapshot;
 use crate::i18n::Locale;
-use crate::rpc::{AdminRequest, BearerSecret, Caller, Scope, UserCredential, authorise};
+use crate::rpc::{
+    AccessTokenClaims, AdminRequest, AuthenticatedClient, BearerSecret, Caller, Scope,
+    UserCredential, authorise,
+};
 use crate::serve::ConnectionAddrs;
 use systole_admin::access::{self, Access};
+
+/// The path to which a browser posts a handover ticket.
+pub(super) const HANDOVER_PATH: &str = "/login/handover";
 
 /// The kernel's TCP tables. Both are needed, since an IPv6 socket may carry IPv4.
 const TCP_TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
@@ -45,9 +51,44 @@ pub(super) struct TokenClient {
     pub(super) scope: Scope,
     /// The presented token.
     pub(super) token: BearerSecret,
-    /// Whether the token is a cookie, which a browser sends automatically, even for another site's
-    /// requests.
-    pub(super) is_cookie: bool,
+    /// How the client presented its credentials.
+    pub(super) source: CredentialSource,
+    /// The ticket with which the browser can continue its session on another node.
+    pub(super) handover_ticket: Option<BearerSecret>,
+}
+
+/// How a remote client presented its credentials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CredentialSource {
+    /// An `Authorization: Bearer` header, which another site cannot make a browser send.
+    BearerHeader,
+    /// The session cookie.
+    Cookie,
+    /// The headers of the trusted proxy. The daemon issued the token for this one request.
+    Proxy,
+}
+
+impl TokenClient {
+    /// Creates a client from the daemon's verification of `token`.
+    pub(super) fn new(
+        client: AuthenticatedClient,
+        token: BearerSecret,
+        source: CredentialSource,
+    ) -> Self {
+        Self {
+            caller: client.caller,
+            scope: client.scope,
+            token,
+            source,
+            handover_ticket: None,
+        }
+    }
+}
+
+impl From<TokenClient> for AuthMethod {
+    fn from(client: TokenClient) -> Self {
+        Self::Token(Arc::new(client))
+    }
 }
 
 /// The parts of a request that the web UI uses.
@@ -162,6 +203,29 @@ impl WebRequest {
         self.auth.is_some()
     }
 
+    fn token_client(&self) -> Option<&TokenClient> {
+        match self.auth.as_ref()? {
+            AuthMethod::Token(client) => Some(client),
+            AuthMethod::Unverified => None,
+        }
+    }
+
+    /// Returns whether the trusted proxy authenticated the user.
+    pub(super) fn is_proxied(&self) -> bool {
+        self.token_client()
+            .is_some_and(|it| it.source == CredentialSource::Proxy)
+    }
+
+    /// Returns the name of the API token that authenticated the request.
+    pub(super) fn token_name(&self) -> Option<String> {
+        AccessTokenClaims::unverified_name(&self.token_client()?.token)
+    }
+
+    /// Returns the ticket with which the browser can continue its session on another node.
+    pub(super) fn handover_ticket(&self) -> Option<&BearerSecret> {
+        self.token_client()?.handover_ticket.as_ref()
+    }
+
     /// Rejects cross-site request forgery. A local request without origin headers is accepted: it
     /// comes from a client such as curl, which another site cannot control.
     ///
@@ -169,9 +233,12 @@ impl WebRequest {
     /// Why the request is rejected.
     pub(super) fn check_csrf(&self) -> Result<(), (StatusCode, String)> {
         // A request with a bearer token needs no check, because another site cannot forge the
-        // token. A request with a session cookie comes from a browser, so it must state its origin.
+        // token. A browser sends a session cookie or its credentials for the proxy automatically,
+        // so such a request must state its origin.
         let may_omit_origin = match &self.auth {
-            Some(AuthMethod::Token(client)) if !client.is_cookie => return Ok(()),
+            Some(AuthMethod::Token(client)) if client.source == CredentialSource::BearerHeader => {
+                return Ok(());
+            }
             Some(_) => false,
             None => true,
         };
@@ -383,23 +450,26 @@ mod tests {
         assert!(!accepts_local("", "http://localhost:8000"));
         assert!(!accepts_local("", "null"), "a sandboxed frame");
 
-        let client = |is_cookie| {
+        let client = |source| {
             let client = TokenClient {
                 caller: Caller::lookup(0, None, "haclient"),
                 scope: Scope::Admin,
                 token: BearerSecret(String::new()),
-                is_cookie,
+                source,
+                handover_ticket: None,
             };
             Some(AuthMethod::Token(Arc::new(client)))
         };
-        assert!(check(client(true), "same-origin", ""));
+        for source in [CredentialSource::Cookie, CredentialSource::Proxy] {
+            assert!(check(client(source), "same-origin", ""));
+            assert!(
+                !check(client(source), "", ""),
+                "{source:?} needs origin headers"
+            );
+            assert!(!check(client(source), "cross-site", ""));
+        }
         assert!(
-            !check(client(true), "", ""),
-            "a request with a cookie must have origin headers"
-        );
-        assert!(!check(client(true), "cross-site", ""));
-        assert!(
-            check(client(false), "", ""),
+            check(client(CredentialSource::BearerHeader), "", ""),
             "an API client with a bearer token"
         );
     }

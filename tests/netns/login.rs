@@ -1,5 +1,6 @@
 //! Remote access to the web UI as described in `docs/web-ui.md`: by login link, by one-time code
-//! and by API token, including on a node that is partitioned from the others.
+//! and by API token, including on a node that is partitioned from the others, and after the loss of
+//! the node that served the session.
 
 use systole::demo::cluster::Cluster;
 use systole::demo::lab::{CLIENT, Lab};
@@ -160,4 +161,45 @@ fn browsers_and_api_clients_log_in_remotely() {
         status == "200" && text.contains("\nsystole_quorate 0\n"),
         "{text}"
     );
+    hand_over_session(&visitor);
+}
+
+/// A session of the partitioned host3 continues on other nodes after host3 has crashed.
+fn hand_over_session(visitor: &Visitor<'_>) {
+    let (lab, cluster) = (visitor.lab, visitor.cluster);
+    let at = |host: &str, path: &str| format!("https://{}:7630{path}", lab.service_ip(host));
+    let jar = visitor.file("jar");
+    let ticket_from = |host: &str| {
+        let (page, _) = visitor.browse(&at(host, "/nodes"));
+        let (_, rest) = page.split_once("name=\"ticket\" value=\"").expect(&page);
+        format!("to=/nodes&ticket={}", rest.split('"').next().unwrap())
+    };
+    let post = |site: &str, url: &str, form: &str| {
+        let site = format!("Sec-Fetch-Site: {site}");
+        visitor.curl(&["-H", &site, "-b", &jar, "-c", &jar, "-d", form, url])
+    };
+    let hand_over = |host: &str, form: &str| {
+        let (text, status) = post("cross-site", &at(host, "/login/handover"), form);
+        assert_eq!(status, "200", "{text}");
+        text.contains("You are logged in")
+    };
+    let is_logged_in = |host: &str| visitor.browse(&at(host, "/nodes")).1 == "200";
+
+    let (first, spare) = (ticket_from("host3"), ticket_from("host3"));
+    lab.crash("host3").unwrap();
+    // Discard the separate sessions on host1 and host2.
+    std::fs::remove_file(&jar).unwrap();
+    visitor.browse(&at("host1", &format!("/login/handover?{first}")));
+    assert!(!is_logged_in("host1"), "a ticket in a URL is not accepted");
+    assert!(hand_over("host1", &first) && is_logged_in("host1"));
+    assert!(!hand_over("host1", &first), "a ticket is valid once");
+    assert!(hand_over("host2", &ticket_from("host1")) && is_logged_in("host2"));
+
+    // A logout on one node ends the session and its tickets on all nodes.
+    assert_eq!(post("same-origin", &at("host2", "/logout"), "").1, "200");
+    let has_ended = || !is_logged_in("host1");
+    cluster
+        .wait("the logout on host1", 30_000, has_ended)
+        .unwrap();
+    assert!(!hand_over("host1", &spare) && !is_logged_in("host1"));
 }

@@ -1,10 +1,9 @@
 //! Admission check for remote requests. Each request must use one of this host's names, stay within
-//! the rate and size limits, and present an access token. The daemon verifies the token on every
-//! request, and authorizes each operation when it is requested.
+//! the rate and size limits, and present an access token or come from the trusted proxy. The daemon
+//! verifies the credentials on every request, and authorizes each operation when it is requested.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -17,23 +16,21 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::StreamExt as _;
 use tower::ServiceExt as _;
 
+use super::daemon::{AdmissionError, DaemonAuthenticator};
+use super::parse::{header_text, requested_host};
 use super::rate_limit::{RateLimit, RateLimiter};
-use super::{login, parse};
+use super::{handover, login, parse, proxy};
 use crate::api::with_problem_details;
-use crate::auth::{AuthMethod, TokenClient};
+use crate::auth::{AuthMethod, CredentialSource, HANDOVER_PATH, TokenClient};
 use crate::clock::Mono;
 use crate::i18n::Locale;
 use crate::rpc::{
-    AdminCall, AdminResponse, AuthenticatedClient, BearerSecret, Client, MetricsSettings, Paths,
-    Scope, WebAuthRequest, WebAuthResponse, WebSettings, matches_host,
+    BearerSecret, MetricsSettings, Paths, Scope, WebAuthRequest, WebSettings, matches_host,
 };
 use crate::serve::ConnectionAddrs;
 use crate::terms::CrmExit;
 use crate::{allowlist, i18n};
 
-/// Timeout for requests to the daemon. It includes the time that the daemon needs to ask other
-/// members about an unknown login code.
-pub(super) const DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// Response timeout; a forecast may take 30 seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 /// Timeout for receiving a request body.
@@ -56,19 +53,11 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 /// Maximum size of a request body that contains a configuration.
 const MAX_CONFIGURATION_BYTES: usize = 16 << 20;
 
-/// Why a client was not admitted.
-#[derive(Debug)]
-pub(super) enum AdmissionError {
-    /// The credentials are invalid.
-    Denied(String),
-    /// The credentials could not be checked, because the daemon is unavailable or failed.
-    Unavailable(String),
-}
-
 /// State shared by all remote requests.
 pub(super) struct AdmissionControl {
     paths: Paths,
-    socket: PathBuf,
+    /// The daemon, which verifies all credentials.
+    pub(super) daemon: DaemonAuthenticator,
     routes: Router,
     /// The host names for which the certificate is valid.
     names: Mutex<Vec<String>>,
@@ -117,7 +106,7 @@ impl AdmissionControl {
     pub(super) fn new(paths: &Paths, routes: Router) -> Self {
         Self {
             paths: paths.clone(),
-            socket: paths.socket.clone(),
+            daemon: DaemonAuthenticator::new(paths.socket.clone()),
             routes,
             names: Mutex::default(),
             request_limiter: Mutex::new(RateLimiter::new(REQUEST_RATE)),
@@ -159,6 +148,7 @@ impl AdmissionControl {
         self.check_host(&head)?;
         match head.uri.path() {
             "/login" => return Ok(login::login(self, client_ip, head, body).await),
+            HANDOVER_PATH => return Ok(login::continue_session(self, head, body).await),
             "/logout" => return Ok(login::logout(self, &head).await),
             "/login.css" => return Ok(login::serve_stylesheet()),
             _ => {}
@@ -172,12 +162,19 @@ impl AdmissionControl {
             true => (AuthMethod::Unverified, None),
             false => self.authenticate(client_ip, &head).await?,
         };
-        let stream_guard = match &auth {
+        let peer_source = match &auth {
+            AuthMethod::Token(client) if client.handover_ticket.is_some() => {
+                Some(handover::peer_source(&head))
+            }
+            _ => None,
+        };
+        let stream = match &auth {
             AuthMethod::Token(client) if head.uri.path() == "/api/v1/events" => {
                 let stream_guard = StreamGuard::acquire(&self.streams, &client.caller.user);
                 let why =
                     "too many open event streams (limit: 8 per user): close a page or a stream";
-                Some(stream_guard.ok_or_else(|| too_many_requests(why, 10))?)
+                let stream_guard = stream_guard.ok_or_else(|| too_many_requests(why, 10))?;
+                Some((stream_guard, client.token.clone()))
             }
             _ => None,
         };
@@ -195,14 +192,18 @@ impl AdmissionControl {
                 rejection_response(StatusCode::SERVICE_UNAVAILABLE, &why)
             })?;
         let mut response = response.into_response();
-        if let Some(stream_guard) = stream_guard {
+        if let Some(source) = peer_source {
+            handover::allow_form_target(&mut response, &source);
+        }
+        if let Some((stream_guard, token)) = stream {
+            let rejected = self.daemon.clone().wait_until_rejected(token);
             response = response.map(|body| {
                 // The stream counts as open for as long as its body exists.
                 let held = move |part| {
                     let _ = &stream_guard;
                     part
                 };
-                Body::from_stream(body.into_data_stream().map(held))
+                Body::from_stream(body.into_data_stream().take_until(rejected).map(held))
             });
         }
         if let Some(token) = renewed_token {
@@ -267,18 +268,25 @@ impl AdmissionControl {
         client_ip: IpAddr,
         head: &Parts,
     ) -> Result<(AuthMethod, Option<BearerSecret>), Response> {
-        let Some((token, is_cookie)) = presented_token(&head.headers) else {
+        if proxy::is_proxy_request(&head.headers) {
+            let auth =
+                proxy::authenticate(&self.daemon, &self.paths, client_ip, &head.headers).await;
+            let auth = auth.map_err(|(status, why)| rejection_response(status, &why))?;
+            return Ok((auth, None));
+        }
+        let Some((token, source)) = presented_token(&head.headers) else {
             return Err(unauthenticated_response(
                 head,
                 "no credentials were provided",
             ));
         };
         self.check_login_rate(client_ip)?;
+        let is_cookie = source == CredentialSource::Cookie;
         let request = WebAuthRequest::Whose {
             ticket: token.clone(),
             active: is_cookie && is_user_activity(head),
         };
-        let authenticated = match self.authenticate_client(request).await {
+        let mut authenticated = match self.daemon.authenticate(request).await {
             Ok(authenticated) => authenticated,
             Err(AdmissionError::Denied(why)) => {
                 // A browser keeps sending an expired cookie until it gets a new one, so do not
@@ -298,13 +306,13 @@ impl AdmissionControl {
                  token --web --name NAME --scope read`";
             return Err(rejection_response(StatusCode::FORBIDDEN, why));
         }
-        let client = TokenClient {
-            caller: authenticated.caller,
-            scope: authenticated.scope,
-            token,
-            is_cookie,
-        };
-        Ok((AuthMethod::Token(Arc::new(client)), authenticated.ticket))
+        let renewed = authenticated.ticket.take();
+        let mut client = TokenClient::new(authenticated, token, source);
+        if is_cookie {
+            let session = renewed.as_ref().unwrap_or(&client.token);
+            client.handover_ticket = handover::issue_ticket(&self.daemon, head, session).await;
+        }
+        Ok((client.into(), renewed))
     }
 
     /// Checks that this address has not exceeded the limit for failed logins.
@@ -330,57 +338,23 @@ impl AdmissionControl {
             .unwrap_or_else(PoisonError::into_inner);
         limiter.try_acquire(client_ip, Mono::now());
     }
-
-    /// Asks the daemon to authenticate a web client.
-    pub(super) async fn authenticate_client(
-        &self,
-        request: WebAuthRequest,
-    ) -> Result<AuthenticatedClient, AdmissionError> {
-        match self.request_daemon(request, DAEMON_TIMEOUT).await? {
-            WebAuthResponse::Guest(authenticated) => Ok(authenticated),
-            _ => Err(AdmissionError::Unavailable(
-                "unexpected response from the daemon".into(),
-            )),
-        }
-    }
-
-    /// Sends a request to the daemon. A timeout cancels the request and any work started for it.
-    pub(super) async fn request_daemon(
-        &self,
-        request: WebAuthRequest,
-        timeout: Duration,
-    ) -> Result<WebAuthResponse, AdmissionError> {
-        let unavailable = |why: String| AdmissionError::Unavailable(why);
-        let call = async {
-            let mut client = Client::connect(&self.socket).await?;
-            client.call(&AdminCall::Guests(request).into()).await
-        };
-        let response = tokio::time::timeout(timeout, call).await;
-        let response = response
-            .map_err(|_| unavailable(format!("no response from the daemon within {timeout:?}")))?;
-        match response.map_err(|e| unavailable(e.to_string()))? {
-            AdminResponse::Json(json) => {
-                serde_json::from_value(json).map_err(|e| unavailable(e.to_string()))
-            }
-            AdminResponse::Failed { exit, message } if exit == CrmExit::INSUFFICIENT_PRIV => {
-                Err(AdmissionError::Denied(message))
-            }
-            AdminResponse::Failed { message, .. } => Err(unavailable(message)),
-            _ => Err(unavailable("unexpected response from the daemon".into())),
-        }
-    }
 }
 
-/// Returns the presented token, and whether it came from a cookie. A bearer token takes precedence.
-pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, bool)> {
+/// Returns the presented token, and where it came from. A bearer token takes precedence.
+pub(super) fn presented_token(headers: &HeaderMap) -> Option<(BearerSecret, CredentialSource)> {
     if let Some(token) = parse::bearer(header_text(headers, "authorization")) {
-        return Some((BearerSecret(token.to_owned()), false));
+        return Some((
+            BearerSecret(token.to_owned()),
+            CredentialSource::BearerHeader,
+        ));
     }
     // HTTP/2 may send each cookie in its own header.
     let cookies = headers.get_all(header::COOKIE).iter();
     let mut cookies =
         cookies.filter_map(|header| parse::cookie(header.to_str().ok()?, login::SESSION_COOKIE));
-    cookies.next().map(|it| (BearerSecret(it.to_owned()), true))
+    cookies
+        .next()
+        .map(|it| (BearerSecret(it.to_owned()), CredentialSource::Cookie))
 }
 
 /// Returns whether the request is user activity rather than an automatic refresh. An unattended
@@ -391,17 +365,6 @@ fn is_user_activity(head: &Parts) -> bool {
     let is_automatic =
         head.method == Method::GET && !header_text(&head.headers, "x-part").is_empty();
     !is_automatic && !head.uri.path().starts_with("/api/v1/events")
-}
-
-/// Returns the requested host. HTTP/2 carries it in the URI.
-pub(super) fn requested_host(head: &Parts) -> &str {
-    let authority = head.uri.authority().map(|it| it.as_str());
-    authority.unwrap_or_else(|| header_text(&head.headers, "host"))
-}
-
-pub(super) fn header_text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
-    let value = headers.get(name).and_then(|value| value.to_str().ok());
-    value.unwrap_or_default()
 }
 
 /// Reads the whole request body, within the size and time limits, before it is processed.

@@ -3,19 +3,18 @@
 
 use std::net::IpAddr;
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, Bytes, to_bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::admission::{
-    AdmissionControl, AdmissionError, DAEMON_TIMEOUT, header_text, presented_token,
-    rejection_response, requested_host,
-};
-use super::parse;
+use super::admission::{AdmissionControl, presented_token, rejection_response};
+use super::daemon::{AdmissionError, DAEMON_TIMEOUT};
+use super::parse::{self, header_text, requested_host};
+use super::proxy;
 use crate::i18n::Locale;
-use crate::rpc::{BearerSecret, Scope, WebAuthRequest};
+use crate::rpc::{BearerSecret, Scope, WebAuthRequest, WebSessionRequest};
 
 /// Name of the session cookie. The `__Host-` prefix makes browsers send it only to the host that
 /// set it, and only over TLS.
@@ -38,6 +37,8 @@ const ICONS: &str = include_str!("../assets/icons.svg");
 
 /// Maximum size of a login form.
 const MAX_FORM_BYTES: usize = 4096;
+/// Maximum size of a handover form, which contains a ticket and the page's path.
+const MAX_HANDOVER_FORM_BYTES: usize = 32 << 10;
 
 /// Returns the session cookie for a token.
 pub(super) fn session_cookie(token: &BearerSecret) -> HeaderValue {
@@ -99,7 +100,8 @@ pub(super) async fn login(
         return login_with_token(locale, admission, client_ip, code.trim(), to).await;
     }
     match admission
-        .authenticate_client(WebAuthRequest::Enter(BearerSecret(code)))
+        .daemon
+        .authenticate(WebAuthRequest::Enter(BearerSecret(code)))
         .await
     {
         Ok(client) => match client.ticket {
@@ -142,7 +144,7 @@ async fn login_with_token(
         ticket: secret.clone(),
         active: false,
     };
-    match admission.authenticate_client(request).await {
+    match admission.daemon.authenticate(request).await {
         Ok(client) if client.scope == Scope::Metrics => {
             let why = "this token is only valid for /metrics: create one for the web UI with `systole \
                  token --web --name NAME --scope read`";
@@ -172,6 +174,42 @@ async fn login_with_token(
     }
 }
 
+/// Accepts a handover ticket from a page of another node. The request is necessarily cross-site.
+/// Like a login link, it carries its own proof and does not use the browser's cookie.
+pub(super) async fn continue_session(
+    admission: &AdmissionControl,
+    head: Parts,
+    body: Body,
+) -> Response {
+    let locale = Locale::from_headers(&head.headers);
+    let form = match head.method {
+        Method::POST => to_bytes(body, MAX_HANDOVER_FORM_BYTES)
+            .await
+            .unwrap_or_default(),
+        // A ticket in a URL is not accepted.
+        _ => Bytes::new(),
+    };
+    let form = String::from_utf8_lossy(&form);
+    let to = parse::field(&form, "to").unwrap_or_default();
+    let to = parse::local_path(&to).unwrap_or("/");
+    let Some(ticket) = parse::field(&form, "ticket") else {
+        return retry_from_own_origin(locale, to);
+    };
+    let request = WebSessionRequest::RedeemHandover(BearerSecret(ticket));
+    match admission.daemon.open_session(request).await {
+        Ok((_, token)) => redirect_after_login(locale, session_cookie(&token), to),
+        // The browser may already have a session here. If not, it gets the login page next.
+        Err(AdmissionError::Denied(why)) => {
+            tracing::info!(error = %why, "rejected a session handover: {why}");
+            retry_from_own_origin(locale, to)
+        }
+        Err(AdmissionError::Unavailable(why)) => {
+            let status = StatusCode::SERVICE_UNAVAILABLE;
+            render_login_form(locale, status, to, Some(&render_message(&why)))
+        }
+    }
+}
+
 /// Makes the browser repeat the request from our own origin, so that it sends its cookie, if it has
 /// one.
 pub(super) fn retry_from_own_origin(locale: Locale, to: &str) -> Response {
@@ -190,6 +228,11 @@ pub(super) fn retry_from_own_origin(locale: Locale, to: &str) -> Response {
 /// Ends the session on this node and on all members.
 pub(super) async fn logout(admission: &AdmissionControl, head: &Parts) -> Response {
     let locale = Locale::from_headers(&head.headers);
+    if proxy::is_proxy_request(&head.headers) {
+        let why = "you are logged in through a proxy, so this node cannot end the session: log out \
+             at the proxy";
+        return rejection_response(StatusCode::CONFLICT, why);
+    }
     if head.method == Method::POST && !is_same_origin(head) {
         let why = "cross-site logout request rejected; you are still logged in";
         return rejection_response(StatusCode::FORBIDDEN, why);
@@ -205,7 +248,8 @@ pub(super) async fn logout(admission: &AdmissionControl, head: &Parts) -> Respon
     }
     if let Some((token, _)) = presented_token(&head.headers)
         && let Err(AdmissionError::Unavailable(why)) = admission
-            .request_daemon(WebAuthRequest::Leave(token), DAEMON_TIMEOUT)
+            .daemon
+            .request(WebAuthRequest::Leave(token), DAEMON_TIMEOUT)
             .await
     {
         tracing::warn!(error = %why, "failed to revoke a session; only its cookie was cleared: {why}");

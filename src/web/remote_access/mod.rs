@@ -6,8 +6,11 @@
 //! Side effects: listens on its port, uses the daemon's client socket, reads this host's settings.
 
 mod admission;
+mod daemon;
+mod handover;
 mod login;
 pub mod parse;
+mod proxy;
 mod rate_limit;
 mod tls;
 

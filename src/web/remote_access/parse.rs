@@ -1,6 +1,8 @@
 //! Parsers for request headers and form fields. All input is untrusted; anything malformed is
 //! treated as absent.
 
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// The bytes that are percent-encoded in a form or query field.
@@ -22,6 +24,23 @@ pub fn host(authority: &str) -> Option<&str> {
         None => Some(authority),
     }
     .filter(|host| !host.is_empty())
+}
+
+/// Returns the port of `host:7630` or `[fd00::1]:7630`.
+pub(super) fn port(authority: &str) -> Option<u16> {
+    authority.rsplit_once(':')?.1.parse().ok()
+}
+
+/// Returns the requested host. HTTP/2 carries it in the URI.
+pub(super) fn requested_host(head: &Parts) -> &str {
+    let authority = head.uri.authority().map(|it| it.as_str());
+    authority.unwrap_or_else(|| header_text(&head.headers, "host"))
+}
+
+/// Returns the value of a header; empty if it is absent or not ASCII.
+pub(super) fn header_text<'h>(headers: &'h HeaderMap, name: &str) -> &'h str {
+    let value = headers.get(name).and_then(|value| value.to_str().ok());
+    value.unwrap_or_default()
 }
 
 fn is_port(text: &str) -> bool {

@@ -19,7 +19,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::admission::{AdmissionControl, AdmissionError, rejection_response};
+use super::admission::{AdmissionControl, rejection_response};
+use super::daemon::AdmissionError;
 use crate::api::with_problem_details;
 use crate::process::describe_bind_error;
 use crate::rpc::{
@@ -174,7 +175,8 @@ async fn fetch_certificate(
         FIRST_CERTIFICATE_TIMEOUT
     };
     let certificate = match admission
-        .request_daemon(WebAuthRequest::Site, timeout)
+        .daemon
+        .request(WebAuthRequest::Site, timeout)
         .await
     {
         Ok(WebAuthResponse::Site(certificate)) => certificate,

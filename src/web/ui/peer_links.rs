@@ -1,5 +1,6 @@
 //! Links to the same page on other nodes, shown when this node stops responding. Every page
 //! contains these links in advance, because the browser cannot fetch them once this node is lost.
+//! For a user with a session, the links are buttons that post a handover ticket to the other node.
 
 use std::net::IpAddr;
 
@@ -7,7 +8,7 @@ use maud::{Markup, html};
 
 use super::components::{isolated_name, shell_command};
 use super::snapshot::PageContext;
-use crate::auth::WebRequest;
+use crate::auth::{HANDOVER_PATH, WebRequest};
 
 /// Maximum number of nodes linked.
 const MAX_LINKED_NODES: usize = 4;
@@ -21,8 +22,9 @@ struct PeerNode<'m> {
 
 /// Renders links to the same view on other nodes, suited to how this browser connects.
 pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) -> Markup {
+    // A browser behind the proxy does not connect to nodes itself.
     let status = context
-        .filter(|context| context.readable_cib.is_none())
+        .filter(|context| context.readable_cib.is_none() && !request.is_proxied())
         .map(PageContext::status);
     let (mut own, mut others) = (None, Vec::new());
     for it in status.into_iter().flat_map(|status| &status.members) {
@@ -37,17 +39,28 @@ pub(super) fn render_links(request: &WebRequest, context: Option<&PageContext>) 
         }
     }
     let (locale, path_and_query) = (request.locale, &request.path_and_query);
+    let ticket = request.handover_ticket();
     let links = html! {
         @for (at, it) in others.iter().enumerate() {
             @if at > 0 { (locale.list_separator()) }
-            a href=(format!("https://{}{path_and_query}", peer_host(request.host(), own.as_ref(), it))) { (isolated_name(it.name)) }
+            @let host = peer_host(request.host(), own.as_ref(), it);
+            @if ticket.is_some() {
+                button formaction=(format!("https://{host}{HANDOVER_PATH}")) { (isolated_name(it.name)) }
+            } @else {
+                a href=(format!("https://{host}{path_and_query}")) { (isolated_name(it.name)) }
+            }
         }
     };
     html! {
-        @match others.first() {
-            None => p { (locale.page_on_other_nodes()) },
-            Some(_) if request.is_remote() => p { (locale.same_page_on(&links)) },
-            Some(other) => p { (locale.page_on_another_node(&shell_command(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
+        @match (others.first(), ticket) {
+            (None, _) => p { (locale.page_on_other_nodes()) },
+            (Some(_), Some(ticket)) => form method="post" {
+                input type="hidden" name="ticket" value=(ticket.0);
+                input type="hidden" name="to" value=(path_and_query);
+                p { (locale.same_page_on(&links)) }
+            },
+            (Some(_), None) if request.is_remote() => p { (locale.same_page_on(&links)) },
+            (Some(other), None) => p { (locale.page_on_another_node(&shell_command(&format!("ssh -L 9664:localhost:9664 {}", other.name)))) },
         }
     }
 }

@@ -15,6 +15,11 @@ texts! {
         de "Dieses Token erlaubt kein Fencing."
         zh "此令牌不允许隔离节点。"
     }
+    user_with_token(user: &Markup, token: &Markup) -> Markup {
+        en "{user} (token {token})"
+        de "{user} (Token {token})"
+        zh "{user}（令牌 {token}）"
+    }
     permission_denied {
         en "Nothing was done: permission denied."
         de "Keine Aktion ausgeführt: Berechtigung fehlt."
