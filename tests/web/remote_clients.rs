@@ -201,9 +201,7 @@ fn part(stage: &Stage<'_>, anna: &Browser) {
 
 /// The node that serves the page fails.
 fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
-    // Log in on both nodes.
-    anna.go(&stage.link("host2"));
-    anna.reads("h1", &["All 2 services are running"]);
+    // The session on host1 is handed over to host2 later.
     anna.go(&stage.link("host1"));
     anna.reads("h1", &["All 2 services are running"]);
     jonas.open("/");
@@ -233,7 +231,7 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     change("6");
     change("7");
     let other = stage.lab.ip("host2");
-    anna.press(&format!("#old a[href*='{other}']"));
+    anna.press(&format!("#old button[formaction*='{other}']"));
     anna.reads("#needs", &["host1"]);
     // An API client resumes the event stream where it was interrupted.
     let resumes = "window.later = []; let text = '';

@@ -393,6 +393,7 @@ let sent = false;
 const hasUnsavedText = () => text && !sent && ("changed" in text.dataset || text.value !== text.defaultValue);
 addEventListener("submit", async (event) => {
 	const form = /** @type {HTMLFormElement} */ (event.target), button = /** @type {HTMLButtonElement | null} */ (event.submitter);
+	if (form.closest("#old")) return; // leaves for another node like a link, with a warning about unsaved text
 	if (text && form.contains(text) && button?.matches(".do") && form.dataset.plan) {
 		event.preventDefault(); // submit by script, so that the text survives if the server does not respond
 		commit(form, button);

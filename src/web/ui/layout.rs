@@ -264,6 +264,7 @@ fn render_header(
         }
         @if let Some(context) = context {
             @let user = isolated_name(&context.caller.user);
+            @let user = request.token_name().map(|name| locale.user_with_token(&user, &isolated_name(&name))).unwrap_or(user);
             button.script type="button" popovertarget="me" { (user) }
             div.me #me popover {
                 p { (locale.logged_in_as(&user)) }
@@ -273,7 +274,7 @@ fn render_header(
                         button type="button" name="theme" value=(theme) { (text) }
                     }
                 }
-                @if request.is_remote() { p { a href="/logout" { (locale.log_out()) } } }
+                @if request.is_remote() && !request.is_proxied() { p { a href="/logout" { (locale.log_out()) } } }
             }
         }
     }
