@@ -77,6 +77,29 @@ pub(super) struct CommitParameters {
 /// Field names of the commit options.
 const COMMIT_OPTION_FIELDS: [&str; 5] = ["dry_run", "safe", "shown", "comment", "confirm_within_s"];
 
+/// The actions on a resource.
+pub(super) const RESOURCE_ACTIONS: &[&str] = &[
+    "start",
+    "stop",
+    "restart",
+    "promote",
+    "demote",
+    "cleanup",
+    "refresh",
+    "manage",
+    "unmanage",
+    "maintenance",
+];
+/// The actions on a node.
+pub(super) const NODE_ACTIONS: &[&str] = &[
+    "standby",
+    "online",
+    "maintenance",
+    "ready",
+    "fence",
+    "confirm",
+];
+
 /// Parameters of an action on a resource or a node.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -334,12 +357,7 @@ pub(super) fn resource_action(request: &mut ApiRequest) -> Result<ApiResponse, P
         "maintenance" => ResourceOperation::Maintenance {
             on: params.on.unwrap_or(true),
         },
-        other => {
-            return Err(unknown_action(
-                other,
-                "start, stop, restart, promote, demote, cleanup, refresh, manage, unmanage, maintenance",
-            ));
-        }
+        other => return Err(unknown_action(other, RESOURCE_ACTIONS)),
     };
     commit_or_plan(request, &ChangeRequest::Resource { id, operation }, options)
 }
@@ -357,19 +375,16 @@ pub(super) fn node_action(request: &mut ApiRequest) -> Result<ApiResponse, Probl
         "ready" => NodeOperation::Ready,
         "fence" => NodeOperation::Fence,
         "confirm" => NodeOperation::Confirm,
-        other => {
-            let valid_actions = "standby, online, maintenance, ready, fence, confirm";
-            return Err(unknown_action(other, valid_actions));
-        }
+        other => return Err(unknown_action(other, NODE_ACTIONS)),
     };
     commit_or_plan(request, &ChangeRequest::Node { name, operation }, options)
 }
 
-fn unknown_action(action: &str, valid_actions: &str) -> Problem {
+fn unknown_action(action: &str, valid_actions: &[&str]) -> Problem {
     let text = format!("unknown action {action:?}");
     let failure = Failure::new(crate::terms::CrmExit::NO_SUCH, text);
     failure
-        .with_hint(format!("valid actions: {valid_actions}"))
+        .with_hint(format!("valid actions: {}", valid_actions.join(", ")))
         .into()
 }
 

@@ -1,5 +1,7 @@
 //! Generates the OpenAPI document from the API types, and checks it.
 
+mod operations;
+
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
@@ -90,7 +92,25 @@ fn schemas() -> Map<String, Value> {
     add::<checks::Findings>(&mut all);
     add::<checks::Moves>(&mut all);
     apply_standard_names(&mut all);
+    flatten_resource(&mut all);
     all
+}
+
+/// Rewrites `Resource` as one object in which the fields of each kind of resource are optional.
+/// Client generators cannot combine an object with a choice between objects.
+fn flatten_resource(schemas: &mut Map<String, Value>) {
+    let kinds = schemas["ResourceContent"]["oneOf"].as_array().cloned();
+    let resource = &mut schemas["Resource"];
+    let mut parts = resource["allOf"].as_array().into_iter().flatten();
+    let common = parts.find(|it| it["type"] == "object").cloned();
+    let mut flat = common.expect("all resources have common fields");
+    for kind in kinds.expect("there are several kinds of resources") {
+        for (name, field) in kind["properties"].as_object().expect("a kind has fields") {
+            flat["properties"][name] = field.clone();
+        }
+    }
+    flat["description"] = resource["description"].take();
+    *resource = flat;
 }
 
 /// Moves each renamed schema to its new name. The released name stays as a deprecated alias, so
@@ -129,26 +149,47 @@ fn reference(name: &str) -> Value {
 
 /// Returns a route's response schema. Every JSON object also has a `view`.
 fn content(route: &Route) -> Value {
+    let view = json!({ "type": "object", "required": ["view"], "properties": { "view": reference("View") } });
+    let with_view = |name: &str| json!({ "allOf": [reference(name), view] });
+    let text = json!({ "schema": { "type": "string" } });
     let schema = match route.response_schema {
-        kind if kind.contains('/') => return json!({ kind: { "schema": { "type": "string" } } }),
-        "" => json!({ "type": "object" }),
+        "text/x-crm" => return json!({ "text/x-crm": text, "application/xml": text }),
+        kind if kind.contains('/') => return json!({ kind: text }),
+        "" => view.clone(),
         // A dry run returns the plan instead.
         "ChangeResult" if route.request_schema != "EndTrialRequest" => {
-            json!({ "oneOf": [reference("ChangeResult"), reference("PlanPreview")] })
+            json!({ "oneOf": [with_view("ChangeResult"), with_view("PlanPreview")] })
         }
         "ConfigurationChange" => {
-            json!({ "oneOf": [reference("ConfigurationChange"), reference("ConfigurationDiff")] })
+            json!({ "oneOf": [with_view("ConfigurationChange"), with_view("ConfigurationDiff")] })
         }
-        name => reference(name),
+        name => with_view(name),
     };
-    let view = json!({ "type": "object", "required": ["view"], "properties": { "view": reference("View") } });
-    json!({ "application/json": { "schema": { "allOf": [schema, view] } } })
+    json!({ "application/json": { "schema": schema } })
+}
+
+/// Describes the response to a change that takes longer than the request timeout.
+fn accepted_response() -> Value {
+    let schema = json!({
+        "type": "object",
+        "required": ["under_way", "notes"],
+        "properties": {
+            "under_way": { "type": "boolean" },
+            "notes": { "type": "array", "items": { "type": "string" } },
+        },
+    });
+    json!({
+        "description": "The change continues in the background",
+        "content": { "application/json": { "schema": schema } },
+    })
 }
 
 /// Describes `GET /health`, which is not in the route table because it returns no report.
 fn health_operation() -> Value {
     json!({
         "summary": "Health check for load balancers: 200 with quorum, 503 without",
+        "operationId": "checkHealth",
+        "security": [],
         "parameters": [],
         "responses": {
             "200": { "description": "This node has quorum" },
@@ -161,6 +202,7 @@ fn health_operation() -> Value {
 fn events_operation(problem: &Value) -> Value {
     json!({
         "summary": "Server-sent event stream",
+        "operationId": "streamEvents",
         "parameters": [{
             "name": "Last-Event-ID",
             "in": "header",
@@ -184,41 +226,41 @@ fn openapi_document() -> Value {
         "description": "The request failed",
         "content": { "application/problem+json": { "schema": reference("Problem") } },
     });
-    let mut paths = Map::new();
+    let (schemas, mut paths) = (schemas(), Map::new());
     paths.insert("/health".into(), json!({ "get": health_operation() }));
     paths.insert(
         "/events".into(),
         json!({ "get": events_operation(&problem) }),
     );
     for route in ROUTES {
-        let names = route
-            .path
-            .split('/')
-            .filter_map(|part| part.strip_prefix('{'));
-        let names: Vec<Value> = names
-            .map(|name| {
-                let name = name.trim_end_matches('}');
-                json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } })
-            })
-            .collect();
+        let (id, parameters) = operations::describe(route);
         let mut one = json!({
             "summary": route.summary,
             "description": format!("Equivalent command: `{}`", route.command),
-            "parameters": names,
+            "operationId": id,
+            "parameters": parameters,
             "responses": {
                 "200": { "description": "Success", "content": content(route) },
                 "default": problem,
             },
         });
         if !route.request_schema.is_empty() {
-            let both = json!({ "allOf": [reference(route.request_schema), reference("CommitParameters")] });
-            let schema = match route.request_schema {
+            let name = route.request_schema;
+            let mut schema = match name {
                 "DesiredConfiguration" | "ActionParameters" | "MoveRequest" => {
-                    json!({ "schema": both })
+                    json!({ "allOf": [reference(name), reference("CommitParameters")] })
                 }
-                name => json!({ "schema": reference(name) }),
+                _ => reference(name),
             };
-            one["requestBody"] = json!({ "content": { "application/json": schema } });
+            // The server rejects unknown fields.
+            schema["unevaluatedProperties"] = false.into();
+            one["requestBody"] = json!({
+                "required": schemas[name].get("required").is_some(),
+                "content": { "application/json": { "schema": schema } },
+            });
+        }
+        if route.class == RequestClass::Change {
+            one["responses"]["202"] = accepted_response();
         }
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.method.as_str().to_lowercase()] = one;
@@ -228,7 +270,18 @@ fn openapi_document() -> Value {
         "info": { "title": "Systole", "version": "1" },
         "servers": [{ "url": "/api/v1" }],
         "paths": paths,
-        "components": { "schemas": schemas() },
+        // On the local port, the kernel identifies the user, so the token is optional.
+        "security": [{ "accessToken": [] }, {}],
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": {
+                "accessToken": {
+                    "type": "http",
+                    "scheme": "bearer",
+                    "description": "Required on port 7630. Create one with `systole token --web --name NAME`",
+                },
+            },
+        },
     })
 }
 
