@@ -10,6 +10,10 @@ use serde_json::{Value, json};
 use crate::metrics::{Web, until};
 use crate::one_node::Node;
 
+mod generated_client;
+mod remote;
+mod safeguards;
+
 /// Status, headers and body of an HTTP response.
 struct Answer {
     status: u16,
