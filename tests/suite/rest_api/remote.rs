@@ -203,8 +203,8 @@ fn proxy_must_prove_itself_and_its_users_get_their_acl_roles() {
     for (user, reason) in [
         ("root", "ACLs do not apply"),
         ("hacluster", "ACLs do not apply"),
-        ("0", "no ACL in the CIB applies"),
-        ("jonas", "no ACL in the CIB applies"),
+        ("0", "permission denied for user `0`"),
+        ("jonas", "permission denied for user `jonas`"),
         ("anna, root", "invalid user name"),
     ] {
         assert_response(

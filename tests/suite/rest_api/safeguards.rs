@@ -86,7 +86,7 @@ fn deletions_are_listed_and_refused_if_safe() {
             "{answer}"
         );
     }
-    assert_eq!(ask(&web, "GET", "/resources/one", "", "").status, 404);
+    assert!(!node.ok("crm configure show").contains("primitive one"));
 
     let wrong = ask(&web, "PUT", "/commits", "", "");
     assert_eq!(wrong.json()["status"], 405);
