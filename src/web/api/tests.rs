@@ -156,9 +156,10 @@ fn content(route: &Route) -> Value {
         "text/x-crm" => return json!({ "text/x-crm": text, "application/xml": text }),
         kind if kind.contains('/') => return json!({ kind: text }),
         "" => view.clone(),
-        // A dry run returns the plan instead.
+        // A dry run returns the plan instead. Generated clients pick the first schema whose fields
+        // are all present, and a plan has every field of a result, so the plan comes first.
         "ChangeResult" if route.request_schema != "EndTrialRequest" => {
-            json!({ "oneOf": [with_view("ChangeResult"), with_view("PlanPreview")] })
+            json!({ "oneOf": [with_view("PlanPreview"), with_view("ChangeResult")] })
         }
         "ConfigurationChange" => {
             json!({ "oneOf": [with_view("ConfigurationChange"), with_view("ConfigurationDiff")] })
