@@ -24,10 +24,12 @@ def main(url: str) -> None:
     plan = act_on_resource.sync("one", stop, client=client, dry_run=True)
     assert plan.interrupted[0].resource == "one", plan
 
-    move = models.CreateMoveBody(resource="one", node="n1", for_="30m")
+    # The resource is stopped, because it is banned from the only node.
+    move = models.CreateMoveBody(resource="two", node="n1", for_="30m")
     result = create_move.sync(client=client, body=move)
     assert result.changed, result
-    assert "one" in [it.resource for it in list_moves.sync(client=client).moves]
+    moves = list_moves.sync(client=client).moves
+    assert [(it.resource, it.ban) for it in moves] == [("two", False)], moves
 
     problem = create_move.sync(client=client, body=models.CreateMoveBody(resource="none"))
     assert isinstance(problem, models.Problem) and problem.status == 404, problem
