@@ -3,7 +3,7 @@
 //!
 //! CIB -> policy -> graph -> coordinator -> executor/fencer -> status -> CIB.
 
-use systole_core::{cib, graph, policy, seeded, terms, xml};
+use systole_core::{cib, graph, language, policy, seeded, terms, xml};
 use systole_host::{clock, counts, files, process};
 
 pub mod wire;

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::types::Execution;
+use crate::language::secret::{SecretMasker, mask_values};
 use crate::process::{CapturedOutput, ProcessExit, ProcessOutput};
 use crate::terms::{ExecStatus, OcfExit, RscId};
 
@@ -21,9 +22,6 @@ const MAX_LINES: usize = 20;
 const MAX_LINE_CHARS: usize = 300;
 /// Maximum number of failures kept across all resources.
 const MAX_FAILURES: usize = 64;
-
-/// Replacement text for secrets.
-const MASK: &str = "******";
 
 /// The last output lines of a failed run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,8 +76,7 @@ impl RunOutput {
 }
 
 fn mask_secrets(stream: &CapturedOutput, secrets: &[String]) -> String {
-    let mask = |text: String, secret: &String| text.replace(secret.as_str(), MASK);
-    secrets.iter().fold(stream.text(), mask)
+    mask_values(&stream.text(), secrets)
 }
 
 /// Stores the output of recent failures.
@@ -197,23 +194,20 @@ pub(super) fn log_lines(
     lines.split_off(lines.len().saturating_sub(MAX_LINES))
 }
 
-/// Returns the values to mask: those loaded from root-only secret files, and those whose parameter
-/// name suggests a secret.
+/// Returns the values to mask: those loaded from root-only secret files, and those that `masker`
+/// hides.
 pub(super) fn secret_values(
+    masker: &SecretMasker,
     configured: &[(String, String)],
     resolved: &[(String, String)],
 ) -> Vec<String> {
-    const NAMES: [&str; 4] = ["passw", "secret", "token", "community"];
-    let is_secret = |name: &str, value: &str| {
-        let is_from_secret_file = configured
-            .iter()
-            .any(|(given_name, given_value)| *given_name == name && given_value != value);
-        let name = name.to_ascii_lowercase();
-        is_from_secret_file || NAMES.iter().any(|part| name.contains(part))
+    let is_from_secret_file = |name: &str, value: &str| {
+        let mut given = configured.iter();
+        given.any(|(given_name, given_value)| given_name == name && given_value != value)
     };
     let secrets = resolved
         .iter()
-        .filter(|(name, value)| value.len() >= 3 && is_secret(name, value));
+        .filter(|(name, value)| masker.hides(name, value) || is_from_secret_file(name, value));
     secrets.map(|(_, value)| value.clone()).collect()
 }
 
@@ -250,8 +244,9 @@ mod tests {
 
     #[test]
     fn a_value_from_a_secret_file_is_masked_whatever_its_name() {
-        let pair = |value: &str| [("API_KEY".to_owned(), value.to_owned())];
-        assert_eq!(secret_values(&pair("lrm://"), &pair("abc123")), ["abc123"]);
+        let pair = |value: &str| [("LICENCE".to_owned(), value.to_owned())];
+        let secrets = secret_values(&SecretMasker::default(), &pair("lrm://"), &pair("abc123"));
+        assert_eq!(secrets, ["abc123"]);
     }
 
     fn process_output(out: &str, err: &str) -> ProcessOutput {
@@ -308,7 +303,7 @@ mod tests {
             pair("user", "root"),
             pair("db_password", "swordfish"),
         ];
-        let secrets = secret_values(&configured, &resolved);
+        let secrets = secret_values(&SecretMasker::default(), &configured, &resolved);
         let lines = last_output_lines(
             &process_output("", "login root s3cret swordfish failed\n"),
             &secrets,

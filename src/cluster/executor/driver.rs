@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{self, Mono};
 use crate::counts;
+use crate::language::secret::{SecretMasker, mask_values};
 use crate::process::{self, ControlGroup, ProcessExit, secrets};
 use crate::terms::{AgentName, ExecStatus, NodeName, OcfExit, OpKey, RscId, Standard, Term, Verb};
 
@@ -454,6 +455,11 @@ impl ExecutorDriver {
         let local = Arc::clone(&self.local);
         let observed = local.begin_observation(&call, group.as_ref());
         let ready = self.ready.clone().filter(|_| call.task == Verb::Start);
+        let metadata = self.metadata_cache.get(&call.agent).into_iter();
+        let private = metadata
+            .flat_map(|(_, it)| &it.parameters)
+            .filter(|it| it.private);
+        let masker = SecretMasker::with_private_names(private.map(|it| it.name.as_str()));
         tokio::spawn(async move {
             // Short-lived actions leave no processes behind, so they skip the cost of joining a
             // control group.
@@ -470,9 +476,10 @@ impl ExecutorDriver {
                 Ok(()) => {
                     let rsc = call.rsc.clone();
                     let labels = (call.agent.to_string(), call.task.to_string());
-                    let run = run_agent_with_output(
+                    let run = run_masked(
                         &agent_env,
                         call,
+                        &masker,
                         run_group,
                         Some(registry_dir),
                         wait_for_stop_request(stop),
@@ -679,7 +686,20 @@ pub async fn run_agent(
 /// Like `run_agent`, but also returns the agent's output.
 pub async fn run_agent_with_output(
     agent_env: &AgentEnvironment,
+    call: Invocation,
+    group: Option<ControlGroup>,
+    registry_dir: Option<PathBuf>,
+    stop: impl Future<Output = ()>,
+) -> (Outcome, RunOutput) {
+    let masker = SecretMasker::default();
+    run_masked(agent_env, call, &masker, group, registry_dir, stop).await
+}
+
+/// Runs an agent. Secrets are masked in its exit reason, which is stored in the CIB, and its output.
+async fn run_masked(
+    agent_env: &AgentEnvironment,
     mut call: Invocation,
+    masker: &SecretMasker,
     group: Option<ControlGroup>,
     registry_dir: Option<PathBuf>,
     stop: impl Future<Output = ()>,
@@ -727,8 +747,9 @@ pub async fn run_agent_with_output(
     spec.group = group;
     spec.register = registry_dir;
     let output = process::run(spec, stop).await;
-    log_output(&call, &output);
-    let outcome = if ocf {
+    let secrets = agent_output::secret_values(masker, &configured, &call.params);
+    log_output(&call, &output, &secrets);
+    let mut outcome = if ocf {
         ocf::outcome(&output, &program, call.timeout_ms)
     } else {
         lsb::outcome(
@@ -738,7 +759,7 @@ pub async fn run_agent_with_output(
             call.task == Verb::Monitor,
         )
     };
-    let secrets = agent_output::secret_values(&configured, &call.params);
+    outcome.reason = outcome.reason.map(|text| mask_values(&text, &secrets));
     if matches!(outcome.rc, OcfExit::OK | OcfExit::PROMOTED) {
         for line in agent_output::log_lines(&output, &secrets, call.task == Verb::Monitor) {
             tracing::info!(resource = %call.rsc, operation = %call.task, "agent: {line}");
@@ -820,7 +841,7 @@ fn log_failure(failure: &FailureOutput) {
     }
 }
 
-fn log_output(call: &Invocation, output: &process::ProcessOutput) {
+fn log_output(call: &Invocation, output: &process::ProcessOutput, secrets: &[String]) {
     let (resource, operation, ms) = (&call.rsc, &call.task, output.run_ms);
     match &output.how {
         ProcessExit::Exited(0) => tracing::debug!(%resource, %operation, ms, "agent succeeded"),
@@ -828,7 +849,7 @@ fn log_output(call: &Invocation, output: &process::ProcessOutput) {
     }
     for (stream, captured) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
         if !captured.is_empty() {
-            let text = captured.text();
+            let text = mask_values(&captured.text(), secrets);
             tracing::debug!(%resource, %operation, stream, text = text.trim_end(), "agent output");
         }
         if captured.truncated() {

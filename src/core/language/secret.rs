@@ -1,7 +1,8 @@
-//! Masks secret values, which are recognized by their attribute name. `show` prints a mask in place
-//! of the value, as crmsh does with its `obscure` patterns. In input, a mask stands for the
-//! existing value.
+//! Masks secret values for every output. A secret is recognized by its name: the name suggests a
+//! password or key, or an agent's metadata marks it as private. `show` prints a mask in place of the
+//! value, as crmsh does with its `obscure` patterns. In input, a mask stands for the existing value.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use glob::{MatchOptions, Pattern};
@@ -13,7 +14,8 @@ use crate::xml::Element;
 pub const MASK: &str = "******";
 
 /// Name fragments whose values are always secret.
-pub const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass";
+pub const SECRET_NAME_PATTERN: &str =
+    "passw|passphrase|secret|token|community|auth_pass|_pass$|(?:api|access|private)[_-]?key";
 
 static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(&format!("(?i){SECRET_NAME_PATTERN}")).ok());
@@ -22,9 +24,55 @@ static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
 #[derive(Debug, Default)]
 pub struct SecretMasker {
     patterns: Vec<Pattern>,
+    private_names: BTreeSet<String>,
 }
 
+/// Values shorter than this are not masked in free text, where they would match by chance.
+const MIN_SECRET_LEN: usize = 3;
+
 impl SecretMasker {
+    /// Returns a masker that also covers the parameters that the cluster's agents mark as private.
+    /// The nodes record their names in the operation history, so `cib` must include the status.
+    #[doc(hidden)]
+    pub fn for_cib(cib: &Element) -> Self {
+        let history = cib
+            .child("status")
+            .into_iter()
+            .flat_map(Element::descendants);
+        let lists = history.filter_map(|operation| operation.get("op-secure-params"));
+        // For an agent that marks nothing as private, the list is a default that includes `user`.
+        let names = lists
+            .flat_map(str::split_whitespace)
+            .filter(|name| *name != "user");
+        Self::with_private_names(names)
+    }
+
+    /// Returns a masker that also covers these names.
+    #[doc(hidden)]
+    pub fn with_private_names<'n>(names: impl IntoIterator<Item = &'n str>) -> Self {
+        let names: BTreeSet<&str> = names.into_iter().collect();
+        Self {
+            patterns: Vec::new(),
+            private_names: names.into_iter().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Returns what to show for a parameter or attribute: its value, or the mask. An empty value
+    /// and a reference to a secret (`lrm://`) reveal nothing, and are shown.
+    #[doc(hidden)]
+    pub fn shown<'v>(&self, name: &str, value: &'v str) -> &'v str {
+        match self.hides(name, value) {
+            true => MASK,
+            false => value,
+        }
+    }
+
+    /// Whether this value of a parameter or attribute is masked.
+    #[doc(hidden)]
+    pub fn hides(&self, name: &str, value: &str) -> bool {
+        !value.is_empty() && !value.starts_with("lrm://") && self.is_secret(name)
+    }
+
     /// Also masks names that match this glob pattern.
     pub fn add_pattern(&mut self, glob: &str) -> Result<(), String> {
         let pattern = Pattern::new(glob).map_err(|error| format!("{glob:?}: {error}"))?;
@@ -41,6 +89,7 @@ impl SecretMasker {
         SECRET_NAME_REGEX
             .as_ref()
             .is_none_or(|secret| secret.is_match(name))
+            || self.private_names.contains(name)
             || self
                 .patterns
                 .iter()
@@ -57,9 +106,7 @@ impl SecretMasker {
 
     fn mask(&self, element: &mut Element) {
         let is_secret = |pair: &Element| match (pair.get("name"), pair.get("value")) {
-            (Some(name), Some(value)) => {
-                self.is_secret(name) && !value.is_empty() && !value.starts_with("lrm://")
-            }
+            (Some(name), Some(value)) => self.hides(name, value),
             _ => false,
         };
         if is_secret(element) {
@@ -79,6 +126,22 @@ impl SecretMasker {
             self.mask(child);
         }
     }
+}
+
+/// Masks these secret values wherever they occur in free text, such as an agent's output.
+#[doc(hidden)]
+pub fn mask_values(text: &str, secrets: &[String]) -> String {
+    // Output is handled line by line, so each line of a secret must be masked on its own.
+    let lines = secrets
+        .iter()
+        .flat_map(|secret| secret.lines())
+        .map(str::trim);
+    let mut values: Vec<&str> = lines.filter(|it| it.len() >= MIN_SECRET_LEN).collect();
+    // Mask the longest first, so that nothing remains of a secret that contains another.
+    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    values
+        .into_iter()
+        .fold(text.to_owned(), |text, value| text.replace(value, MASK))
 }
 
 /// Returns the error for a masked value whose original is unknown.
@@ -171,6 +234,32 @@ mod tests {
         let mut restored = masked;
         unmask(&mut restored, Some(&fence)).expect("the original values are known");
         assert_eq!(restored, fence);
+    }
+
+    #[test]
+    fn keys_and_private_parameters_are_secret() {
+        let cib = read("<cib><status><lrm_rsc_op op-secure-params=' pin user '/></status></cib>");
+        let secrets = SecretMasker::for_cib(&cib);
+        for name in [
+            "pin",
+            "api_key",
+            "apikey",
+            "access-key",
+            "test_pass",
+            "ipmi_password",
+        ] {
+            assert_eq!(secrets.shown(name, "1234"), MASK, "{name}");
+        }
+        for name in ["user", "keyfile", "bypass", "ping"] {
+            assert_eq!(secrets.shown(name, "1234"), "1234", "{name}");
+        }
+    }
+
+    #[test]
+    fn values_are_masked_in_free_text() {
+        let secrets = ["abc", "abcdef", "first\nsecond", "x"].map(str::to_owned);
+        let masked = mask_values("x: abcdef, abc, first", &secrets);
+        assert_eq!(masked, "x: ******, ******, ******");
     }
 
     #[test]
