@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::language::secret::{SecretMasker, mask_values};
 use crate::process::{self, ProcessExit, ProcessOutput, ProcessSpec};
 use crate::terms::{span, text};
 use crate::xml::{self, Element, Limits};
@@ -46,10 +47,14 @@ pub(super) async fn run_until(
         return (Err(Failure::CannotRun(reason)), String::new());
     }
     let mut lines = String::new();
-    for (name, value) in &run.input {
-        let Some(value) = resolve_secret(agent_env, run, name, value) else {
+    let mut secrets = Vec::new();
+    for (name, configured) in &run.input {
+        let Some(value) = resolve_secret(agent_env, run, name, configured) else {
             return (Err(Failure::NoSecret(name.clone())), String::new());
         };
+        if value != *configured || SecretMasker::default().hides(name, &value) {
+            secrets.push(value.clone());
+        }
         // A line break would inject another parameter.
         lines.push_str(&format!("{name}={}\n", value.replace(['\n', '\r'], " ")));
     }
@@ -73,7 +78,7 @@ pub(super) async fn run_until(
     let output = if result == Ok(0) && run.action != VALIDATE_ACTION {
         process_output.stdout.text()
     } else {
-        combined_output
+        mask_values(&combined_output, &secrets)
     };
     (result, output)
 }
