@@ -40,6 +40,8 @@ pub(super) struct Router {
     pub(super) raft: Raft,
     pub(super) peers: Peers,
     pub(super) presence: presence::Handle,
+    /// Time without a heartbeat after which the failure detector suspects a peer.
+    pub(super) suspect_ms: u64,
     /// The cluster level last sent to the failure detector.
     pub(super) announced_level: u32,
     /// The log position of the voter set last sent to the failure detector.
@@ -96,6 +98,9 @@ pub(super) struct GuardUpgrade {
 
 /// How long a node must have been idle before its guard is replaced.
 const GUARD_UPGRADE_IDLE_MS: u64 = 2_000;
+
+/// How long a node that hears only from the leader remembers its contact with a former leader.
+const FORMER_LEADER_CONTACT_MS: u64 = 30_000;
 
 /// The channels on which the loop receives input.
 pub(super) struct Inbox {
@@ -407,9 +412,9 @@ impl Router {
         self.poll_watchdog().await;
     }
 
-    /// Records when each peer was last heard from. The leader hears from all nodes; a follower
-    /// hears only from the leader. If a peer fails, the recorded time counts as the start of the
-    /// outage of its resources.
+    /// Records when each peer was last heard from. The leader hears from all nodes, and from
+    /// cluster level 3 so does every voter. Other nodes hear only from the leader. If a peer fails,
+    /// the recorded time counts as the start of the outage of its resources.
     fn record_peer_contact(&self) {
         let (now, leadership) = (Mono::now(), *self.raft.leadership().borrow());
         let mut last_contact = self.shared.heard.lock().expect("lock is not poisoned");
@@ -424,7 +429,27 @@ impl Router {
                     last_contact.insert(id, now.minus(ago_ms));
                 }
             }
-        } else if let Some(leader) = leadership.leader {
+            return;
+        }
+        let state = self.raft.local();
+        let is_voter = state
+            .members
+            .get(&self.me)
+            .is_some_and(|it| it.role.votes());
+        if is_voter && state.level() >= Level::OWNERSHIP {
+            let unheard = self.presence.snapshot().unheard;
+            for id in state.members.keys().filter(|id| **id != self.me) {
+                let contact = last_contact.entry(*id).or_insert(now);
+                *contact = match unheard.contains(id) {
+                    true => now.minus(self.suspect_ms).min(*contact),
+                    false => now,
+                };
+            }
+        } else {
+            // Contact with a former leader says nothing about it once it has rejoined as a follower.
+            last_contact.retain(|_, at| now.since(*at) < FORMER_LEADER_CONTACT_MS);
+        }
+        if let Some(leader) = leadership.leader {
             last_contact.insert(leader, self.raft.last_leader_contact());
         }
     }

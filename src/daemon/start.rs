@@ -312,6 +312,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         raft: raft.clone(),
         peers,
         presence,
+        suspect_ms: timing.presence.suspect_ms,
         announced_level: 0,
         announced_voters: presence::VoterConfigId::default(),
         coordinator,
