@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cib::{Change, Patch};
+use crate::cib::{Change, Cib, Patch};
 use crate::xml::Element;
 
 /// Maximum number of objects recorded per change.
@@ -88,6 +88,23 @@ impl AffectedObject {
         }
         found.truncate(MAX_CHANGED_OBJECTS);
         found
+    }
+
+    /// Marks resources that exist both before and after a change as changed. A patch removes or
+    /// adds a resource that only moves into or out of a group or clone.
+    pub(super) fn mark_regrouped(objects: &mut [AffectedObject], before: &Cib, after: &Cib) {
+        let exists = |cib: &Cib, id: &str| {
+            let found = cib.section("resources").and_then(|all| all.find_id(id));
+            found.is_some_and(|element| is_resource(element.tag()))
+        };
+        for object in objects
+            .iter_mut()
+            .filter(|it| it.how != ObjectChangeKind::Changed)
+        {
+            if exists(before, &object.id) && exists(after, &object.id) {
+                object.how = ObjectChangeKind::Changed;
+            }
+        }
     }
 }
 

@@ -520,8 +520,12 @@ fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outco
         Err(error) => Outcome::Failed(error),
     };
     let patch = applied.patch;
-    state.cib = applied.cib;
+    let before = std::mem::replace(&mut state.cib, applied.cib);
     if let Some(patch) = patch.as_ref().filter(|patch| patch.configuration_changed()) {
+        let mut objects = AffectedObject::from_patch(patch);
+        if state.level() >= Level::OWNERSHIP {
+            AffectedObject::mark_regrouped(&mut objects, &before, &state.cib);
+        }
         let configuration = state
             .cib
             .configuration()
@@ -536,7 +540,7 @@ fn apply_cib_as(state: &mut State, command: &Command, origin: &Origin) -> (Outco
             uid: origin.uid,
             comment: origin.comment.clone(),
             version: state.cib.version().to_string(),
-            objects: AffectedObject::from_patch(patch),
+            objects,
             patch: Some(compact(&patch.to_element()).into()),
             configuration,
         };
