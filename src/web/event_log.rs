@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::outages::Outage;
+use super::outages::{LastHeard, Outage};
 use crate::cib::Cib;
 use crate::clock::{self, Mono};
 use systole_admin::analysis::events::{ClusterEventRecord, OperationEvents, collect_operations};
@@ -14,6 +14,9 @@ const MAX_ENTRIES: usize = 1_000;
 /// Interval after which the monotonic and wall clocks are compared again, in case the wall clock
 /// was changed.
 const CLOCK_RESYNC_MS: u64 = 60_000;
+/// Delay after which a result counts as reported late. It exceeds the resolution of the recorded
+/// time and small differences between the nodes' clocks.
+const LATE_RESULT_MS: u64 = 3_000;
 /// Maximum number of sentences per decision.
 const MAX_SENTENCES: usize = 6;
 
@@ -32,6 +35,8 @@ pub(super) enum EventLogKind {
     NodeLost(String),
     /// A node came online.
     NodeOnline(String),
+    /// This node had no quorum. While that lasts, the entry ends at the current time.
+    NoQuorum,
     /// The actions that the cluster started, and why.
     Decision(Vec<String>),
     /// A resource operation completed; keyed by node, time in seconds and call id.
@@ -48,6 +53,8 @@ pub(super) struct EventLog {
     /// Time of the latest event that triggers the policy engine, and the CIB at that time.
     /// [`Self::record_decision`] consumes it.
     pending_trigger: Option<(Mono, Cib)>,
+    /// When this node lost quorum, while it has none.
+    quorum_lost_at: Option<Mono>,
     /// A paired reading of both clocks, so that simultaneous events get the same timestamp.
     clock_anchor: Option<(Mono, i64)>,
 }
@@ -67,7 +74,7 @@ impl EventLog {
         at: Mono,
         cib: &Cib,
         lost_nodes: &BTreeSet<String>,
-        last_heard: impl Fn(&str) -> Option<Mono>,
+        last_heard: &LastHeard,
     ) {
         let mut operations = OperationEvents::new();
         collect_operations(cib.root(), &mut operations);
@@ -82,23 +89,67 @@ impl EventLog {
         };
         let mut triggers_decision = before.configuration != (version.admin_epoch, version.epoch);
         for node in lost_nodes.difference(&before.lost_nodes) {
-            let since = last_heard(node).map_or(at, |last_heard| last_heard.min(at));
+            let since = last_heard.get(node).map_or(at, |heard| at.min(*heard));
             self.record(since, at, EventLogKind::NodeLost(node.clone()));
             triggers_decision = true;
         }
         for node in before.lost_nodes.difference(lost_nodes) {
             self.record(at, at, EventLogKind::NodeOnline(node.clone()));
         }
-        for (key, event) in operations {
-            if before.operations.contains(&key) || event.routine {
-                continue;
-            }
-            triggers_decision |= event.failed;
-            let from = at.minus(event.took_ms.unwrap_or(0));
-            self.record(from, at, EventLogKind::Operation(key, Box::new(event)));
-        }
+        operations.retain(|key, _| !before.operations.contains(key));
+        triggers_decision |= operations.values().any(|event| event.failed);
+        self.record_operations(at, operations);
         if triggers_decision {
             self.pending_trigger = Some((at, cib.clone()));
+        }
+    }
+
+    /// Records the operations in the local CIB of a node without quorum. They reach the replicated
+    /// CIB only when quorum returns, if at all.
+    pub(super) fn observe_isolated(&mut self, at: Mono, cib: &Cib) {
+        let mut operations = OperationEvents::new();
+        collect_operations(cib.root(), &mut operations);
+        let Some(baseline) = &self.baseline else {
+            return;
+        };
+        operations.retain(|key, _| !baseline.operations.contains(key));
+        self.record_operations(at, operations);
+    }
+
+    /// Records operations that this process learned of at `at`, unless they are already in the log.
+    fn record_operations(&mut self, at: Mono, mut operations: OperationEvents) {
+        operations.retain(|_, event| !event.routine);
+        if operations.is_empty() {
+            return;
+        }
+        for entry in &self.entries {
+            if let EventLogKind::Operation(key, _) = &entry.kind {
+                operations.remove(key);
+            }
+        }
+        for (key, event) in operations {
+            let took_ms = event.took_ms.unwrap_or(0);
+            // A result that was reported late, as after a loss of quorum, keeps its recorded time.
+            let recorded_ms = event
+                .time_s
+                .saturating_mul(1000)
+                .saturating_add_unsigned(took_ms);
+            let late_ms = u64::try_from(self.wall_ms(at).saturating_sub(recorded_ms)).unwrap_or(0);
+            let until = at.minus(if late_ms > LATE_RESULT_MS { late_ms } else { 0 });
+            let kind = EventLogKind::Operation(key, Box::new(event));
+            self.record(until.minus(took_ms), until, kind);
+        }
+    }
+
+    /// Records that this node has lost quorum.
+    pub(super) fn lose_quorum(&mut self, at: Mono) {
+        self.quorum_lost_at.get_or_insert(at);
+    }
+
+    /// Records that this node has quorum again.
+    pub(super) fn regain_quorum(&mut self, at: Mono) {
+        if let Some(since) = self.quorum_lost_at.take() {
+            self.record(since, at, EventLogKind::NoQuorum);
         }
     }
 
@@ -137,25 +188,36 @@ impl EventLog {
 
     /// Returns all events in the order in which they were observed.
     pub(super) fn entries(&self) -> Vec<EventLogEntry> {
-        self.entries.iter().cloned().collect()
+        let ongoing = self.quorum_lost_at.map(|since| EventLogEntry {
+            from_ms: self.wall_ms(since),
+            until_ms: self.wall_ms(Mono::now()),
+            kind: EventLogKind::NoQuorum,
+        });
+        self.entries.iter().cloned().chain(ongoing).collect()
+    }
+
+    /// Converts a time to Unix time in milliseconds.
+    fn wall_ms(&self, at: Mono) -> i64 {
+        let (then, then_ms) = self.clock_anchor_at(at);
+        let later = then_ms.saturating_add_unsigned(at.since(then));
+        later.saturating_sub_unsigned(then.since(at))
+    }
+
+    fn clock_anchor_at(&self, at: Mono) -> (Mono, i64) {
+        let anchor = self
+            .clock_anchor
+            .filter(|(then, _)| at.since(*then) < CLOCK_RESYNC_MS);
+        anchor.unwrap_or_else(|| (Mono::now(), clock::wall_ms()))
     }
 
     fn record(&mut self, from: Mono, until: Mono, kind: EventLogKind) {
-        let anchor = self
-            .clock_anchor
-            .filter(|(then, _)| until.since(*then) < CLOCK_RESYNC_MS);
-        let (then, then_ms) = anchor.unwrap_or_else(|| (Mono::now(), clock::wall_ms()));
-        self.clock_anchor = Some((then, then_ms));
-        let ms = |at: Mono| {
-            let later = then_ms.saturating_add_unsigned(at.since(then));
-            later.saturating_sub_unsigned(then.since(at))
-        };
+        self.clock_anchor = Some(self.clock_anchor_at(until));
         if self.entries.len() == MAX_ENTRIES {
             self.entries.pop_front();
         }
         self.entries.push_back(EventLogEntry {
-            from_ms: ms(from),
-            until_ms: ms(until),
+            from_ms: self.wall_ms(from),
+            until_ms: self.wall_ms(until),
             kind,
         });
     }
@@ -177,16 +239,17 @@ mod tests {
 
     #[test]
     fn records_new_events_with_their_times() {
+        let now_s = clock::wall_s();
         let op = |call: u8, task: &str| {
             format!(
                 "<lrm_rsc_op id='db_{task}' operation='{task}' call-id='{call}' rc-code='0' op-status='0' interval='0' \
-                 exec-time='40' last-rc-change='9' transition-key='1:1:0:x'/>"
+                 exec-time='40' last-rc-change='{now_s}' transition-key='1:1:0:x'/>"
             )
         };
         let mut log = EventLog::default();
         let (none, lost) = (BTreeSet::new(), BTreeSet::from(["h2".to_owned()]));
         let now = Mono::now();
-        let last_heard = |_: &str| Some(now.minus(500));
+        let last_heard = &LastHeard::from([("h2".to_owned(), now.minus(500))]);
         log.observe(now, &cib(1, &op(1, "stop")), &none, last_heard);
         assert_eq!(log.entries(), [], "the first CIB only sets the baseline");
         let both = op(1, "stop") + &op(2, "start");
@@ -197,7 +260,7 @@ mod tests {
         assert_eq!(durations, [500, 40, 0]);
         assert_eq!(entries[0].kind, EventLogKind::NodeLost("h2".into()));
         assert!(
-            matches!(&entries[1].kind, EventLogKind::Operation(key, _) if *key == ("h1".into(), 9, 2)),
+            matches!(&entries[1].kind, EventLogKind::Operation(key, _) if *key == ("h1".into(), now_s, 2)),
             "{entries:?}"
         );
         assert_eq!(entries[2].kind, EventLogKind::NodeOnline("h2".into()));

@@ -75,8 +75,8 @@ impl ForecastMetrics {
         let mut outage = MetricFamily::gauge(
             "systole_expected_outage_seconds",
             "Worst-case recovery time after a single node's loss is proven, from measured \
-             timings; +Inf if the resource cannot be recovered, -1 if an operation has no timing \
-             history.",
+             timings and excluding detection and fencing; +Inf if the resource cannot be \
+             recovered, -1 if an operation has no timing history.",
         );
         for (rsc, worst_case) in &self.worst_cases {
             let labels = [("resource", rsc.as_str())];

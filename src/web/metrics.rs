@@ -9,14 +9,16 @@ use super::event_log::EventLog;
 use super::exposition::{self, ExpositionFormat};
 use super::findings::{self, FindingCounts};
 use super::forecast::ForecastMetrics;
-use super::outages::OutageTracker;
+use super::outages::{LastHeard, Observation, OutageTracker, RecordedChange};
 use super::{drbd, exporter, systole_metrics};
 use crate::cib::Cib;
-use crate::clock::Mono;
+use crate::clock::{self, Mono};
 use crate::counts::MetricFamily;
 use crate::process::Usage;
 use crate::rpc::{ClusterMetricsExporters, ClusterStatus, MetricsSettings, Paths};
-use systole_admin::analysis::service::service_states;
+use systole_admin::analysis::service::{
+    AvailabilityChange, offline_nodes, recorded_changes, services,
+};
 use systole_admin::ops::facts::facts_of;
 use systole_admin::ops::membership::MembershipView;
 
@@ -57,6 +59,7 @@ impl RenderedFamilies {
 struct CibMetrics {
     cib_version: String,
     old_roles: bool,
+    quorate: bool,
     computed_at: Mono,
     took_ms: u64,
     rendered: RenderedFamilies,
@@ -71,6 +74,8 @@ pub(super) struct Metrics {
     /// Time that it took to analyse one CIB version for outages, when changes were last processed.
     step_ms: u64,
     outages: OutageTracker,
+    /// Process id of the daemon that was last seen with quorum.
+    quorate_daemon: Option<u64>,
     /// The observed events.
     pub(super) event_log: EventLog,
     /// The node loss forecast.
@@ -93,6 +98,7 @@ impl Metrics {
             follower: CibFollower::default(),
             step_ms: 0,
             outages: OutageTracker::default(),
+            quorate_daemon: None,
             event_log: EventLog::default(),
             forecast: ForecastMetrics::default(),
             findings: None,
@@ -144,36 +150,73 @@ impl Metrics {
         let known_cib = self.follower.latest().cloned();
         let snapshot = self.daemon.snapshot(known_cib).await.ok()?;
         let answered = Mono::now();
-        if self.follower.latest().is_none() {
+        let heard = snapshot.metrics.heard_ms_ago.iter();
+        let last_heard: LastHeard = heard
+            .map(|(node, ago_ms)| (node.to_string(), answered.minus(*ago_ms)))
+            .collect();
+        let is_isolated = snapshot.status.more["alone"] == true;
+        self.track_quorum(answered, &snapshot.status, is_isolated, &last_heard);
+        // An isolated daemon has a local CIB, for which it sends no change notices.
+        if is_isolated && let Ok(local) = self.daemon.snapshot(None).await {
+            self.event_log.observe_isolated(answered, &local.cib);
+        }
+        if self.follower.latest().is_none() && snapshot.status.quorate && !is_isolated {
             self.follower.set_cib(snapshot.cib.clone());
-            states.push((Mono::now(), snapshot.cib.clone()));
+            states.push((answered, snapshot.cib.clone()));
         }
-        // Do not track outages without quorum: to a partitioned node, all other nodes and their
-        // resources appear to be down.
-        if !snapshot.status.quorate {
-            return None;
+        self.observe_versions(states, &last_heard).await;
+        // The daemon's local CIB shows all other nodes as offline.
+        let is_due = snapshot.status.quorate
+            && !is_isolated
+            && self
+                .forecast
+                .start_if_due(Mono::now(), &snapshot.cib, &snapshot.status);
+        is_due.then_some((snapshot.cib, snapshot.status))
+    }
+
+    /// Records a loss or the return of quorum.
+    fn track_quorum(
+        &mut self,
+        now: Mono,
+        status: &ClusterStatus,
+        is_isolated: bool,
+        last_heard: &LastHeard,
+    ) {
+        let pid = status.more["pid"].as_u64();
+        if status.quorate {
+            self.quorate_daemon = pid;
+            self.outages.regain_quorum(now);
+            self.event_log.regain_quorum(now);
+        // A daemon that has just started has no quorum until it gets its first lease.
+        } else if (is_isolated || self.quorate_daemon == pid) && !self.outages.lacks_quorum() {
+            self.outages.lose_quorum(now, last_heard);
+            self.event_log.lose_quorum(now);
         }
+    }
+
+    /// Updates the outages and the event log from committed versions of the CIB.
+    async fn observe_versions(&mut self, mut states: Vec<(Mono, Cib)>, last_heard: &LastHeard) {
+        let Some((first, _)) = states.first() else {
+            return;
+        };
+        let with_history = self.outages.needs_history(*first);
         // After a burst of changes in a large cluster, process only the final state.
         let is_backlogged = self.step_ms.saturating_mul(states.len() as u64) > MAX_BACKLOG_MS;
         let states = states.split_off(if is_backlogged { states.len() - 1 } else { 0 });
-        let (started, count) = (Mono::now(), states.len().max(1) as u64);
+        let (started, count) = (Mono::now(), states.len() as u64);
         let found = tokio::task::spawn_blocking(move || {
             let states = states.into_iter();
-            let found = states.map(|(at, cib)| (at, service_states(&cib, &facts_of(&cib)), cib));
+            let found = states.map(|(at, cib)| (observation(at, &cib, with_history), cib));
             found.collect::<Vec<_>>()
         });
-        let found = found.await.ok()?;
-        let now = Mono::now();
-        self.step_ms = now.since(started) / count;
-        let last_heard = &snapshot.metrics.heard_ms_ago;
-        let last_heard = |name: &str| {
-            let (_, ago_ms) = last_heard.iter().find(|(node, _)| node == name)?;
-            Some(answered.minus(*ago_ms))
+        let Ok(found) = found.await else {
+            return;
         };
+        self.step_ms = Mono::now().since(started) / count;
         let mut event_log = std::mem::take(&mut self.event_log);
-        for (at, found, cib) in found {
-            event_log.observe(at, &cib, &found.1, last_heard);
-            self.outages.observe(at, found, last_heard);
+        for (found, cib) in found {
+            event_log.observe(found.at, &cib, &found.offline_nodes, last_heard);
+            self.outages.observe(&found, last_heard);
             event_log.record_outages(self.outages.take_ended());
         }
         // Explaining a decision takes as long as making it, so do not block the runtime.
@@ -182,10 +225,6 @@ impl Metrics {
             event_log
         });
         self.event_log = decided.await.unwrap_or_default();
-        let is_due = self
-            .forecast
-            .start_if_due(now, &snapshot.cib, &snapshot.status);
-        is_due.then_some((snapshot.cib, snapshot.status))
     }
 
     /// Queries the daemon. If it does not respond, the cluster metrics are dropped, so that
@@ -253,7 +292,7 @@ impl Metrics {
         } = snapshot;
         let query_ms = Mono::now().since(started);
         let took_ms = if serves_cluster_metrics(settings.cluster, &status) {
-            self.refresh_cib_metrics(&daemon_metrics.cib, &cib, settings.old_roles)
+            self.refresh_cib_metrics(&daemon_metrics.cib, &cib, &status, settings.old_roles)
                 .await
         } else {
             self.cib_metrics = None;
@@ -300,20 +339,27 @@ impl Metrics {
     }
 
     /// Refreshes the CIB-derived metrics if needed, and returns how long computing them took.
-    async fn refresh_cib_metrics(&mut self, cib_version: &str, cib: &Cib, old_roles: bool) -> u64 {
+    async fn refresh_cib_metrics(
+        &mut self,
+        cib_version: &str,
+        cib: &Cib,
+        status: &ClusterStatus,
+        old_roles: bool,
+    ) -> u64 {
         let now = Mono::now();
         let cached = self.cib_metrics.as_ref().filter(|cached| {
             cached.cib_version == cib_version
+                && cached.quorate == status.quorate
                 && cached.old_roles == old_roles
                 && now.since(cached.computed_at) < CIB_METRICS_TTL_MS
         });
         if let Some(cached) = cached {
             return cached.took_ms;
         }
-        let cib = cib.clone();
+        let (cib, quorate, status) = (cib.clone(), status.quorate, status.clone());
         let computed = tokio::task::spawn_blocking(move || {
             let mut families = exporter::pacemaker_metrics(&cib, old_roles);
-            families.extend(systole_metrics::cib_metrics(&cib));
+            families.extend(systole_metrics::cib_metrics(&cib, &status));
             families
         });
         let rendered = match computed.await {
@@ -327,11 +373,33 @@ impl Metrics {
         self.cib_metrics = Some(CibMetrics {
             cib_version: cib_version.to_owned(),
             old_roles,
+            quorate,
             computed_at: now,
             took_ms,
             rendered,
         });
         took_ms
+    }
+}
+
+/// Analyses one version of the CIB for the outage tracker.
+fn observation(at: Mono, cib: &Cib, with_history: bool) -> Observation {
+    let facts = facts_of(cib);
+    let (now, now_ms) = (Mono::now(), clock::wall_ms());
+    let convert = |change: AvailabilityChange| RecordedChange {
+        node: change.node,
+        became_available: change.became_available,
+        earliest: now.minus(u64::try_from(now_ms.saturating_sub(change.earliest_ms)).unwrap_or(0)),
+    };
+    let history = with_history.then(|| recorded_changes(&facts));
+    let history = history.into_iter().flatten();
+    Observation {
+        at,
+        services: services(cib, &facts, None),
+        offline_nodes: offline_nodes(&facts),
+        history: history
+            .map(|(id, changes)| (id, changes.into_iter().map(convert).collect()))
+            .collect(),
     }
 }
 

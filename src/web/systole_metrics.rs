@@ -10,6 +10,7 @@ use crate::cib::config::moves::Move;
 use crate::clock;
 use crate::counts::{MetricFamily, MetricKind};
 use crate::rpc::{ClusterStatus, PathState};
+use systole_admin::analysis::service::services;
 use systole_admin::ops::facts::facts_of;
 use systole_admin::show;
 
@@ -24,9 +25,16 @@ fn ms_to_seconds(ms: f64) -> f64 {
     ms / 1000.0
 }
 
-/// Returns the metrics derived from the CIB alone.
-pub(super) fn cib_metrics(cib: &Cib) -> Vec<MetricFamily> {
+/// Returns the metrics that change only with the CIB or with quorum.
+pub(super) fn cib_metrics(cib: &Cib, status: &ClusterStatus) -> Vec<MetricFamily> {
     let facts = facts_of(cib);
+    let mut states = MetricFamily::gauge(
+        "systole_service_state",
+        "Current state of the service that a resource provides, as a label; always 1.",
+    );
+    for (id, service) in services(cib, &facts, Some(status)) {
+        states.add(&[("resource", &id), ("state", service.state.as_str())], 1.0);
+    }
     let mut protection = MetricFamily::gauge(
         "systole_node_protection",
         "Mechanism that stops a lost node before its resources are recovered; 1 for the one in \
@@ -53,7 +61,7 @@ pub(super) fn cib_metrics(cib: &Cib) -> Vec<MetricFamily> {
     )
     .with(&[("lifetime", "limited")], limited as f64)
     .with(&[("lifetime", "forever")], (moves.len() - limited) as f64);
-    let mut families = vec![protection, devices, moves];
+    let mut families = vec![states, protection, devices, moves];
     families.extend(load_balancer_metrics::build_families(
         &show::service_states::LoadBalancerStates::all(&facts),
     ));

@@ -1,4 +1,5 @@
-//! Observes every CIB change, independently of scrapes, so that outages are timed precisely.
+//! Observes every CIB change and every loss of quorum, independently of scrapes, so that outages
+//! are timed precisely.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use tokio::sync::{Mutex, mpsc};
 use super::metrics::Metrics;
 use super::subscribers::SubscriberHub;
 use crate::clock::Mono;
-use crate::rpc::{AdminRequest, AdminResponse, Client};
+use crate::rpc::{AdminRequest, AdminResponse, Client, ClusterStatus};
 use systole_admin::analysis::forecast::worst_cases;
 
 /// Delay before reconnecting to the daemon.
@@ -23,6 +24,56 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 const PAUSE_FACTOR: u32 = 4;
 /// Maximum number of changes processed in one pass.
 const MAX_CHANGES_PER_PASS: usize = 256;
+
+/// Bounds of the interval between two checks for quorum.
+const MIN_QUORUM_POLL_MS: u64 = 100;
+const MAX_QUORUM_POLL_MS: u64 = 2_000;
+/// Interval between two checks while this node has no quorum.
+const NO_QUORUM_POLL_MS: u64 = 250;
+
+/// The part of the daemon's status that changes without a change notice.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct QuorumView {
+    quorate: bool,
+    /// Set while the node applies `no-quorum-policy` by itself: the progress of its operations.
+    isolated_progress: Option<String>,
+}
+
+impl QuorumView {
+    fn new(status: &ClusterStatus) -> Self {
+        let more = &status.more;
+        let progress = || format!("{} {}", more["coordinator"], more["executor"]);
+        Self {
+            quorate: status.quorate,
+            isolated_progress: (more["alone"] == true).then(progress),
+        }
+    }
+}
+
+/// Returns when the daemon's status differs from `known`, which is then updated. Quorum is lost
+/// when the run lease expires, so each check is timed for that moment.
+async fn await_quorum_change(client: &mut Client, known: &mut QuorumView) {
+    // A pass has just checked, and during a burst of changes the next one follows at once.
+    let mut pause_ms = MIN_QUORUM_POLL_MS;
+    loop {
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        let Ok(AdminResponse::Status(status)) = client.call(&AdminRequest::Status).await else {
+            pause_ms = MAX_QUORUM_POLL_MS;
+            continue;
+        };
+        let current = QuorumView::new(&status);
+        if current != *known {
+            *known = current;
+            return;
+        }
+        let left_ms = status.more["lease"]["left_ms"]
+            .as_u64()
+            .filter(|_| status.quorate);
+        pause_ms = left_ms
+            .unwrap_or(NO_QUORUM_POLL_MS)
+            .clamp(MIN_QUORUM_POLL_MS, MAX_QUORUM_POLL_MS);
+    }
+}
 
 /// Follows changes forever, reconnecting as needed.
 pub(super) async fn follow_forever(
@@ -46,8 +97,10 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, hub: &SubscriberHu
     };
     // The subscription started before this status request, so no change after its log index is
     // missed. Earlier changes may be delivered too.
+    let mut quorum = QuorumView::default();
     if let Ok(AdminResponse::Status(status)) = client.call(&AdminRequest::Status).await {
         hub.start_at(status.index);
+        quorum = QuorumView::new(&status);
     }
     let (sender, mut receiver) = mpsc::unbounded_channel();
     // Timestamp each change on arrival, not when it is processed.
@@ -75,8 +128,12 @@ async fn follow(metrics: &Arc<Mutex<Metrics>>, socket: &Path, hub: &SubscriberHu
         hub.notify();
         tokio::time::sleep(Duration::from_millis(Mono::now().since(started)) * PAUSE_FACTOR).await;
         batch.clear();
-        let next = receiver.recv_many(&mut batch, MAX_CHANGES_PER_PASS);
-        if tokio::time::timeout(IDLE_POLL_INTERVAL, next).await == Ok(0) {
+        let open = tokio::select! {
+            count = receiver.recv_many(&mut batch, MAX_CHANGES_PER_PASS) => count > 0,
+            () = await_quorum_change(&mut client, &mut quorum) => true,
+            () = tokio::time::sleep(IDLE_POLL_INTERVAL) => true,
+        };
+        if !open {
             break;
         }
     }

@@ -1,16 +1,16 @@
 //! Dashboard summary: one row per node and per top-level resource.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{
-    problems::{ClusterProblem, find_problems, is_target_stopped},
+    problems::{ClusterProblem, find_problems},
     quorum::VoterAvailability,
-    service::{ServiceState, service_states},
+    service::{ServiceState, Services, decisive_service, services, services_of},
 };
 use crate::{
     cib::Cib,
-    language::secret::{MASK, SecretMasker},
-    ops::facts::facts_of,
+    language::SecretMasker,
+    ops::{cluster::coordinator, facts::facts_of},
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, ResourceKind},
@@ -44,6 +44,10 @@ pub enum DashboardResourceState {
     Removed,
     /// Starting.
     Starts,
+    /// Stopping.
+    Stopping,
+    /// Not running, and recovery cannot proceed.
+    Blocked,
     /// Not running.
     Down,
     /// The named member primitive is not running.
@@ -158,6 +162,8 @@ pub struct ClusterDashboard {
     pub nodes: Vec<NodeRow>,
     /// Problems that need an operator's attention.
     pub troubles: Vec<ClusterProblem>,
+    /// Name of the DC, if there is one.
+    pub dc: Option<String>,
     /// Number of voters present, and the total number of voters.
     pub votes: (usize, usize),
 }
@@ -166,17 +172,11 @@ impl ClusterDashboard {
     /// Builds the dashboard from this node's view of the cluster.
     pub fn build(cib: &Cib, cluster: Option<&ClusterStatus>) -> Self {
         let facts = facts_of(cib);
-        let (services, _) = service_states(cib, &facts);
+        let services = services(cib, &facts, cluster);
         let top = facts.top.iter();
-        let mut resources: Vec<ResourceRow> = top
+        let resources: Vec<ResourceRow> = top
             .map(|top| build_resource_row(&facts, *top, &services))
             .collect();
-        if cluster.is_some_and(|cluster| !cluster.quorate) {
-            // Without quorum, this node's view of the other nodes may be stale.
-            for row in &mut resources {
-                mark_unknown(row);
-            }
-        }
         let protections = show::protections(cib, &facts);
         let nodes = facts.node_order.iter();
         Self {
@@ -185,6 +185,7 @@ impl ClusterDashboard {
                 .map(|node| build_node_row(&facts, *node, &protections))
                 .collect(),
             troubles: find_problems(cib, &facts, cluster),
+            dc: coordinator(cib, &facts, cluster).map(|(name, _)| name),
             votes: VoterAvailability::from_status(cluster, &facts).online_and_total(),
         }
     }
@@ -197,16 +198,7 @@ impl ClusterDashboard {
     }
 }
 
-fn mark_unknown(row: &mut ResourceRow) {
-    (row.mood, row.state) = (DashboardHealth::Unsure, DashboardResourceState::Unknown);
-    row.members.iter_mut().for_each(mark_unknown);
-}
-
-fn build_resource_row(
-    facts: &Facts,
-    rsc: RscIdx,
-    services: &BTreeMap<String, ServiceState>,
-) -> ResourceRow {
+fn build_resource_row(facts: &Facts, rsc: RscIdx, services: &Services) -> ResourceRow {
     let it = &facts.rscs[rsc];
     let members = match &it.kind {
         ResourceKind::Group(_) => {
@@ -261,53 +253,45 @@ fn health_and_state(
     facts: &Facts,
     rsc: RscIdx,
     leaves: &[RscIdx],
-    services: &BTreeMap<String, ServiceState>,
+    services: &Services,
 ) -> (DashboardHealth, DashboardResourceState) {
     if facts.rscs[rsc].flags.removed {
         return (DashboardHealth::Warn, DashboardResourceState::Removed);
     }
-    let id_of = |leaf: &RscIdx| match facts.rscs[rsc].kind {
-        ResourceKind::Bundle(_) => facts.rscs[rsc].xml_id.as_str(),
-        _ => facts.rscs[*leaf].xml_id.as_str(),
+    let members = services_of(facts, rsc, services);
+    let Some(worst) = decisive_service(&members) else {
+        return (DashboardHealth::Meant, DashboardResourceState::Told);
     };
-    let service = |leaf: &RscIdx| services.get(id_of(leaf));
-    let is_down = |leaf: &&RscIdx| service(leaf).is_some_and(|it| it.wanted && !it.runs);
-    let failed = |leaf: &RscIdx| {
-        let flags = &facts.rscs[*leaf].flags;
-        flags.failed || flags.blocked
-    };
-    if let Some(first) = leaves.iter().find(is_down) {
-        let instances = || leaves.iter().filter(|leaf| id_of(leaf) == id_of(first));
-        let is_starting = instances().any(|leaf| facts.rscs[*leaf].pending.is_some());
-        if is_starting && !instances().any(failed) {
-            return (DashboardHealth::Warn, DashboardResourceState::Starts);
+    let state = match worst.state {
+        ServiceState::NoQuorum => DashboardResourceState::Unknown,
+        ServiceState::Blocked => DashboardResourceState::Blocked,
+        ServiceState::Failed | ServiceState::Down if members.iter().all(|it| it.id == worst.id) => {
+            DashboardResourceState::Down
         }
-        let is_single_primitive = leaves.iter().all(|leaf| id_of(leaf) == id_of(first));
-        return match is_single_primitive {
-            true => (DashboardHealth::Bad, DashboardResourceState::Down),
-            false => (
-                DashboardHealth::Bad,
-                DashboardResourceState::PartDown(id_of(first).to_owned()),
-            ),
-        };
-    }
-    if leaves.iter().any(failed) {
-        return (DashboardHealth::Warn, DashboardResourceState::Failed);
-    }
-    if leaves.iter().filter_map(service).any(|it| it.wanted) {
-        return (DashboardHealth::Ok, DashboardResourceState::Runs);
-    }
-    let runs = leaves.iter().filter_map(service).any(|it| it.runs);
-    let managed = leaves.iter().all(|leaf| facts.rscs[*leaf].flags.managed);
-    let state = match (managed, runs) {
-        (false, true) => DashboardResourceState::RunsAlone,
-        (false, false) => DashboardResourceState::LeftAlone,
-        (true, _) if leaves.iter().any(|leaf| is_target_stopped(facts, *leaf)) => {
-            DashboardResourceState::Told
+        ServiceState::Failed | ServiceState::Down => {
+            DashboardResourceState::PartDown(worst.id.clone())
         }
-        (true, _) => DashboardResourceState::Waits,
+        ServiceState::Stopping => DashboardResourceState::Stopping,
+        ServiceState::Starting => DashboardResourceState::Starts,
+        ServiceState::Degraded => DashboardResourceState::Failed,
+        ServiceState::Running => DashboardResourceState::Runs,
+        ServiceState::Unmanaged if members.iter().any(|it| it.is_available()) => {
+            DashboardResourceState::RunsAlone
+        }
+        ServiceState::Unmanaged => DashboardResourceState::LeftAlone,
+        ServiceState::Waiting => DashboardResourceState::Waits,
+        ServiceState::Stopped => DashboardResourceState::Told,
     };
-    (DashboardHealth::Meant, state)
+    let has_failure = |leaf: &RscIdx| facts.rscs[*leaf].flags.failed;
+    let health = match worst.state {
+        _ if worst.is_down() => DashboardHealth::Bad,
+        ServiceState::NoQuorum => DashboardHealth::Unsure,
+        ServiceState::Blocked | ServiceState::Degraded => DashboardHealth::Warn,
+        _ if leaves.iter().any(has_failure) => DashboardHealth::Warn,
+        _ if members.iter().any(|it| it.wanted) => DashboardHealth::Ok,
+        _ => DashboardHealth::Meant,
+    };
+    (health, state)
 }
 
 /// Returns the nodes on which the resource is active, without duplicates.
@@ -360,10 +344,8 @@ fn build_node_row(facts: &Facts, node: NodeIdx, protections: &[Protection]) -> N
     let secrets = SecretMasker::default();
     let attributes = it.attributes.iter();
     let attributes = attributes.filter(|(name, _)| !name.starts_with('#'));
-    let attribute = |(name, value): (&str, &str)| {
-        let value = if secrets.is_secret(name) { MASK } else { value };
-        (name.to_owned(), value.to_owned())
-    };
+    let attribute =
+        |(name, value): (&str, &str)| (name.to_owned(), secrets.shown(name, value).to_owned());
     let name = it.name.to_string();
     NodeRow {
         mood: health,

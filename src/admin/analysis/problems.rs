@@ -5,6 +5,7 @@ use super::{
     explain::{self, ExplainContext},
     fencing_attempts::FencingAttempts,
     pending_ops::{self, PendingOperation},
+    service::pending_state,
 };
 use crate::{
     cib::Cib,
@@ -18,6 +19,9 @@ use crate::{
     show::{self, PageEntry, Protection},
     terms::{ExecStatus, OcfExit, OpKey, Role, Verb},
 };
+
+/// Seconds after which an operation in progress is listed as a problem.
+const SLOW_OPERATION_S: i64 = 10;
 
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,11 +95,9 @@ pub fn find_problems(
                 look: format!("crm explain {id}"),
             }));
         }
-        found.extend(
-            others
-                .into_iter()
-                .filter_map(|rsc| leftover_problem(facts, rsc)),
-        );
+        found.extend(others.into_iter().filter_map(|rsc| {
+            slow_operation_problem(facts, rsc).or_else(|| leftover_problem(facts, rsc))
+        }));
     }
     found
 }
@@ -271,6 +273,24 @@ fn is_unhealthy(facts: &Facts, rsc: RscIdx) -> bool {
         && it.flags.managed
         && !is_target_stopped(facts, rsc);
     !it.flags.removed && (it.flags.blocked || it.flags.failed || several || missing)
+}
+
+/// Reports a start, stop, promotion or demotion that has been in progress for a long time.
+fn slow_operation_problem(facts: &Facts, rsc: RscIdx) -> Option<ClusterProblem> {
+    pending_state(facts, rsc)?;
+    let operation = pending_ops::pending_of(facts, rsc)?;
+    let id = &facts.rscs[rsc].xml_id;
+    (operation.elapsed_s? >= SLOW_OPERATION_S).then(|| ClusterProblem {
+        what: format!("resource {id}"),
+        why: format!(
+            "its {} on {} has been in progress {}",
+            operation.task,
+            operation.node,
+            operation.progress()
+        ),
+        is_sentence: false,
+        look: format!("crm explain {id}"),
+    })
 }
 
 /// Reports an otherwise healthy resource that is an orphan or has a failure not yet cleaned up.

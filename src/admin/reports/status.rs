@@ -8,9 +8,13 @@ use serde_json::Value;
 use super::load_balancer::{self, SpeakerStatus, VirtualServerStatus};
 use crate::{
     access::Access,
-    analysis::problems,
+    analysis::{
+        problems,
+        service::{Service, ServiceState, Services, decisive_service, services, services_of},
+    },
     clock,
     failure::Failure,
+    language::SecretMasker,
     ops::{
         cluster::{coordinator, quorate},
         config_history::{MoveRecord, move_constraints},
@@ -84,7 +88,7 @@ pub struct NodeStatus {
     pub maintenance: bool,
     /// Whether it is shutting down.
     pub shutdown: bool,
-    /// Node attributes, except those that start with `#`.
+    /// Node attributes, except those that start with `#`. Secrets are masked.
     pub attributes: BTreeMap<String, String>,
     /// Number of resources that run on it.
     pub resources_running: u64,
@@ -159,6 +163,11 @@ pub struct ResourceStatus {
     pub maintenance: bool,
     /// The configured target role.
     pub target_role: Option<String>,
+    /// The state of the service that it provides. For a group, that of its least healthy member;
+    /// for a clone instance, that of all instances together. Null if it is no longer configured.
+    pub service_state: Option<ServiceState>,
+    /// Whether that service should run and is unavailable, as during a start.
+    pub service_down: bool,
     /// Its members, or its own state.
     #[serde(flatten)]
     pub details: ResourceDetails,
@@ -260,6 +269,7 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
     let protections = show::protections(&cib, facts);
     let problems = problems::find_problems(&cib, facts, cluster);
     let this_node = cluster.and_then(|it| it.members.iter().find(|member| member.id == it.me));
+    let services = &services(&cib, facts, cluster);
     let version = cib.version();
     let now_s = clock::wall_s();
     Ok(StatusReport {
@@ -278,7 +288,11 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
             .iter()
             .map(|it| node(it, &protections))
             .collect(),
-        resources: facts.top.iter().map(|rsc| resource(facts, *rsc)).collect(),
+        resources: facts
+            .top
+            .iter()
+            .map(|rsc| resource(facts, *rsc, services))
+            .collect(),
         failures: facts
             .failed_ops
             .iter()
@@ -297,7 +311,7 @@ pub fn build(access: &mut dyn Access) -> Result<StatusReport, Failure> {
 
 fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
     let protection = protections.iter().find(|it| it.node == node.name.as_str());
-    let attributes = node.attributes.iter();
+    let (attributes, secrets) = (node.attributes.iter(), SecretMasker::default());
     NodeStatus {
         id: node.id.to_string(),
         name: node.name.to_string(),
@@ -309,7 +323,7 @@ fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
         shutdown: node.shutdown,
         attributes: attributes
             .filter(|(name, _)| !name.starts_with('#'))
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .map(|(name, value)| (name.to_owned(), secrets.shown(name, value).to_owned()))
             .collect(),
         resources_running: node.running.len() as u64,
         protection: protection.map(|it| NodeProtection {
@@ -321,7 +335,8 @@ fn node(node: &Node, protections: &[show::Protection]) -> NodeStatus {
     }
 }
 
-fn resource(facts: &Facts, rsc: RscIdx) -> ResourceStatus {
+fn resource(facts: &Facts, rsc: RscIdx, services: &Services) -> ResourceStatus {
+    let service = decisive_service(&services_of(facts, rsc, services));
     let it = &facts.rscs[rsc];
     ResourceStatus {
         id: it.id.to_string(),
@@ -336,14 +351,19 @@ fn resource(facts: &Facts, rsc: RscIdx) -> ResourceStatus {
         blocked: it.flags.blocked,
         maintenance: it.flags.maintenance,
         target_role: it.target_role.map(|role| role.to_string()),
-        details: resource_details(facts, rsc),
+        service_state: service.map(|it| it.state),
+        service_down: service.is_some_and(Service::is_down),
+        details: resource_details(facts, rsc, services),
     }
 }
 
-fn resource_details(facts: &Facts, rsc: RscIdx) -> ResourceDetails {
+fn resource_details(facts: &Facts, rsc: RscIdx, services: &Services) -> ResourceDetails {
     let it = &facts.rscs[rsc];
     if !it.children.is_empty() {
-        let members = it.children.iter().map(|child| resource(facts, *child));
+        let members = it
+            .children
+            .iter()
+            .map(|child| resource(facts, *child, services));
         return ResourceDetails::Collective {
             members: members.collect(),
         };

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     access,
-    analysis::{problems, takeover},
+    analysis::{problems, service, takeover},
     args::{StatusArgs, StatusKeyword},
     cib::Cib,
     clock,
@@ -296,6 +296,10 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
         line.push_str(&format!(" ({})", parts.join(", ")));
     }
     lines.push(line);
+    if cluster.is_some() && access::missing_sections(cib).is_empty() {
+        let unsettled = service::summarize_unsettled(&service::services(cib, facts, cluster));
+        lines.extend(unsettled.map(|text| format!("  * Services: {text}")));
+    }
     lines
 }
 

@@ -13,6 +13,7 @@ use super::request::{ApiRequest, ApiResponse, SnapshotAccess};
 use crate::rpc::{CertificateSummary, ClusterStatus, PathState, PathStatus};
 use systole_admin::access::Access as _;
 use systole_admin::analysis::explain::types::ResourceExplanation;
+use systole_admin::analysis::service::ServiceState;
 use systole_admin::ops::cluster::cluster_status;
 use systole_admin::ops::{node::unknown_node_error, resource::unknown_resource_error};
 use systole_admin::reports::explain;
@@ -141,6 +142,11 @@ pub(super) struct Resource {
     blocked: bool,
     maintenance: bool,
     target_role: Option<String>,
+    /// The state of the service that it provides. For a group, that of its least healthy member;
+    /// for a clone instance, that of all instances together. Null if it is no longer configured.
+    service_state: Option<ServiceState>,
+    /// Whether that service should run and is unavailable, as during a start.
+    service_down: bool,
     #[serde(flatten)]
     content: ResourceContent,
 }
@@ -155,6 +161,8 @@ impl From<ResourceStatus> for Resource {
             blocked: resource.blocked,
             maintenance: resource.maintenance,
             target_role: resource.target_role,
+            service_state: resource.service_state,
+            service_down: resource.service_down,
             content: resource.details.into(),
         }
     }

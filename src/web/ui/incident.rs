@@ -37,6 +37,8 @@ pub(super) struct TimelineEvent {
     /// The number of the configuration change.
     pub(super) change: Option<u64>,
     pub(super) failed: bool,
+    /// Whether the event is a period without quorum.
+    is_quorum_loss: bool,
 }
 
 impl TimelineEvent {
@@ -51,6 +53,7 @@ impl TimelineEvent {
             by: None,
             change: None,
             failed: false,
+            is_quorum_loss: false,
         }
     }
 
@@ -136,6 +139,11 @@ impl TimelineEvent {
                 SourcedText::Localized(locale.node_came_online(node)),
                 vec![node.clone()],
             ),
+            EventLogKind::NoQuorum => (
+                TimelineEventKind::Trigger,
+                SourcedText::Localized(locale.quorum_was_lost().to_owned()),
+                Vec::new(),
+            ),
             EventLogKind::Decision(why) => (
                 TimelineEventKind::Decision,
                 SourcedText::Crm(why.join("\n")),
@@ -155,7 +163,11 @@ impl TimelineEvent {
         Self {
             until_ms,
             failed: matches!(&entry.kind, EventLogKind::Operation(_, event) if event.failed)
-                || matches!(entry.kind, EventLogKind::NodeLost(_)),
+                || matches!(
+                    entry.kind,
+                    EventLogKind::NodeLost(_) | EventLogKind::NoQuorum
+                ),
+            is_quorum_loss: entry.kind == EventLogKind::NoQuorum,
             ..Self::new(from_ms, kind, text, about)
         }
     }
@@ -193,6 +205,9 @@ impl Incident {
         let lost = self.events.iter();
         let lost = lost.filter(|it| it.kind == TimelineEventKind::Trigger && it.failed);
         let lost: Vec<String> = lost.filter_map(|it| it.about.first().cloned()).collect();
+        if let Some(loss) = self.events.iter().find(|it| it.is_quorum_loss) {
+            return loss.text.clone();
+        }
         if let Some(change) = first(TimelineEventKind::Change) {
             return change.text.clone();
         }
@@ -225,8 +240,8 @@ impl Incident {
 }
 
 /// Groups events into incidents, oldest first. A configuration change starts a new incident, since
-/// it causes what follows. A node loss also starts one, unless the current incident already
-/// contains a node loss.
+/// it causes what follows. The loss of a node or of quorum also starts one, unless the current
+/// incident already contains such a loss.
 pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
     events.sort_by_key(|it| (it.from_ms, it.kind));
     let mut all: Vec<Incident> = Vec::new();
@@ -235,6 +250,10 @@ pub(super) fn group_incidents(mut events: Vec<TimelineEvent>) -> Vec<Incident> {
         let continues = all.last().is_some_and(|last| {
             let starts_incident = match event.kind {
                 TimelineEventKind::Change => true,
+                // The outages that a loss of quorum causes can begin before the lease expires.
+                _ if event.is_quorum_loss => {
+                    last.end_ms() < event.from_ms && !last.events.iter().any(is_loss)
+                }
                 _ => is_loss(&event) && !last.events.iter().any(is_loss),
             };
             event.from_ms - last.end_ms() < INCIDENT_GAP_MS && !starts_incident

@@ -7,7 +7,7 @@ use super::components::{
     crm_message, event_list, render_headline, resource_link, shell_command, tile, two_columns,
 };
 use super::layout::PageContent;
-use super::overview::render_nodes;
+use super::overview::{render_nodes, render_protection};
 use super::snapshot::PageContext;
 use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::analysis::events::{ClusterEventRecord, load_events};
@@ -101,7 +101,7 @@ pub(super) fn render_detail(context: &mut PageContext, name: &str) -> Result<Pag
     let facts = html! {
         dl.facts {
             @if let Some(protection) = node.and_then(|it| it.protection.as_ref()) {
-                dt { (locale.protection()) } dd { (crm_message(&protection.text)) }
+                dt { (locale.protection()) } dd { (render_protection(locale, protection)) }
             }
             @for path in &paths { dt { (locale.path_from(context.node_name())) } dd { (crm_message(path)) } }
             @for (name, value) in node.into_iter().flat_map(|it| &it.attributes) { dt { bdi { (name) } } dd { bdi { (value) } } }

@@ -12,10 +12,13 @@ use super::layout::{PageContent, capitalize};
 use super::snapshot::PageContext;
 use super::strings::StoppedServices;
 use crate::i18n::Locale;
-use systole_admin::analysis::dashboard::{ClusterDashboard, DashboardHealth, ResourceRow};
+use systole_admin::analysis::dashboard::{
+    ClusterDashboard, DashboardHealth, DashboardResourceState, ResourceRow,
+};
 use systole_admin::analysis::events::load_events;
 use systole_admin::analysis::forecast::DrillResult;
 use systole_admin::analysis::problems::ClusterProblem;
+use systole_admin::show::Protection;
 
 /// Maximum number of services shown. The others are listed in a separate view, because the overview
 /// is reloaded on every change and must stay small.
@@ -105,7 +108,12 @@ pub(super) fn choose_headline(
     if !down.is_empty() {
         let ids: Vec<String> = down.iter().map(|row| row.id.clone()).collect();
         let subject = match ids.as_slice() {
-            [one] => locale.one_down(one),
+            [one] => match &down[0].state {
+                DashboardResourceState::Down | DashboardResourceState::PartDown(_) => {
+                    locale.one_down(one)
+                }
+                state => locale.service_warning_headline(one, state),
+            },
             some if some.len() <= MAX_HEADLINE_NAMES => locale.some_down(&locale.format_list(some)),
             many => locale.many_down(many.len(), services.len()),
         };
@@ -302,6 +310,15 @@ fn render_services(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
     )
 }
 
+/// Renders how a node would be stopped if it were lost. The text of `crm status`, "fenced by pdu",
+/// would read as the node's state here.
+pub(super) fn render_protection(locale: Locale, protection: &Protection) -> Markup {
+    match protection.text.strip_prefix("fenced by ") {
+        Some(devices) => locale.fence_device(&isolated_name(devices)),
+        None => crm_message(&protection.text),
+    }
+}
+
 /// Renders each node's state and its fencing mechanism.
 pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Markup {
     let online = dashboard
@@ -316,11 +333,11 @@ pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Mark
             tbody {
                 @for it in &dashboard.nodes {
                     tr {
-                        th scope="row" { (node_link(&it.name)) }
+                        th scope="row" { (node_link(&it.name)) @if dashboard.dc.as_ref() == Some(&it.name) { " " small { "DC" } } }
                         td { (status_badge(it.mood, locale.node_state(it.state))) }
                         td {
                             @if let Some(protection) = &it.protection {
-                                (crm_message(&protection.text))
+                                (render_protection(locale, protection))
                                 @if let Some(proof) = &protection.proof { "; " (locale.proof_of_loss(&isolated_name(proof))) }
                             }
                         }

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use serde_json::json;
 use systole_admin::analysis::forecast::WorstCase;
-use systole_admin::analysis::service::service_states;
-use systole_admin::ops::facts::facts_of;
 use systole_cluster::raft::{Member, MemberRole};
 use systole_cluster::sbd::Health;
 
@@ -15,7 +13,8 @@ use crate::cib::Cib;
 use crate::clock::Mono;
 use crate::counts::{self, MetricFamily, MetricKind};
 use crate::daemon::DaemonSnapshot;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, observation};
+use crate::outages::LastHeard;
 use crate::process::Usage;
 use crate::rpc::{
     CertificateSummary, ClusterStatus, MetricsResponse, MetricsSettings, PathState, PathStatus,
@@ -153,8 +152,8 @@ async fn metrics_page_is_current() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cib = Cib::new(parse(CIB.as_bytes(), &Limits::CIB).expect("well-formed XML"));
     let mut metrics = Metrics::new(&Paths::from_dir_or_env(Some(dir.path())));
-    let found = service_states(&cib, &facts_of(&cib));
-    metrics.outages.observe(Mono::now(), found, |_| None);
+    let found = observation(Mono::now(), &cib, false);
+    metrics.outages.observe(&found, &LastHeard::new());
     let worst_case = WorstCase {
         survives: true,
         away_ms: None,

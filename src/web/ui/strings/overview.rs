@@ -50,7 +50,7 @@ texts! {
         de "Alle {count} Dienste laufen."
         zh "全部 {count} 个服务均在运行。"
     }
-    /// The headline for a service in a warning state.
+    /// The headline that names a service and its state.
     service_with_state(service: &str, state: &str) { en "{service} {state}." de "{service} {state}." zh "{service} {state}。" }
     computing_failure_forecast {
         en "Computing the node failure forecast."
@@ -92,9 +92,11 @@ texts! {
         zh "集群可容忍任意单个节点故障。"
     }
     longest_outage(service: &str, time: &str) {
-        en "The longest outage would be about {time}, for {service}."
-        de "Die längste Unterbrechung beträfe {service} und würde etwa {time} dauern."
-        zh "预计中断最久的是 {service}，约 {time}。"
+        en "The longest outage would be about {time}, for {service}, plus the time to detect the \
+             failure and fence the node."
+        de "Die längste Unterbrechung beträfe {service} und würde etwa {time} dauern, \
+             zuzüglich der Zeit für Ausfallerkennung und Fencing."
+        zh "预计中断最久的是 {service}，约 {time}，另加故障检测和隔离所需的时间。"
     }
     one_needs_attention(what: &str) {
         en "{what} needs attention."
@@ -135,6 +137,11 @@ texts! {
         en "Protection"
         de "Schutz"
         zh "保护机制"
+    }
+    fence_device(devices: &Markup) -> Markup {
+        en "fence device: {devices}"
+        de "Fence-Gerät: {devices}"
+        zh "隔离设备：{devices}"
     }
     proof_of_loss(proof: &Markup) -> Markup {
         en "proof of loss: {proof}"

@@ -9,9 +9,11 @@ texts! {
     /// A resource's state, as a phrase to place after the resource's name.
     resource_state(state: &DashboardResourceState) {
         en { state:
-            DashboardResourceState::Unknown => "unknown",
+            DashboardResourceState::Unknown => "unknown (no quorum)",
             DashboardResourceState::Removed => "is running but no longer configured",
             DashboardResourceState::Starts => "is starting",
+            DashboardResourceState::Stopping => "is stopping",
+            DashboardResourceState::Blocked => "is blocked",
             DashboardResourceState::Down => "is not running",
             DashboardResourceState::PartDown(part) => "{part} is not running",
             DashboardResourceState::Failed => "is running after a failure",
@@ -22,9 +24,11 @@ texts! {
             DashboardResourceState::Waits => "is waiting for a ticket",
         }
         de { state:
-            DashboardResourceState::Unknown => "unbekannt",
+            DashboardResourceState::Unknown => "unbekannt (kein Quorum)",
             DashboardResourceState::Removed => "läuft, ist aber nicht mehr konfiguriert",
             DashboardResourceState::Starts => "wird gestartet",
+            DashboardResourceState::Stopping => "wird gestoppt",
+            DashboardResourceState::Blocked => "ist blockiert",
             DashboardResourceState::Down => "läuft nicht",
             DashboardResourceState::PartDown(part) => "{part} läuft nicht",
             DashboardResourceState::Failed => "läuft nach einem Fehler",
@@ -35,9 +39,11 @@ texts! {
             DashboardResourceState::Waits => "wartet auf ein Ticket",
         }
         zh { state:
-            DashboardResourceState::Unknown => "未知",
+            DashboardResourceState::Unknown => "未知（未达到仲裁）",
             DashboardResourceState::Removed => "运行中，但已不在配置中",
             DashboardResourceState::Starts => "正在启动",
+            DashboardResourceState::Stopping => "正在停止",
+            DashboardResourceState::Blocked => "已阻塞",
             DashboardResourceState::Down => "未运行",
             DashboardResourceState::PartDown(part) => "{part} 未运行",
             DashboardResourceState::Failed => "故障后运行中",

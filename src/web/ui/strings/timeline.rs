@@ -101,6 +101,7 @@ texts! {
         de "{node} antwortete nicht mehr und wurde als verloren eingestuft"
         zh "{node} 停止响应，被判定为失联"
     }
+    quorum_was_lost { en "Quorum was lost" de "Das Quorum ging verloren" zh "仲裁丢失" }
     node_came_online(node: &str) { en "{node} came online" de "{node} ging online" zh "{node} 已上线" }
     service_was_down(service: &str) { en "{service} was down" de "{service} war ausgefallen" zh "{service} 中断" }
     were_lost(nodes: &str, count: usize) {
