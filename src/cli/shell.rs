@@ -110,6 +110,12 @@ impl Shell {
         let _ = writeln!(self.errors, "warning: {text}");
     }
 
+    /// Prints information to standard error.
+    pub(crate) fn note(&mut self, text: &str) {
+        // Nothing can be reported if standard error is closed.
+        let _ = writeln!(self.errors, "{text}");
+    }
+
     /// Asks a yes/no question. The default is no, also on Ctrl-C and end of input.
     pub fn confirm(&mut self, question: &str) -> Result<bool, Failure> {
         if self.declines {

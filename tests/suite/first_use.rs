@@ -88,6 +88,41 @@ fn imported_configuration_keeps_all_members() {
 }
 
 #[test]
+fn scripts_are_told_what_changed() {
+    let node = Node::start();
+    let file = node.home().join("two.crm");
+    let text = "property stonith-enabled=false\nprimitive a ocf:systole:Dummy\nprimitive b ocf:systole:Dummy\n";
+    std::fs::write(&file, text).expect("writable");
+    let apply = format!("crm apply -f {}", file.display());
+    let output = node.ok(&apply);
+    assert!(
+        output.starts_with("changed: ") && output.contains("+a +b"),
+        "{output}"
+    );
+    assert_eq!(node.ok(&apply), "unchanged\n");
+    node.ok("crm configure group g a b");
+    let log = node.ok("crm cib log");
+    assert!(log.contains("~a") && !log.contains("-a"), "{log}");
+    std::fs::write(&file, "node 1: n1 attributes rack=7\n").expect("writable");
+    let errors = |args: &[&str]| String::from_utf8(node.run(args).stderr).expect("valid UTF-8");
+    let output = errors(&[
+        "crm",
+        "configure",
+        "load",
+        "update",
+        &file.display().to_string(),
+    ]);
+    assert_eq!(output, "changed: ~n1\n");
+    let output = errors(&["crm", "configure", "erase"]);
+    assert!(
+        output.contains(" -g") && output.contains("crm undo"),
+        "{output}"
+    );
+    node.ok("crm undo");
+    assert!(node.ok("crm configure show g").contains("group g a b"));
+}
+
+#[test]
 fn erase_prompts_on_a_terminal_but_not_in_a_script() {
     let node = Node::start();
     node.ok("crm configure property stonith-enabled=false");

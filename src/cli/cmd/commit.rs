@@ -55,6 +55,31 @@ pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Re
     }
 }
 
+/// Like [`commit`]. If the user gets no preview, returns the changed objects, such as `+vip`.
+pub(super) fn commit_and_list(
+    shell: &mut Shell,
+    options: &CommitArgs,
+) -> Result<Option<Vec<String>>, Failure> {
+    let mut changes = None;
+    if !needs_preview(shell, options) {
+        let session = shell.session()?;
+        let new = session.changed();
+        let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
+        changes = Some(forecast::describe_changes(session.base.root(), &new));
+    }
+    commit(shell, options, false)?;
+    Ok(changes)
+}
+
+/// Joins the names of changed objects, shortening a long list.
+pub(super) fn format_changes(changes: &[String]) -> String {
+    const MAX_LISTED: usize = 20;
+    match changes.split_at_checked(MAX_LISTED) {
+        Some((listed, rest)) if !rest.is_empty() => format!("{} and more", listed.join(" ")),
+        _ => changes.join(" "),
+    }
+}
+
 /// Prints warnings and fails on errors, unless forced.
 pub(super) fn report_findings(
     shell: &mut Shell,
@@ -82,6 +107,14 @@ pub(super) fn report_findings(
     first.map_or(Ok(()), Err)
 }
 
+fn should_prompt(shell: &Shell, options: &CommitArgs) -> bool {
+    options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run)
+}
+
+fn needs_preview(shell: &Shell, options: &CommitArgs) -> bool {
+    should_prompt(shell, options) || options.dry_run || options.safe || options.json
+}
+
 /// Previews, prompts and writes. Returns whether the change was written.
 fn preview_and_write(
     shell: &mut Shell,
@@ -89,9 +122,8 @@ fn preview_and_write(
     new: &Element,
     options: &CommitArgs,
 ) -> Result<bool, Failure> {
-    let should_prompt =
-        options.ask || (shell.person && !options.yes && !shell.force && !options.dry_run);
-    let needs_preview = should_prompt || options.dry_run || options.safe || options.json;
+    let (should_prompt, needs_preview) =
+        (should_prompt(shell, options), needs_preview(shell, options));
     if patch::diff(old, new).without_versions().changes.is_empty() {
         if needs_preview && !options.json {
             shell.print_line("no changes to commit")?;

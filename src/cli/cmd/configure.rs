@@ -84,7 +84,9 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             let session = shell.session()?;
             let patch =
                 cib::patch::diff(session.base.root(), &session.changed()).without_versions();
-            let text = write::pretty(&SecretMasker::default().masked(&patch.to_element()));
+            let text = write::pretty(
+                &SecretMasker::for_cib(session.base.root()).masked(&patch.to_element()),
+            );
             if patch.changes.is_empty() {
                 shell.print_line("no changes")
             } else {
@@ -236,7 +238,15 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     if shell.deferred {
         return Ok(());
     }
-    super::commit::commit(shell, options, false)
+    let erased = super::commit::commit_and_list(shell, options)?;
+    if let Some(erased) = erased.filter(|erased| !erased.is_empty()) {
+        let erased = super::commit::format_changes(&erased);
+        shell.note(&format!("erased: {erased}"));
+        if shell.access.live() {
+            shell.note("to restore the configuration, run: crm undo");
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the `<node>` entries of non-members: nodes that are neither in the membership nor in the
@@ -446,7 +456,7 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
         .iter()
         .cloned()
         .partition(|word| word.starts_with("obscure:"));
-    let mut secrets = SecretMasker::default();
+    let mut secrets = SecretMasker::for_cib(shell.session()?.base.root());
     for word in &obscure {
         secrets
             .add_pattern(&word["obscure:".len()..])

@@ -19,7 +19,7 @@ pub use converge::{PlacementMap, SimulatedTransition, current_placement, simulat
 pub use drill::{DrillOutcome, DrillResult, FailureScenario, simulate_failure};
 pub use drill_text::{downtime_suffix, join_names, outcome_text};
 pub(crate) use guard_rails::ChangeWarning;
-pub use objects::ForecastObject;
+pub use objects::{ForecastObject, describe_changes};
 pub use outage::Interruption;
 pub use single_point::{WorstCase, drill_each_node, single_node_scenarios, worst_cases};
 pub use text::{as_json, as_text};

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::{
-    cib::Patch,
+    cib::{Patch, patch},
     ops::object::{find_resource_element, is_resource},
     raft::{AffectedObject, ObjectChangeKind},
     xml::Element,
@@ -24,11 +24,17 @@ pub struct ForecastObject {
     /// The group, clone or bundle that the object moves out of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) out_of: Option<String>,
+    /// The name of a node, whose id is a number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
 }
 
 impl fmt::Display for ForecastObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let affected = &self.affected;
+        let affected = AffectedObject {
+            id: self.name.as_ref().unwrap_or(&self.affected.id).clone(),
+            how: self.affected.how,
+        };
         match (&self.into, &self.out_of) {
             (Some(into), _) => write!(f, "{affected} (into {into})"),
             (None, Some(out_of)) => write!(f, "{affected} (out of {out_of})"),
@@ -63,6 +69,16 @@ pub(super) fn changed_objects(patch: &Patch, old: &Element, new: &Element) -> Ve
     found
 }
 
+/// Lists what differs between two CIBs, such as `+vip`. The list is empty only if nothing does.
+pub fn describe_changes(old: &Element, new: &Element) -> Vec<String> {
+    let patch = patch::diff(old, new).without_versions();
+    let objects = changed_objects(&patch, old, new);
+    if objects.is_empty() && !patch.changes.is_empty() {
+        return vec!["~configuration".to_owned()];
+    }
+    objects.iter().map(ToString::to_string).collect()
+}
+
 /// Marks a resource that exists in both CIBs as changed, and records a change of parent.
 fn classify_object(affected: AffectedObject, old: &Element, new: &Element) -> ForecastObject {
     let parent_id = |root| {
@@ -70,7 +86,15 @@ fn classify_object(affected: AffectedObject, old: &Element, new: &Element) -> Fo
         Some(parent.and_then(Element::id).map(str::to_owned))
     };
     let (Some(before), Some(after)) = (parent_id(old), parent_id(new)) else {
+        let node_name = |root: &Element| {
+            let nodes = root.descend(&["configuration", "nodes"])?;
+            nodes
+                .child_by_id("node", &affected.id)?
+                .get("uname")
+                .map(str::to_owned)
+        };
         return ForecastObject {
+            name: node_name(new).or_else(|| node_name(old)),
             affected,
             into: None,
             out_of: None,
@@ -84,13 +108,12 @@ fn classify_object(affected: AffectedObject, old: &Element, new: &Element) -> Fo
         },
         into: after.filter(|_| moved),
         out_of: before.filter(|_| moved),
+        name: None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::cib::patch;
     use crate::xml::{Limits, parse};
 
     fn describe_changes(old: &str, new: &str) -> String {
@@ -100,9 +123,7 @@ mod tests {
             parse(&text, &Limits::CIB).expect("well-formed")
         };
         let (old, new) = (read(old), read(new));
-        let all = changed_objects(&patch::diff(&old, &new), &old, &new);
-        let all: Vec<String> = all.iter().map(ToString::to_string).collect();
-        all.join(" ")
+        super::describe_changes(&old, &new).join(" ")
     }
 
     #[test]

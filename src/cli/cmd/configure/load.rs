@@ -47,19 +47,32 @@ fn read_input(shell: &mut Shell, file: &str) -> Result<String, Failure> {
 
 /// Replaces the configuration with the contents of a file.
 pub(crate) fn apply(shell: &mut Shell, apply: &ApplyArgs) -> Result<(), Failure> {
-    load(
-        shell,
-        &["replace".to_owned(), apply.file.clone()],
-        &apply.how,
-    )
+    let words = ["replace".to_owned(), apply.file.clone()];
+    match load_file(shell, &words, &apply.how)? {
+        Some(result) => shell.print_line(&result),
+        None => Ok(()),
+    }
 }
 
-/// Updates or replaces the configuration from a file.
+/// Updates or replaces the configuration from a file. Scripts written for crmsh expect nothing on
+/// standard output, so the result goes to standard error.
 pub(super) fn load(
     shell: &mut Shell,
     words: &[String],
     options: &CommitArgs,
 ) -> Result<(), Failure> {
+    if let Some(result) = load_file(shell, words, options)? {
+        shell.note(&result);
+    }
+    Ok(())
+}
+
+/// Loads a file. Returns `changed: OBJECTS` or `unchanged` if it was committed without a preview.
+fn load_file(
+    shell: &mut Shell,
+    words: &[String],
+    options: &CommitArgs,
+) -> Result<Option<String>, Failure> {
     let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
     let is_xml = words.first() == Some(&"xml");
     if is_xml {
@@ -90,7 +103,11 @@ pub(super) fn load(
         super::warn_about_implicit_meta(shell, &source);
     }
     if shell.deferred {
-        return Ok(());
+        return Ok(None);
     }
-    commit::commit(shell, options, false)
+    let changes = commit::commit_and_list(shell, options)?;
+    Ok(changes.map(|changes| match changes.is_empty() {
+        true => "unchanged".to_owned(),
+        false => format!("changed: {}", commit::format_changes(&changes)),
+    }))
 }
