@@ -16,6 +16,7 @@ use uuid::Uuid;
 use crate::{
     cib::{self, Cib, Command},
     clock,
+    language::SecretMasker,
     raft::Outcome,
     rpc::{
         self, AdminRequest, AdminResponse, ClusterStatus, ImpersonatedRequest, Paths, Question,
@@ -91,6 +92,18 @@ pub trait Access {
     /// Limits the time to wait for each response from a daemon.
     #[doc(hidden)]
     fn set_timeout(&mut self, _: Duration) {}
+
+    /// Whether the caller may only read, and must not be able to learn or test secret values.
+    #[doc(hidden)]
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    /// Returns the masker for this cluster's secrets.
+    #[doc(hidden)]
+    fn secrets(&mut self) -> Result<SecretMasker, Failure> {
+        Ok(SecretMasker::for_cib(self.cib()?.root()))
+    }
 
     /// Computes the difference between the CIB versions `old` and `new`, and applies it as a patch.
     /// The patch may include the status section. Fails if a patched part was modified concurrently.
@@ -369,6 +382,16 @@ pub fn connect_impersonating(socket: PathBuf, credential: UserCredential) -> Box
     })
 }
 
+/// Like [`connect_impersonating`], for a user whose token does not allow changes.
+#[doc(hidden)]
+pub fn connect_read_only(socket: PathBuf, credential: UserCredential) -> Box<dyn Access> {
+    Box::new(DaemonAccess {
+        credential: Some(credential),
+        is_read_only: true,
+        ..DaemonAccess::new(socket)
+    })
+}
+
 /// Response timeout; long enough for manual fencing.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -381,6 +404,7 @@ struct DaemonAccess {
     comment: String,
     /// The impersonated user; `None` if the socket's peer credentials identify the caller.
     credential: Option<UserCredential>,
+    is_read_only: bool,
     /// Response timeout set by the caller. Overrides [`RESPONSE_TIMEOUT`].
     timeout: Option<Duration>,
 }
@@ -393,6 +417,7 @@ impl DaemonAccess {
             write_seq: 0,
             comment: String::new(),
             credential: None,
+            is_read_only: false,
             timeout: None,
         }
     }
@@ -481,6 +506,10 @@ fn parse_cib_response(response: AdminResponse) -> Result<Cib, Failure> {
 }
 
 impl Access for DaemonAccess {
+    fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
     fn cib(&mut self) -> Result<Cib, Failure> {
         parse_cib_response(self.call(query_request())?)
     }

@@ -6,7 +6,7 @@
 
 use crate::cib::Cib;
 use crate::counts::MetricFamily;
-use crate::language::secret::{MASK, SecretMasker};
+use crate::language::SecretMasker;
 use crate::terms::{Score, text};
 use crate::xml::Element;
 use systole_admin::ops::membership::MembershipView;
@@ -115,10 +115,7 @@ fn attribute_metrics(list: Option<&Element>) -> MetricFamily {
     for node in nodes {
         for attribute in node.children_named("attribute") {
             let name = attribute.get("name").unwrap_or_default();
-            let value = match secrets.is_secret(name) {
-                true => MASK,
-                false => attribute.get("value").unwrap_or_default(),
-            };
+            let value = secrets.shown(name, attribute.get("value").unwrap_or_default());
             let node = node.get("name").unwrap_or_default();
             family.add(&[("name", name), ("node", node), ("value", value)], 1.0);
         }

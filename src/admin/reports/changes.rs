@@ -41,8 +41,10 @@ pub struct ChangeReport {
     pub configuration: Option<String>,
 }
 
-impl From<&HistoryEntry> for ChangeReport {
-    fn from(entry: &HistoryEntry) -> Self {
+impl ChangeReport {
+    /// Builds the report of a history entry.
+    pub fn new(entry: &HistoryEntry, secrets: &SecretMasker) -> Self {
+        let mask_secrets = |xml: &str| masked_xml(secrets, xml);
         Self {
             number: entry.number,
             index: entry.index,
@@ -62,7 +64,7 @@ impl From<&HistoryEntry> for ChangeReport {
 }
 
 /// Returns compact XML with secrets masked; `None` if it cannot be parsed.
-fn mask_secrets(xml: &str) -> Option<String> {
+fn masked_xml(secrets: &SecretMasker, xml: &str) -> Option<String> {
     let element = parse(xml.as_bytes(), &Limits::STORED).ok()?;
-    Some(write::compact(&SecretMasker::default().masked(&element)))
+    Some(write::compact(&secrets.masked(&element)))
 }

@@ -193,6 +193,12 @@ fn failures(
         return Ok(vec![failure(name.clone(), vec![name])]);
     }
     if let Scenario::Site { by, name: site } = scenario {
+        if crate::language::SecretMasker::default().is_secret(by) {
+            let text = format!("cannot select nodes by the attribute {by}: its value is secret");
+            return Err(
+                Failure::usage(text).with_hint("use an attribute that names a site or rack")
+            );
+        }
         let site_of = |node: &Node| {
             let special = format!("#{by}-name");
             let value = node.attributes.get(by.as_str());

@@ -55,14 +55,26 @@ fn format_author_and_objects(entry: &HistoryEntry) -> String {
     out
 }
 
-/// Renders a configuration for display, with secrets masked.
+/// Renders a configuration for display. Values with secret names are masked.
 pub fn text_of(configuration: &Element) -> String {
-    Document::new(SecretMasker::default().masked(configuration)).show(|_, _| true)
+    masked_text(&SecretMasker::default(), configuration)
 }
 
 /// Like `text_of`, limited to these objects and the objects that refer to them.
 pub fn text_about(configuration: &Element, ids: &[&str]) -> String {
-    Document::new(SecretMasker::default().masked(configuration))
+    masked_text_about(&SecretMasker::default(), configuration, ids)
+}
+
+/// Like `text_of`, with this masker.
+#[doc(hidden)]
+pub fn masked_text(secrets: &SecretMasker, configuration: &Element) -> String {
+    Document::new(secrets.masked(configuration)).show(|_, _| true)
+}
+
+/// Like `text_about`, with this masker.
+#[doc(hidden)]
+pub fn masked_text_about(secrets: &SecretMasker, configuration: &Element, ids: &[&str]) -> String {
+    Document::new(secrets.masked(configuration))
         .show(|_, element| ids.iter().any(|id| mentions(element, id)))
 }
 
@@ -78,10 +90,16 @@ pub const NO_DIFFERENCE: &str = "no difference";
 
 /// Returns a unified diff of two configurations in crm shell syntax.
 pub fn unified_diff(old: &Element, new: &Element) -> String {
+    masked_diff(&SecretMasker::default(), old, new)
+}
+
+/// Like `unified_diff`, with this masker.
+#[doc(hidden)]
+pub fn masked_diff(secrets: &SecretMasker, old: &Element, new: &Element) -> String {
     if old == new {
         return NO_DIFFERENCE.to_owned();
     }
-    let (old, new) = (text_of(old), text_of(new));
+    let (old, new) = (masked_text(secrets, old), masked_text(secrets, new));
     let diff = TextDiff::from_lines(&old, &new);
     let text = diff.unified_diff().context_radius(1).to_string();
     if text.is_empty() {

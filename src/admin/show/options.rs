@@ -47,7 +47,8 @@ pub struct DisplayOptions {
     pub nodes: Option<Vec<String>>,
     /// Show only the resources with one of these ids; `None` shows all.
     pub rscs: Option<Vec<String>>,
-    /// Show the status of virtual servers and VRRP speakers.
+    /// Show what `crm status` adds to `crm_mon`: the status of virtual servers and VRRP speakers,
+    /// and masks in place of secret node attributes.
     pub states: bool,
     /// UTC offset for dates, in seconds.
     pub utc_offset_s: i32,

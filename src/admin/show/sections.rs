@@ -4,6 +4,7 @@ use super::options::DisplayOptions;
 use super::page::PageEntry;
 use super::resources::is_masked;
 use crate::{
+    language::SecretMasker,
     policy::{
         NodeIdx, RscIdx,
         facts::{Facts, FailedOp, HistoryOp},
@@ -13,10 +14,24 @@ use crate::{
 
 /// Builds `Node Attributes` for the online nodes that have visible attributes.
 pub fn node_attributes(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
+    attribute_section(facts, options, None)
+}
+
+/// Like [`node_attributes`], which imitates `crm_mon`, but with secrets masked.
+pub(super) fn masked_node_attributes(facts: &Facts, options: &DisplayOptions) -> Option<PageEntry> {
+    attribute_section(facts, options, Some(&SecretMasker::default()))
+}
+
+fn attribute_section(
+    facts: &Facts,
+    options: &DisplayOptions,
+    secrets: Option<&SecretMasker>,
+) -> Option<PageEntry> {
     let lists: Vec<PageEntry> = shown_attributes(facts, options)
         .into_iter()
         .map(|(node, attributes)| {
             let lines = attributes.into_iter().map(|(name, value, expected)| {
+                let value = secrets.map_or(value, |secrets| secrets.shown(name, value));
                 PageEntry::Item(attribute_line(name, value, expected))
             });
             let name = super::node_name(facts, node, options);

@@ -6,6 +6,7 @@ use super::{
     page::PageEntry,
     resource_list,
     resources::is_disabled,
+    sections::masked_node_attributes,
     tickets,
 };
 use crate::{policy::facts::Facts, terms::Role};
@@ -18,7 +19,10 @@ pub fn status(facts: &Facts, options: &DisplayOptions) -> Vec<PageEntry> {
         sections.push(resource_list(facts, options));
     }
     if options.attributes {
-        sections.extend(node_attributes(facts, options));
+        sections.extend(match options.states {
+            true => masked_node_attributes(facts, options),
+            false => node_attributes(facts, options),
+        });
     }
     if options.fail_counts {
         sections.extend(operations(facts, options, false));

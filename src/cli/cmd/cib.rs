@@ -12,7 +12,7 @@ use crate::{
     reports::changes::ChangeReport,
     rpc::AdminRequest,
     shell::Shell,
-    show::changes::{NO_DIFFERENCE, line, text_of, unified_diff},
+    show::changes::{NO_DIFFERENCE, line, masked_diff, masked_text},
     terms::CrmExit,
     xml::{Element, Limits, parse, write},
 };
@@ -31,7 +31,8 @@ pub fn run(shell: &mut Shell, command: CibCommand) -> Result<(), Failure> {
         } => {
             let entry = fetch_entry(&mut *shell.access, number)?;
             if json {
-                shell.print_json(&ChangeReport::from(&entry))
+                let secrets = shell.access.secrets()?;
+                shell.print_json(&ChangeReport::new(&entry, &secrets))
             } else {
                 show(shell, &entry, xml, full)
             }
@@ -86,7 +87,8 @@ pub(super) fn revert_to(
 fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
     let entries = fetch_entries(&mut *shell.access, AdminRequest::Log { last })?;
     if json {
-        let reports: Vec<ChangeReport> = entries.iter().map(ChangeReport::from).collect();
+        let secrets = shell.access.secrets()?;
+        let reports = Vec::from_iter(entries.iter().map(|it| ChangeReport::new(it, &secrets)));
         return shell.print_json(&reports);
     }
     if entries.is_empty() {
@@ -99,12 +101,13 @@ fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {
 }
 
 fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Result<(), Failure> {
+    let secrets = shell.access.secrets()?;
     if full {
         let configuration = configuration_after(entry)?;
         return shell.print_line(&if xml {
-            write::pretty(&SecretMasker::default().masked(&configuration))
+            write::pretty(&secrets.masked(&configuration))
         } else {
-            text_of(&configuration)
+            masked_text(&secrets, &configuration)
         });
     }
     shell.print_line(&line(entry))?;
@@ -120,16 +123,16 @@ fn show(shell: &mut Shell, entry: &HistoryEntry, xml: bool, full: bool) -> Resul
         ))
     });
     match (configurations, &entry.patch) {
-        (Some((old, new)), _) if !xml => shell.print_line(&unified_diff(&old, &new)),
-        (_, Some(patch)) => shell.print_line(&pretty_xml(patch)),
+        (Some((old, new)), _) if !xml => shell.print_line(&masked_diff(&secrets, &old, &new)),
+        (_, Some(patch)) => shell.print_line(&pretty_xml(&secrets, patch)),
         (_, None) => shell
             .print_line("the diff of this change is not stored: it was too large or is too old"),
     }
 }
 
-fn pretty_xml(patch: &str) -> String {
+fn pretty_xml(secrets: &SecretMasker, patch: &str) -> String {
     match parse(patch.as_bytes(), &Limits::STORED) {
-        Ok(element) => write::pretty(&SecretMasker::default().masked(&element)),
+        Ok(element) => write::pretty(&secrets.masked(&element)),
         Err(why) => format!(
             "the diff of this change can't be read ({why}); --full prints the resulting \
              configuration"
@@ -152,18 +155,18 @@ fn diff(shell: &mut Shell, from: u64, to: Option<u64>, xml: bool) -> Result<(), 
         return shell.print_line(NO_DIFFERENCE);
     }
     if !xml {
-        return shell.print_line(&unified_diff(&old, &new));
+        let secrets = shell.access.secrets()?;
+        return shell.print_line(&masked_diff(&secrets, &old, &new));
     }
     print_patch(shell, old, new)
 }
 
 /// Prints the difference as an XML patch.
 pub(super) fn print_patch(shell: &mut Shell, old: Element, new: Element) -> Result<(), Failure> {
+    let secrets = shell.access.secrets()?;
     let wrap_in_cib = |configuration: Element| Element::new("cib").with_child(configuration);
     let patch = cib::patch::diff(&wrap_in_cib(old), &wrap_in_cib(new)).without_versions();
-    shell.print_line(&write::pretty(
-        &SecretMasker::default().masked(&patch.to_element()),
-    ))
+    shell.print_line(&write::pretty(&secrets.masked(&patch.to_element())))
 }
 
 #[cfg(test)]
@@ -179,7 +182,11 @@ mod tests {
         let configuration = read(
             "<configuration><resources><primitive id='d' class='ocf' provider='systole' type='Dummy'/></resources></configuration>",
         );
-        let diff = unified_diff(&read("<configuration/>"), &configuration);
+        let diff = masked_diff(
+            &SecretMasker::default(),
+            &read("<configuration/>"),
+            &configuration,
+        );
         assert!(diff.contains("+primitive d ocf:systole:Dummy"), "{diff}");
     }
 }

@@ -4,7 +4,6 @@ use crate::{
     access::unexpected_response,
     args::{ClusterCommand, ConfirmFencingArgs, DoctorArgs},
     failure::Failure,
-    language::secret::SecretMasker,
     ops::{cluster::cluster_status, facts::facts_of, node::unknown_node_error, object, wait},
     raft::MemberRole,
     rpc::{AdminRequest, AdminResponse},
@@ -244,6 +243,7 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
         AdminResponse::History(entries) => entries,
         other => return Err(unexpected_response(&other)),
     };
+    let secrets = shell.access.secrets()?;
     for entry in entries {
         let comment = if entry.comment.is_empty() {
             String::new()
@@ -274,7 +274,7 @@ fn log(shell: &mut Shell, request: AdminRequest, with_patch: bool) -> Result<(),
         if with_patch && let Some(patch) = &entry.patch {
             let element = crate::xml::parse(patch.as_bytes(), &crate::xml::Limits::STORED);
             let text = match element {
-                Ok(element) => crate::xml::write::pretty(&SecretMasker::default().masked(&element)),
+                Ok(element) => crate::xml::write::pretty(&secrets.masked(&element)),
                 Err(why) => format!("the diff of this change can't be read ({why})"),
             };
             shell.print_line(&text)?;

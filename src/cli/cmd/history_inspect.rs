@@ -17,7 +17,7 @@ use crate::{
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
-    show::{self, changes::unified_diff},
+    show::{self, changes::masked_diff},
     terms::{CrmExit, DateTime},
     xml::Element,
 };
@@ -56,7 +56,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
             }
             let configuration = cib.configuration().cloned();
             let configuration = configuration.unwrap_or_else(|| Element::new("configuration"));
-            let masked = SecretMasker::default().masked(&configuration);
+            let masked = SecretMasker::for_cib(cib.root()).masked(&configuration);
             shell.print_line(&Document::new(masked).show(|_, _| true))
         }
         HistoryCommand::Diff { from, to } => {
@@ -64,7 +64,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
             let empty = Element::new("configuration");
             let old = from.configuration().unwrap_or(&empty);
             let new = to.configuration().unwrap_or(&empty);
-            shell.print_line(&unified_diff(old, new))
+            shell.print_line(&masked_diff(&SecretMasker::for_cib(to.root()), old, new))
         }
         HistoryCommand::Peinputs { inputs } => files(shell, &inputs),
         HistoryCommand::Resource { ids } => history::print_matching_actions(shell, &ids),

@@ -3,7 +3,7 @@
 use crate::{
     args::NodeCommand,
     failure::Failure,
-    language::{Document, ObjectSection},
+    language::{Document, ObjectSection, SecretMasker},
     ops::{
         conflicts::{self, RequestedAttribute},
         facts::facts_of,
@@ -20,7 +20,7 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
     match command {
         NodeCommand::Show { node } => show(shell, node.as_deref()),
         NodeCommand::Status { node } => {
-            let root = shell.cib()?.into_root();
+            let root = SecretMasker::default().masked(shell.cib()?.root());
             let nodes = root
                 .descend(&["configuration", "nodes"])
                 .cloned()
@@ -140,11 +140,9 @@ fn show(shell: &mut Shell, node: Option<&str>) -> Result<(), Failure> {
             .flat_map(|(_, element)| element.descendants())
             .filter(|part| part.is("nvpair"))
         {
-            out.push_str(&format!(
-                "\t{}={}\n",
-                pair.get("name").unwrap_or_default(),
-                pair.get("value").unwrap_or_default()
-            ));
+            let name = pair.get("name").unwrap_or_default();
+            let value = SecretMasker::default().shown(name, pair.get("value").unwrap_or_default());
+            out.push_str(&format!("\t{name}={value}\n"));
         }
     }
     shell.print_line(&out)

@@ -14,7 +14,7 @@ use crate::{
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
-    show::changes::unified_diff,
+    show::changes::masked_diff,
     terms::CrmExit,
     xml::{Element, Limits, write},
 };
@@ -205,7 +205,11 @@ pub(crate) fn diff(shell: &mut Shell, xml: bool) -> Result<(), Failure> {
     if xml && old != new {
         return super::cib::print_patch(shell, old.clone(), new.clone());
     }
-    shell.print_line(&unified_diff(old, new))
+    shell.print_line(&masked_diff(
+        &crate::language::SecretMasker::for_cib(live.root()),
+        old,
+        new,
+    ))
 }
 
 fn read(file: &Path) -> Result<Cib, Failure> {

@@ -6,7 +6,7 @@ use super::request::{ApiRequest, ApiResponse};
 use crate::language::SecretMasker;
 use crate::xml::write;
 use systole_admin::access::Access as _;
-use systole_admin::show::changes::text_of;
+use systole_admin::show::changes::masked_text;
 
 /// Returns the configuration in crm shell syntax, or as XML with `?as=xml`.
 pub(super) fn get(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
@@ -14,11 +14,12 @@ pub(super) fn get(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let Some(configuration) = cib.configuration() else {
         return Ok(ApiResponse::Text("text/x-crm", String::new()));
     };
+    let secrets = SecretMasker::for_cib(cib.root());
     Ok(match request.optional_param("as") {
         Some("xml") => {
-            let masked = SecretMasker::default().masked(configuration);
+            let masked = secrets.masked(configuration);
             ApiResponse::Text("application/xml", write::pretty(&masked))
         }
-        _ => ApiResponse::Text("text/x-crm", text_of(configuration)),
+        _ => ApiResponse::Text("text/x-crm", masked_text(&secrets, configuration)),
     })
 }

@@ -7,6 +7,7 @@ use super::formats::{Time, convert_all};
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
 use crate::rpc::AdminRequest;
+use systole_admin::access::Access as _;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{configuration_after, fetch_entries, fetch_entry};
 use systole_admin::ops::transition_archive;
@@ -15,7 +16,7 @@ use systole_admin::reports::events::{self, EventReport};
 use systole_admin::reports::explain::explain_transition;
 use systole_admin::reports::transitions::{self, TransitionReport};
 use systole_admin::scheduler_inputs::{InputName, SavedInput};
-use systole_admin::show::changes::unified_diff;
+use systole_admin::show::changes::masked_diff;
 use systole_admin::show::json_fields::TimeFormat;
 use systole_cluster::raft::{AffectedObject, ObjectChangeKind};
 
@@ -256,7 +257,10 @@ pub(super) fn list_changes(request: &mut ApiRequest) -> Result<ApiResponse, Prob
     let mut found = fetch_entries(&mut request.access, AdminRequest::Log { last: wanted })?;
     found.retain(|one| before.is_none_or(|before| one.number < before));
     let newest = found.len().saturating_sub(last);
-    let reports = found[newest..].iter().map(ChangeReport::from);
+    let secrets = request.access.secrets()?;
+    let reports = found[newest..]
+        .iter()
+        .map(|it| ChangeReport::new(it, &secrets));
     let changes = reports.map(ConfigurationChange::from).collect();
     ApiResponse::json(Changes { changes })
 }
@@ -271,13 +275,16 @@ pub(super) fn get_change(request: &mut ApiRequest) -> Result<ApiResponse, Proble
             )
         })
     };
+    let secrets = request.access.secrets()?;
     let Some((from, to)) = param.split_once("..") else {
         let found = fetch_entry(&mut request.access, number(&param)?)?;
-        return ApiResponse::json(ConfigurationChange::from(ChangeReport::from(&found)));
+        return ApiResponse::json(ConfigurationChange::from(ChangeReport::new(
+            &found, &secrets,
+        )));
     };
     let (from, to) = (number(from)?, number(to)?);
     let old = configuration_after(&fetch_entry(&mut request.access, from)?)?;
     let new = configuration_after(&fetch_entry(&mut request.access, to)?)?;
-    let diff = unified_diff(&old, &new);
+    let diff = masked_diff(&secrets, &old, &new);
     ApiResponse::json(ConfigurationDiff { from, to, diff })
 }

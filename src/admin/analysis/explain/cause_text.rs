@@ -94,7 +94,10 @@ pub(super) fn describe_contribution(
         ) => {
             let values = tested_attributes(rule).into_iter().map(|name| {
                 match outcome.facts.nodes[node].attributes.get(name) {
-                    Some(value) => format!("; {name}={value}"),
+                    Some(value) => format!(
+                        "; {name}={}",
+                        crate::language::SecretMasker::default().shown(name, value)
+                    ),
                     None => format!("; {name} is not set"),
                 }
             });
