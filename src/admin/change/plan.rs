@@ -9,9 +9,10 @@ use crate::{
     cib::{Cib, Version},
     clock,
     failure::Failure,
+    language::SecretMasker,
     ops::cluster::cluster_status,
     policy::Input,
-    show::changes::unified_diff,
+    show::changes::masked_diff,
     terms::CrmExit,
     xml::Element,
 };
@@ -127,8 +128,9 @@ impl Plan {
     ) -> Self {
         let (old, new) = (evaluated.old.root(), evaluated.final_cib());
         let part = |root: &Element| root.child("configuration").cloned();
+        let secrets = SecretMasker::for_cib(old);
         let diff = match (part(old), part(new)) {
-            (Some(old), Some(new)) if old != new => unified_diff(&old, &new),
+            (Some(old), Some(new)) if old != new => masked_diff(&secrets, &old, &new),
             _ => String::new(),
         };
         let fencing_warning = missing_fence_device_warning(old, new).map(str::to_owned);

@@ -14,7 +14,7 @@ use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry, format_author,
 };
-use systole_admin::show::changes::{text_of, unified_diff};
+use systole_admin::show::changes::{masked_diff, masked_text};
 
 /// Maximum number of objects named in a row.
 const MAX_NAMED_OBJECTS: usize = 4;
@@ -67,6 +67,7 @@ pub(super) fn render_detail(
     let locale = context.locale;
     let access = &mut *context.user_access();
     let it = fetch_entry(access, number)?;
+    let secrets = context.secrets();
     let newest = fetch_entries(access, AdminRequest::Log { last: 1 })?;
     let is_newest = newest.last().is_some_and(|last| last.number == number);
     let before = match number {
@@ -77,7 +78,7 @@ pub(super) fn render_detail(
     let before = before.and_then(|it| configuration_after(&it).ok());
     let after = configuration_after(&it).ok();
     let changed = match (&before, &after) {
-        (Some(before), Some(after)) => render_diff(&unified_diff(before, after)),
+        (Some(before), Some(after)) => render_diff(&masked_diff(&secrets, before, after)),
         _ => html! { p { (locale.diff_unavailable()) } },
     };
     let sentence = locale.change_made_by(number, &author_name(locale, &it));
@@ -105,7 +106,7 @@ pub(super) fn render_detail(
     let right = html! {
         (tile("back", locale.rollback(), locale.nodes_unaffected(), &rollback))
         @if let Some(after) = &after {
-            (tile("after", locale.full_configuration(), "", &html! { details #whole { summary { (locale.show_configuration()) } pre { (text_of(after)) } } }))
+            (tile("after", locale.full_configuration(), "", &html! { details #whole { summary { (locale.show_configuration()) } pre { (masked_text(&secrets, after)) } } }))
         }
     };
     let body = html! { (render_headline(DashboardHealth::Ok.into(), &sentence, &reason)) (two_columns(&left, &right)) };

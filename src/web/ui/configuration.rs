@@ -33,7 +33,7 @@ use systole_admin::ops::config_history::{
     HistoryEntry, configuration_after, fetch_entries, fetch_entry,
 };
 use systole_admin::ops::load::{InputFormat, LoadMode};
-use systole_admin::show::changes::{text_of, unified_diff};
+use systole_admin::show::changes::{masked_diff, masked_text};
 
 /// Number of recent changes listed.
 const RECENT_CHANGES: usize = 25;
@@ -168,7 +168,10 @@ pub(super) fn hidden_commit_fields(form: &FormFields) -> Markup {
 }
 
 fn configuration_text(cib: &Cib) -> String {
-    cib.configuration().map(text_of).unwrap_or_default()
+    let secrets = crate::language::SecretMasker::for_cib(cib.root());
+    cib.configuration()
+        .map(|it| masked_text(&secrets, it))
+        .unwrap_or_default()
 }
 
 /// Returns the configuration on which an edit is based, if it is still retained. Also returns the
@@ -212,8 +215,11 @@ fn find_concurrent_changes(
             can_merge: false,
         });
     };
-    let theirs = newest.configuration().map(|it| unified_diff(&base, it));
-    let base = text_of(&base);
+    let secrets = context.secrets();
+    let theirs = newest
+        .configuration()
+        .map(|it| masked_diff(&secrets, &base, it));
+    let base = masked_text(&secrets, &base);
     let yours = TextDiff::from_lines(base.as_str(), draft.text.as_str());
     Ok(ConcurrentChanges {
         entries,
@@ -232,7 +238,11 @@ fn rebase_draft(
     let (Some(base), _) = base_and_changes_since(context, &draft.version)? else {
         return Ok(Vec::new());
     };
-    let merged = three_way_merge(&text_of(&base), &draft.text, &configuration_text(newest));
+    let merged = three_way_merge(
+        &masked_text(&context.secrets(), &base),
+        &draft.text,
+        &configuration_text(newest),
+    );
     draft.text = merged.text;
     draft.version = config_version(newest);
     let merged = merged.conflicts.iter();

@@ -21,7 +21,7 @@ use systole_admin::analysis::explain::{ExplainContext, agent_output::fetch_failu
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{MoveRecord, move_constraints};
 use systole_admin::ops::resource::unknown_resource_error;
-use systole_admin::show::changes::text_about;
+use systole_admin::show::changes::masked_text_about;
 use systole_admin::show::service_states::LoadBalancerStates;
 
 /// Maximum number of operations shown.
@@ -124,7 +124,9 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
         }
     };
     let whole: Vec<&str> = std::iter::once(id).chain(parts.iter().copied()).collect();
-    let configuration = cib.configuration().map(|all| text_about(all, &whole));
+    let configuration = cib
+        .configuration()
+        .map(|all| masked_text_about(&context.secrets(), all, &whole));
     let configuration = html! { pre { (configuration.unwrap_or_default()) } };
     let left = html! {
         (super::load_balancer::render_tiles(locale, &LoadBalancerStates::within(facts, found)))

@@ -23,7 +23,7 @@ use crate::xml::Element;
 use systole_admin::analysis::dashboard::{DashboardHealth, NodeRow, ResourceRow};
 use systole_admin::analysis::events::{ClusterEventRecord, OperationEvents, collect_operations};
 use systole_admin::failure::Failure;
-use systole_admin::show::changes::{text_about, text_of};
+use systole_admin::show::changes::{masked_text, masked_text_about};
 
 /// Maximum number of operations shown.
 const MAX_OPERATIONS: usize = 20;
@@ -215,7 +215,7 @@ impl RestrictedView<'_> {
         let configuration = self
             .readable_cib
             .configuration()
-            .map(|all| text_about(all, &[id]));
+            .map(|all| masked_text_about(&self.now.secrets(), all, &[id]));
         let reason =
             html! { p { (self.render_resource_state(row)) " " (self.render_locations(row)) } };
         let health = match self.is_status_readable(&row.parts) {
@@ -243,7 +243,7 @@ impl RestrictedView<'_> {
         let text = self
             .readable_cib
             .configuration()
-            .map(text_of)
+            .map(|all| masked_text(&self.now.secrets(), all))
             .unwrap_or_default();
         let sentence = self.locale.readable_configuration();
         let reason = html! { p { (message_with_commands(self.locale.use_crm_configure())) } };

@@ -10,6 +10,7 @@ use crate::clusters::MonitoredCluster;
 use crate::daemon::DaemonSnapshot;
 use crate::event_log::EventLogEntry;
 use crate::i18n::Locale;
+use crate::language::SecretMasker;
 use crate::rpc::{AdminRequest, AdminResponse, Caller, ClusterStatus, Scope, call_blocking};
 use crate::terms::CrmExit;
 use crate::xml::Element;
@@ -97,6 +98,11 @@ impl PageContext {
     /// Returns the CIB.
     pub(super) fn cib(&self) -> &Cib {
         &self.access.cib
+    }
+
+    /// Returns the masker for this cluster's secrets.
+    pub(super) fn secrets(&self) -> SecretMasker {
+        SecretMasker::for_cib(self.cib().root())
     }
 
     /// Returns this node's name.
