@@ -129,7 +129,11 @@ pub(super) struct WebUser {
 impl WebUser {
     /// Returns cluster access with the same permissions as this user has in the CLI.
     pub(super) fn access(&self, socket: &Path) -> Box<dyn Access> {
-        access::connect_impersonating(socket.to_owned(), self.credential.clone())
+        let connect = match self.scope >= Scope::Write {
+            true => access::connect_impersonating,
+            false => access::connect_read_only,
+        };
+        connect(socket.to_owned(), self.credential.clone())
     }
 }
 

@@ -14,6 +14,7 @@ use crate::{
         configuration::ConfigSession,
         facts::facts_of,
         load::{InputFormat, LoadInput, load},
+        masked_load::load_without_secrets,
         node,
         restart::SavedTargetRoles,
     },
@@ -69,7 +70,10 @@ impl ChangeRequest {
                     language: language.unwrap_or_else(|| InputFormat::detect(text)),
                 };
                 let mut session = ConfigSession::new(old.clone());
-                notes.extend(load(&mut session, &text, *mode, access.live())?);
+                notes.extend(match access.is_read_only() {
+                    true => load_without_secrets(&mut session, &text, *mode, access.live())?,
+                    false => load(&mut session, &text, *mode, access.live())?,
+                });
                 vec![validate_session(&session, &mut notes)?]
             }
             Self::Rollback { number } => {

@@ -19,6 +19,7 @@ pub mod fail_count;
 mod fence_device;
 pub mod glue_plugins;
 pub mod load;
+pub(crate) mod masked_load;
 pub mod membership;
 pub mod moves;
 pub mod node;

@@ -150,6 +150,10 @@ impl Access for SnapshotAccess {
         }
     }
 
+    fn is_read_only(&self) -> bool {
+        self.daemon.is_read_only()
+    }
+
     fn live(&self) -> bool {
         true
     }
