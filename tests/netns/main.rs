@@ -37,7 +37,9 @@ mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
 mod login;
+mod masking;
 mod metrics;
+mod outages;
 mod paths;
 #[path = "../suite/released.rs"]
 mod released;
@@ -85,6 +87,8 @@ fn scenarios() -> Vec<Scenario> {
         certificates::SCENARIOS,
         remote_chaos::SCENARIOS,
         metrics::SCENARIOS,
+        outages::SCENARIOS,
+        masking::SCENARIOS,
         login::SCENARIOS,
         rest_api::SCENARIOS,
         report::SCENARIOS,

@@ -19,7 +19,7 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
 const EXPORTER: &str = "/usr/bin/ha_cluster_exporter";
 
 /// Fetches `/metrics` from a port on a host.
-fn page(stage: &Stage<'_>, host: &str, port: u16) -> String {
+pub(crate) fn page(stage: &Stage<'_>, host: &str, port: u16) -> String {
     let ask = format!(
         "exec 3<>/dev/tcp/127.0.0.1/{port} && printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3 && cat <&3"
     );
@@ -28,7 +28,7 @@ fn page(stage: &Stage<'_>, host: &str, port: u16) -> String {
     body.to_owned()
 }
 
-fn value(text: &str, name: &str) -> f64 {
+pub(crate) fn value(text: &str, name: &str) -> f64 {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     let value = line.and_then(|rest| rest.trim().parse().ok());
     value.unwrap_or_else(|| panic!("{name} is not in\n{text}"))
