@@ -2,6 +2,7 @@
 //! and invalid option values.
 
 mod spelling;
+mod unique;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +14,12 @@ use crate::{
     cib::{self, Cib, config, upgrade},
     executor::{self, Metadata, Parameter, agent::AgentEnvironment},
     language::closest_match,
-    ops::{agents::agent_search_paths, corosync, facts::facts_of, glue_plugins},
+    ops::{
+        agents::{AgentDescription, agent_search_paths},
+        corosync,
+        facts::facts_of,
+        glue_plugins,
+    },
     policy::{causes::Warning, constraints},
     terms::{AgentName, CrmExit, Score, span, text},
     xml::Element,
@@ -42,6 +48,9 @@ pub fn validate_changes(old: &Element, new: &Element) -> Vec<ValidationFinding> 
         &changed,
         &mut AgentMetadataCache::default(),
     ));
+    let describe = |agent: &AgentName| AgentDescription::query(agent).ok();
+    let duplicates = unique::find_duplicates(new, &changed, &describe).into_iter();
+    findings.extend(duplicates.map(ValidationFinding::warning));
     findings
 }
 
@@ -455,8 +464,8 @@ fn check_primitive(
             found.push(ValidationFinding::error(
                 format!("{id}: there is no agent {agent}: {reason}"),
                 match similar {
-                    Some(similar) => format!("did you mean {similar}? If the agent is installed on other nodes only, use --force"),
-                    None => "install it; if it is installed on other nodes only, use --force".to_owned(),
+                    Some(similar) => format!("did you mean {similar}? If the agent is installed on other nodes only, run crm with --force"),
+                    None => "install it; if it is installed on other nodes only, run crm with --force".to_owned(),
                 },
             ));
             return;

@@ -1,5 +1,7 @@
 //! Locally installed agents: their locations, names and metadata.
 
+mod description;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     os::unix::fs::PermissionsExt,
@@ -13,6 +15,9 @@ use crate::{
     fencer,
     terms::{AgentName, CrmExit},
 };
+
+pub(crate) use description::AdvertisedAction;
+pub use description::AgentDescription;
 
 /// Provider name of the built-in agents.
 const BUILTIN_PROVIDER: &str = "systole";
