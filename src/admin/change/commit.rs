@@ -130,11 +130,30 @@ fn perform_action(
             return Err(CommitRejection::Otherwise(Box::new(plan)));
         }
     }
+    Ok(perform_without_preview(access, change)?)
+}
+
+/// Performs an action on a resource or node directly, as the crm shell does. This also works for a
+/// user whose ACLs hide the parts of the CIB that a preview needs.
+///
+/// # Errors
+/// Fails if the action is rejected, or if the change is not an action on a resource or node.
+pub fn perform_without_preview(
+    access: &mut dyn Access,
+    change: &ChangeRequest,
+) -> Result<CommitOutcome, Failure> {
     let mut notes = Vec::new();
     match change {
         ChangeRequest::Resource { id, operation } => operation.apply(access, id, &mut notes)?,
         ChangeRequest::Node { name, operation } => operation.apply(access, name)?,
-        ChangeRequest::Text { .. } | ChangeRequest::Rollback { .. } => {}
+        ChangeRequest::Text { .. }
+        | ChangeRequest::Edit(_)
+        | ChangeRequest::Delete { .. }
+        | ChangeRequest::Rollback { .. } => {
+            let command = change.command_line();
+            let text = format!("`{command}` is not an action on a resource or node");
+            return Err(Failure::usage(text));
+        }
     }
     Ok(CommitOutcome {
         changed: true,

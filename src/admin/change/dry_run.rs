@@ -26,6 +26,7 @@ use crate::{
 use super::{
     copy::InMemoryCib,
     fencing::{manual_confirmation_warning, why_confirmation_unneeded, why_unfenceable},
+    form::delete_object,
     request::{ChangeRequest, NodeOperation, ResourceOperation},
 };
 
@@ -70,6 +71,16 @@ impl ChangeRequest {
                 };
                 let mut session = ConfigSession::new(old.clone());
                 notes.extend(load(&mut session, &text, *mode, access.live())?);
+                vec![validate_session(&session, &mut notes)?]
+            }
+            Self::Edit(edit) => {
+                let mut session = ConfigSession::new(old.clone());
+                notes.extend(edit.apply(&mut session.document)?);
+                vec![validate_session(&session, &mut notes)?]
+            }
+            Self::Delete { id } => {
+                let mut session = ConfigSession::new(old.clone());
+                notes.extend(delete_object(&mut session.document, id)?);
                 vec![validate_session(&session, &mut notes)?]
             }
             Self::Rollback { number } => {

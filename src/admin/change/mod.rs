@@ -9,13 +9,16 @@ mod commit;
 mod copy;
 mod dry_run;
 mod fencing;
+pub mod form;
+mod move_check;
 mod plan;
 mod request;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
 pub use commit::{
     CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, outdated_error,
-    resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
+    perform_without_preview, resolve_unconfirmed_change, write_if_preview_matches,
+    write_without_preview,
 };
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,

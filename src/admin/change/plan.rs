@@ -17,7 +17,10 @@ use crate::{
 };
 
 use super::{
-    dry_run::EvaluatedChange, fencing::missing_fence_device_warning, request::ChangeRequest,
+    dry_run::EvaluatedChange,
+    fencing::missing_fence_device_warning,
+    move_check::why_move_fails,
+    request::{ChangeRequest, ResourceOperation},
 };
 
 /// Identifies a previewed plan, so that a commit has exactly the previewed effect.
@@ -58,6 +61,9 @@ pub struct Plan {
     pub settles: bool,
     /// Number of actions that are due even without the change.
     pub due_anyway: usize,
+    /// Why a move would not bring the resource to the requested node. It is also among the notes.
+    #[serde(skip)]
+    pub move_obstacle: Option<String>,
 }
 
 /// Temporary or permanent downtime of a service.
@@ -150,6 +156,7 @@ impl Plan {
             guard_rails: predicted.rails.iter().map(GuardRail::from).collect(),
             settles: predicted.settles,
             due_anyway: predicted.due_anyway,
+            move_obstacle: None,
             notes: evaluated.notes.into_iter().chain(fencing_warning).collect(),
         }
     }
@@ -172,7 +179,21 @@ pub fn plan(access: &mut dyn Access, change: &ChangeRequest) -> Result<Plan, Fai
     let old = access.deciding()?;
     let evaluated = change.evaluate(access, old)?;
     let predicted = forecast_change(access, &evaluated)?;
-    Ok(Plan::new(change, evaluated, &predicted))
+    let move_obstacle = match change {
+        ChangeRequest::Resource {
+            id,
+            operation: ResourceOperation::Move {
+                node: Some(node), ..
+            },
+        } => why_move_fails(evaluated.final_cib(), query_quorum(access)?, id, node),
+        _ => None,
+    };
+    let mut plan = Plan::new(change, evaluated, &predicted);
+    plan.notes.extend(move_obstacle.clone());
+    Ok(Plan {
+        move_obstacle,
+        ..plan
+    })
 }
 
 pub(super) fn forecast_change(

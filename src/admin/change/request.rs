@@ -1,6 +1,7 @@
-//! Requested changes: a configuration text, a rollback, or an action on a resource or node. Each
-//! has an equivalent shell command.
+//! Requested changes: a configuration text, an edit or deletion of one object, a rollback, or an
+//! action on a resource or node. Each has an equivalent shell command.
 
+use super::form::ObjectEdit;
 use crate::{
     access::Access,
     cib::Cib,
@@ -27,6 +28,13 @@ pub enum ChangeRequest {
         language: Option<InputFormat>,
         /// Whether to replace or update.
         how: LoadMode,
+    },
+    /// Create or change one object from the input of its form.
+    Edit(ObjectEdit),
+    /// Delete a resource or constraint, and the references to it.
+    Delete {
+        /// Id of the object.
+        id: String,
     },
     /// Restore the configuration as it was after an earlier change.
     Rollback {
@@ -143,6 +151,11 @@ impl ChangeRequest {
                 LoadMode::Replace => "crm apply -f FILE".to_owned(),
                 LoadMode::Update => "crm configure load update FILE".to_owned(),
             },
+            Self::Edit(edit) => match edit.id() {
+                Some(id) => format!("crm configure edit {id}"),
+                None => "crm configure edit".to_owned(),
+            },
+            Self::Delete { id } => format!("crm configure delete {id}"),
             Self::Rollback { number } => format!("crm cib rollback {number}"),
             Self::Resource { id, operation } => {
                 format!("crm resource {}", operation.command_args(id))
@@ -155,7 +168,9 @@ impl ChangeRequest {
     /// configuration write. Actions cannot be rolled back automatically.
     pub(crate) fn is_daemon_action(&self) -> bool {
         match self {
-            Self::Text { .. } | Self::Rollback { .. } => false,
+            Self::Text { .. } | Self::Edit(_) | Self::Delete { .. } | Self::Rollback { .. } => {
+                false
+            }
             Self::Resource { operation, .. } => matches!(
                 operation,
                 ResourceOperation::Restart
