@@ -276,24 +276,71 @@ addEventListener("input", (event) => {
 	const form = /** @type {HTMLFormElement | null} */ (field.closest("form[data-plan]"));
 	if (field.id === "text") renumberLines();
 	if (!form || field.closest("#plan")) return;
-	const plan = form.querySelector("#plan");
-	plan?.setAttribute("aria-busy", "true");
+	form.dataset.changed = "";
+	addMemberRow(field);
+	cancelPreview(form);
+	previewTimer = setTimeout(() => preview(form), 500);
+});
+/** Marks the preview as outdated, and drops any pending update. @param {HTMLFormElement} form */
+function cancelPreview(form) {
+	form.querySelector("#plan")?.setAttribute("aria-busy", "true");
 	clearTimeout(previewTimer);
 	previewRequest.abort();
-	previewTimer = setTimeout(async () => {
-		previewRequest = new AbortController();
-		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
-		try {
-			const { main } = await fetchMain(form.dataset.plan ?? "", { method: "POST", body, signal: previewRequest.signal });
-			for (const id of ["answer", "asks", "plan"]) {
-				const [old, fresh] = [form.closest("dialog, main")?.querySelector(`#${id}`), main.querySelector(`#${id}`)];
-				if (old && fresh) morph(old, fresh);
-			}
-			const wrong = [...main.querySelectorAll("#lines .bad")].map((one) => one.textContent);
-			for (const one of form.querySelectorAll("#lines li")) one.classList.toggle("bad", wrong.includes(one.textContent));
-			if (main.querySelector("#plan")) plan?.removeAttribute("aria-busy");
-		} catch { /* superseded by a newer request, or failed: the plan stays marked as busy */ }
-	}, 500);
+}
+/** @param {HTMLFormElement} form */
+async function preview(form) {
+	previewRequest = new AbortController();
+	const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
+	try {
+		const { main } = await fetchMain(form.dataset.plan ?? "", { method: "POST", body, signal: previewRequest.signal });
+		showPreview(form, main);
+	} catch { /* superseded by a newer request, or failed: the plan stays marked as busy */ }
+}
+/**
+ * Shows the headline, plan and errors of a response, leaving the user's input alone.
+ * @param {HTMLFormElement} form @param {ParentNode} fresh
+ */
+function showPreview(form, fresh) {
+	for (const id of ["answer", "asks", "plan", "buttons"]) {
+		const [old, now] = [form.closest("dialog, main")?.querySelector(`#${id}`), fresh.querySelector(`#${id}`)];
+		if (old && now) morph(old, now);
+	}
+	const wrong = [...fresh.querySelectorAll("#lines .bad")].map((one) => one.textContent);
+	for (const one of form.querySelectorAll("#lines li")) one.classList.toggle("bad", wrong.includes(one.textContent));
+	for (const problem of fresh.querySelectorAll("[data-control]")) {
+		const [old, control] = [problem.id, problem.getAttribute("data-control") ?? ""].map((id) => document.getElementById(id));
+		if (!old || !control) continue;
+		morph(old, problem);
+		control.ariaInvalid = old.hasAttribute("data-invalid") ? "true" : null;
+	}
+	if (form === objectForm) announce(form.querySelector(".verdict")?.textContent ?? "");
+}
+
+/* ---- Object forms ---- */
+
+const objectForm = /** @type {HTMLFormElement | null} */ (document.querySelector("form[data-object]"));
+if (objectForm) byId("main").dataset.from = objectForm.dataset.object;
+
+/** Keeps an empty row at the end of a group's members. @param {HTMLInputElement} field */
+function addMemberRow(field) {
+	const row = field.closest(".members > li");
+	if (!row || row.nextElementSibling || !field.value) return;
+	const next = /** @type {Element} */ (row.cloneNode(true));
+	row.after(next);
+	/** @type {HTMLSelectElement} */ (next.firstElementChild).value = "";
+}
+
+// A one-line field would drop the line breaks of pasted text, so replace it with a text area.
+objectForm?.addEventListener("paste", (event) => {
+	const field = event.target, pasted = event.clipboardData?.getData("text") ?? "";
+	if (!(field instanceof HTMLInputElement) || !field.closest(".entry") || field.readOnly || !pasted.trim().includes("\n")) return;
+	event.preventDefault();
+	const area = document.createElement("textarea");
+	for (const { name, value } of field.attributes) if (name !== "type" && name !== "value") area.setAttribute(name, value);
+	area.value = field.value.slice(0, field.selectionStart ?? 0) + pasted + field.value.slice(field.selectionEnd ?? 0);
+	field.replaceWith(area);
+	area.focus();
+	area.dispatchEvent(new Event("input", { bubbles: true }));
 });
 
 /* ---- Editor ---- */
@@ -389,11 +436,17 @@ completionList?.addEventListener("mousedown", (event) => {
 });
 
 let sent = false;
-/** Whether the editor has changes that leaving the page would lose. */
-const hasUnsavedText = () => text && !sent && ("changed" in text.dataset || text.value !== text.defaultValue);
+/** Whether the editor or an object form has changes that leaving the page would lose. */
+const hasUnsavedText = () => !sent && (objectForm?.hasAttribute("data-changed") || text && ("changed" in text.dataset || text.value !== text.defaultValue));
 addEventListener("submit", async (event) => {
 	const form = /** @type {HTMLFormElement} */ (event.target), button = /** @type {HTMLButtonElement | null} */ (event.submitter);
-	if (text && form.contains(text) && button?.matches(".do") && form.dataset.plan) {
+	if (form === objectForm && button?.id === "preview") {
+		event.preventDefault();
+		cancelPreview(form);
+		await preview(form);
+		return byId("plan").focus();
+	}
+	if ((form === objectForm || text && form.contains(text)) && button?.matches(".do") && form.dataset.plan) {
 		event.preventDefault(); // submit by script, so that the text survives if the server does not respond
 		commit(form, button);
 		return;
@@ -414,7 +467,7 @@ addEventListener("submit", async (event) => {
 async function commit(form, button) {
 	clearTimeout(previewTimer);
 	previewRequest.abort();
-	let why = "unsent";
+	let why = "unsent", result = "h1";
 	button.disabled = true;
 	try {
 		const body = new URLSearchParams(/** @type {any} */ (new FormData(form)));
@@ -427,15 +480,13 @@ async function commit(form, button) {
 		const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
 		localTimes(fresh);
 		if (!fresh.getElementById("answer")) throw new Error(`no page: ${response.status}`);
-		for (const id of ["answer", "plan"]) {
-			const [old, now] = [byId(id), fresh.getElementById(id)];
-			if (old && now) morph(old, now);
-		}
+		showPreview(form, fresh);
+		if (form === objectForm && fresh.getElementById("plan")) result = "#plan";
 	} catch {
 		const title = document.querySelector("h1");
 		if (title) title.textContent = uiString(why);
 	}
-	document.querySelector("h1")?.scrollIntoView({ block: "center" });
+	document.querySelector(result)?.scrollIntoView({ block: result === "h1" ? "center" : "start" });
 	button.disabled = false;
 }
 addEventListener("beforeunload", (event) => {

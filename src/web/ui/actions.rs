@@ -16,8 +16,9 @@ use super::plan::{
 };
 use super::snapshot::PageContext;
 use crate::i18n::Locale;
-use crate::terms::{CrmExit, span};
+use crate::terms::{CrmExit, Role, span};
 use systole_admin::access::Access as _;
+use systole_admin::analysis::dashboard::DashboardHealth;
 use systole_admin::analysis::explain::{ExplainContext, resource::score_tables};
 use systole_admin::change::{
     ChangeRequest, CommitOptions, CommitRejection, MoveLifetime, NodeOperation, Plan,
@@ -47,6 +48,8 @@ pub(super) enum ActionTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UiActionKind {
     Move,
+    /// A move of the promoted role.
+    Switchover,
     Ban,
     Clear,
     Start,
@@ -62,8 +65,9 @@ pub(crate) enum UiActionKind {
 }
 
 impl UiActionKind {
-    const ALL: [UiActionKind; 13] = [
+    const ALL: [UiActionKind; 14] = [
         UiActionKind::Move,
+        UiActionKind::Switchover,
         UiActionKind::Ban,
         UiActionKind::Clear,
         UiActionKind::Start,
@@ -82,6 +86,7 @@ impl UiActionKind {
     fn path_segment(self) -> &'static str {
         match self {
             Self::Move => "move",
+            Self::Switchover => "switchover",
             Self::Ban => "ban",
             Self::Clear => "clear",
             Self::Start => "start",
@@ -95,6 +100,10 @@ impl UiActionKind {
             Self::Fence => "fence",
             Self::Rollback => "rollback",
         }
+    }
+
+    fn is_move(self) -> bool {
+        matches!(self, Self::Move | Self::Switchover)
     }
 
     /// Returns the permission that the action requires.
@@ -125,7 +134,7 @@ impl UiAction {
     }
 
     /// Returns the change that the form requests.
-    fn change(&self, form: &FormFields) -> Option<ChangeRequest> {
+    pub(super) fn change(&self, form: &FormFields) -> Option<ChangeRequest> {
         let to = form.get("to").map(str::to_owned);
         let lifetime = match form.get("for").unwrap_or(DEFAULT_LIFETIME) {
             "forever" => MoveLifetime::Forever,
@@ -138,7 +147,7 @@ impl UiAction {
             ActionTarget::Resource(id) => ChangeRequest::Resource {
                 id: id.clone(),
                 operation: match self.kind {
-                    UiActionKind::Move => ResourceOperation::Move {
+                    UiActionKind::Move | UiActionKind::Switchover => ResourceOperation::Move {
                         node: to,
                         lasting: lifetime,
                     },
@@ -178,7 +187,7 @@ impl UiAction {
     }
 
     /// Returns the path of the target's page.
-    fn target_path(&self) -> String {
+    pub(super) fn target_path(&self) -> String {
         match &self.target {
             ActionTarget::Resource(id) => format!("/resources/{}", percent_encode(id)),
             ActionTarget::Node(name) => format!("/nodes/{}", percent_encode(name)),
@@ -186,7 +195,7 @@ impl UiAction {
         }
     }
 
-    fn path(&self) -> String {
+    pub(super) fn path(&self) -> String {
         format!("{}/{}", self.target_path(), self.kind.path_segment())
     }
 
@@ -204,13 +213,16 @@ impl UiAction {
     }
 
     /// Returns the subject of the preview sentence, such as `Moving vip to host1`.
-    fn preview_subject(&self, locale: Locale, form: &FormFields) -> Markup {
+    pub(super) fn preview_subject(&self, locale: Locale, form: &FormFields) -> Markup {
         let target = match &self.target {
             ActionTarget::Resource(id) | ActionTarget::Node(id) => isolated_name(id),
             ActionTarget::Change(number) => html! { (number) },
         };
         match (self.kind, form.get("to")) {
             (UiActionKind::Move, Some(to)) => locale.moving_to(&target, &isolated_name(to)),
+            (UiActionKind::Switchover, Some(to)) => {
+                locale.switching_to(&target, &isolated_name(to))
+            }
             (UiActionKind::Ban, Some(from)) => locale.banning_from(&target, &isolated_name(from)),
             _ => locale.action_subject(self.kind, &target),
         }
@@ -266,7 +278,9 @@ pub(super) fn handle_request(
     form: &FormFields,
 ) -> Result<PageResponse, Failure> {
     let candidates = match action.kind {
-        UiActionKind::Move | UiActionKind::Ban => candidate_nodes(context, action)?,
+        UiActionKind::Move | UiActionKind::Switchover | UiActionKind::Ban => {
+            candidate_nodes(context, action)?
+        }
         _ => Vec::new(),
     };
     // Preselect the most likely node when the page is first opened.
@@ -372,9 +386,15 @@ fn candidate_nodes(
         return Err(unknown_resource_error(context.access.cib()?.root(), id));
     };
     let tables = score_tables(&explain_context, found);
+    let facts = &explain_context.outcome.facts;
+    // Moving a promotable clone moves its promoted role, so its other instances are the targets.
+    let moves_role = action.kind.is_move() && facts.rscs[facts.top_of(found)].flags.promotable;
+    let parts = facts.leaves(found);
     let runs_on = |node: &str| {
-        let row = context.dashboard.find_row(id);
-        row.is_some_and(|row| row.on.iter().any(|(on, _)| on == node))
+        let all = parts.iter().map(|part| &facts.rscs[*part]);
+        let counted = all.filter(|it| !moves_role || it.role == Role::Promoted);
+        let mut nodes = counted.flat_map(|it| &it.active);
+        nodes.any(|on| facts.nodes[*on].name.as_str() == node)
     };
     let rows = tables.first().map(|(_, all)| all.as_slice());
     let mut candidates: Vec<CandidateNode> = rows
@@ -417,7 +437,13 @@ fn render_form(
         Some(rejection) => Err(rejection),
         None => planned.map_err(FormRejection::from),
     };
+    let is_impossible = planned.is_ok_and(|plan| plan.move_obstacle.is_some());
     let (style, sentence, reason) = match preview {
+        // The reason is among the plan's notes.
+        Ok(_) if is_impossible => {
+            let sentence = locale.is_not_possible(&action.preview_subject(locale, form));
+            (DashboardHealth::Warn.into(), sentence, None)
+        }
         Ok(plan) => {
             let (health, sentence) =
                 describe_effect(locale, &action.preview_subject(locale, form), plan);
@@ -445,8 +471,8 @@ fn render_form(
                 }
                 @if let Err(why) = &allowed { p { small { (why) } } }
             }
-            p.row {
-                @if has_permission { button.do disabled[allowed.is_err()] { (locale.submit_label(action.kind)) } }
+            p.row #buttons {
+                @if has_permission { button.do disabled[allowed.is_err() || is_impossible] { (locale.submit_label(action.kind)) } }
                 " " button.no-script formaction=(format!("{path}/plan")) formnovalidate { (locale.update_preview()) }
                 " " a.button href=(action.target_path()) data-close { (locale.cancel()) }
             }
@@ -458,6 +484,7 @@ fn render_form(
 fn action_help(locale: Locale, action: &UiAction) -> Option<&'static str> {
     Some(match (action.kind, &action.target) {
         (UiActionKind::Fence, _) => locale.fencing_help(),
+        (UiActionKind::Switchover, _) => locale.switchover_help(),
         (UiActionKind::Standby, _) => locale.standby_help(),
         (UiActionKind::Maintenance, ActionTarget::Node(_)) => locale.node_maintenance_help(),
         (UiActionKind::Maintenance, _) => locale.maintenance_help(),
@@ -485,9 +512,15 @@ fn render_fields(
     html! {
         @if !candidates.is_empty() {
             fieldset {
-                legend { @if action.kind == UiActionKind::Move { (locale.move_to()) } @else { (locale.ban_from()) } }
+                legend {
+                    @match action.kind {
+                        UiActionKind::Move => (locale.move_to()),
+                        UiActionKind::Switchover => (locale.promote_on()),
+                        _ => (locale.ban_from()),
+                    }
+                }
                 @for it in candidates {
-                    @let moves = action.kind == UiActionKind::Move;
+                    @let moves = action.kind.is_move();
                     @let is_disabled = it.hindrance.is_some() && moves || it.is_current && moves;
                     label.choice {
                         input type="radio" name="to" value=(it.node) checked[form.get("to") == Some(&it.node)] disabled[is_disabled];

@@ -9,12 +9,11 @@ use similar::TextDiff;
 
 use super::actions::{commit_options, render_commit_fields};
 use super::changes::{author_name, render_table};
-use super::components::{
-    SourcedText, StatusStyle, crm_message, isolated_name, render_icon, tile, two_columns,
-};
+use super::components::{SourcedText, StatusStyle, crm_message, isolated_name, render_icon, tile};
 use super::forms::{FormFields, PageResponse};
 use super::layout::{PageContent, capitalize, to_headline as headline_of};
 use super::merge::three_way_merge;
+use super::objects::render_tabs;
 use super::permissions::UiPermission;
 use super::plan::{
     FormRejection, commit_change, describe_effect, failure_http_status, render_diff, render_plan,
@@ -23,6 +22,7 @@ use super::plan::{
 use super::snapshot::PageContext;
 use crate::cib::Cib;
 use crate::i18n::Locale;
+use crate::language::parse_all;
 use crate::rpc::AdminRequest;
 use crate::terms::CrmExit;
 use crate::xml::Element;
@@ -144,12 +144,24 @@ pub(super) fn handle_request(
     }
     let check = match plan(&mut *context.user_access(), &change) {
         Ok(plan) => DraftCheck::Valid(Box::new(plan), notes),
-        Err(failure) => DraftCheck::Invalid(failure),
+        Err(failure) => DraftCheck::Invalid(with_position(failure, &draft.text)),
     };
     // If nothing was rejected, the user only asked to validate the text.
     let status = rejection.as_ref().map_or(StatusCode::OK, |it| it.status);
     let content = render_page(context, form, &draft, &check, rejection)?;
     Ok(PageResponse::Page(status, content))
+}
+
+/// Points an error about an object, such as `vip: there is no agent ...`, at that object's name.
+fn with_position(mut failure: Failure, text: &str) -> Failure {
+    if failure.source.is_none()
+        && let Some((id, _)) = failure.message.split_once(": ")
+        && let Ok(objects) = parse_all(text)
+        && let Some(object) = objects.iter().find(|it| it.id() == id)
+    {
+        failure.source = Some((text.to_owned(), object.name_span.clone()));
+    }
+    failure
 }
 
 /// Returns the digest of the draft. A commit must match the previewed text as well as the plan,
@@ -287,8 +299,8 @@ fn render_page(
         "crm configure edit",
         &render_editor(locale, draft, error_position.as_ref().map(|it| it.line)),
     );
-    let right = html! { (planned) (tile("changes", locale.change_history(), "crm cib log", &render_table(locale, &log))) };
     let body = html! {
+        (render_tabs(locale, true))
         p.band #moved role="status" hidden {
             (locale.configuration_changed_since_load()) " "
             a href="/configuration" { (locale.reload()) }
@@ -300,8 +312,9 @@ fn render_page(
         }
         form #plan-form method="post" action="/configuration" data-plan="/configuration/plan" {
             input type="hidden" name="version" value=(draft.version);
-            (two_columns(&left, &right))
+            div.cols { div.col { (left) } div.col.beside { (planned) } }
         }
+        (tile("changes", locale.change_history(), "crm cib log", &render_table(locale, &log)))
     };
     Ok(PageContent::form(locale.configuration().to_owned(), body))
 }
@@ -453,6 +466,15 @@ fn locate_error((source, span): &(String, Range<usize>)) -> ErrorPosition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_about_an_object_points_at_its_name() {
+        let text = "primitive a ocf:x:A\nprimitive vip ocf:x:B\n";
+        let failure = Failure::new(CrmExit::CONFIG, "vip: there is no agent ocf:x:B");
+        let source = with_position(failure, text).source.expect("a position");
+        let found = locate_error(&source);
+        assert_eq!((found.line, found.column, found.length), (2, 11, 3));
+    }
 
     #[test]
     fn error_position_counts_characters() {

@@ -38,6 +38,12 @@ impl FormFields {
             .map(|(_, value)| value.replace("\r\n", "\n"))
     }
 
+    /// Returns all fields in order, with values as [`Self::raw_text`] returns them.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (&str, String)> {
+        let all = self.fields.iter();
+        all.map(|(name, value)| (name.as_str(), value.replace("\r\n", "\n")))
+    }
+
     /// Returns a copy with one more field.
     pub(super) fn with_field(&self, name: &str, value: &str) -> Self {
         let mut form = self.clone();

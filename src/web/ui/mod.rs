@@ -18,6 +18,7 @@ mod layout;
 mod load_balancer;
 mod merge;
 mod node;
+mod objects;
 mod overview;
 mod peer_links;
 mod permissions;
@@ -29,6 +30,7 @@ mod resubmit;
 mod snapshot;
 mod strings;
 mod timeline;
+mod unpreviewed;
 mod what_if;
 
 #[cfg(test)]
@@ -60,6 +62,7 @@ use components::{crm_message, message_with_commands, render_headline};
 use forecast_cache::ForecastCache;
 use forms::{FormFields, PageResponse};
 use layout::{PageContent, page_response, serve_asset};
+use objects::ObjectRoute;
 use permissions::UiPermission;
 use snapshot::PageContext;
 use systole_admin::failure::Failure;
@@ -81,6 +84,8 @@ enum View {
     /// Export of one incident.
     Report(report::ExportFormat),
     Configuration,
+    /// The list of configuration objects, or the form of one.
+    Objects(ObjectRoute),
     Change(u64),
     WhatIf,
     /// The multi-cluster overview.
@@ -120,6 +125,9 @@ impl View {
                 Ok(number) => Self::for_action(ActionTarget::Change(number), segment),
                 Err(_) => Self::NotFound,
             },
+            ["configuration", rest @ ..] => {
+                ObjectRoute::parse(rest).map_or(Self::NotFound, Self::Objects)
+            }
             ["what-if"] => Self::WhatIf,
             ["clusters"] => Self::Clusters,
             ["answer"] => Self::Summary,
@@ -140,14 +148,18 @@ impl View {
 
     /// Returns whether the view is a form with a preview.
     fn is_form(&self) -> bool {
-        matches!(self, Self::Action(_) | Self::Configuration)
+        matches!(self, Self::Action(_) | Self::Configuration) || self.is_object_form()
+    }
+
+    fn is_object_form(&self) -> bool {
+        matches!(self, Self::Objects(route) if *route != ObjectRoute::List)
     }
 
     /// Returns the permission needed to submit this view's form.
     fn required_permission(&self) -> Option<UiPermission> {
         match self {
             Self::Action(action) => Some(action.kind.required_permission()),
-            Self::Configuration => Some(UiPermission::Configure),
+            Self::Configuration | Self::Objects(_) => Some(UiPermission::Configure),
             Self::Trial => Some(UiPermission::EndTrial),
             _ => None,
         }
@@ -171,8 +183,9 @@ impl View {
     ) -> Result<PageResponse, Failure> {
         // Reject a submission that the user has no permission for. The UI shows no button to such a
         // user, so this happens only if the page was out of date or the request came from
-        // elsewhere.
-        if form.is_submission
+        // elsewhere. Such a user gets no object form either: it runs agents, and its preview would
+        // confirm a guessed password.
+        if (form.is_submission || self.is_object_form())
             && let Some(permission) = self.required_permission()
             && let Err(why) = context.check_permission(permission)
         {
@@ -180,6 +193,11 @@ impl View {
             return Ok(PageResponse::Page(StatusCode::FORBIDDEN, content));
         }
         if let Some(readable_cib) = context.readable_cib.clone() {
+            if let Self::Action(action) = self
+                && let Some(response) = unpreviewed::handle_request(context, action, form)
+            {
+                return Ok(response);
+            }
             return restricted::render_view(context, &readable_cib, self);
         }
         match self {
@@ -190,6 +208,7 @@ impl View {
             )),
             Self::Action(action) => actions::handle_request(context, action, form),
             Self::Configuration => configuration::handle_request(context, form),
+            Self::Objects(route) => objects::handle_request(context, route, form),
             Self::Timeline => timeline::render_view(context, form).map(PageResponse::from),
             Self::Trial => confirm::confirm_or_revert(context, form),
             Self::NotFound => Ok(PageResponse::Page(
@@ -212,6 +231,7 @@ impl View {
             Self::Clusters => Ok(clusters::render_view(context.locale, &context.clusters)),
             Self::Action(_)
             | Self::Configuration
+            | Self::Objects(_)
             | Self::Timeline
             | Self::Report(_)
             | Self::Summary
@@ -305,9 +325,19 @@ async fn handle_page(
         Ok(snapshot) => snapshot,
         Err(why) => {
             let status = StatusCode::SERVICE_UNAVAILABLE;
-            let resubmit_page = (view == View::Configuration)
-                .then(|| resubmit::render_view(web_request.locale, &why, &form))
-                .flatten();
+            let resubmit_page = match &view {
+                View::Configuration => resubmit::render_view(web_request.locale, &why, &form),
+                View::Objects(route) if is_post => {
+                    let path = route.path();
+                    Some(resubmit::render_fields(
+                        web_request.locale,
+                        &why,
+                        &path,
+                        &form,
+                    ))
+                }
+                _ => None,
+            };
             let content =
                 resubmit_page.unwrap_or_else(|| daemon_down_page(web_request.locale, &why));
             return page_response(status, &web_request, None, content);

@@ -125,7 +125,7 @@ pub(super) fn render_plan(locale: Locale, plan: &Plan) -> Markup {
                 tbody { @for it in &plan.interrupted { (render_interruption(locale, it)) } }
             }
         }
-        @for entry in &plan.notes { p { (crm_message(entry)) } }
+        @for entry in &plan.notes { p.note { (crm_message(entry)) } }
         input type="hidden" name="shown" value=(format!("{} {}", plan.mark.version, plan.mark.digest));
         input type="hidden" name="rails" value=(plan.guard_rails.len());
     }

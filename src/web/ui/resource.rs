@@ -8,6 +8,7 @@ use super::components::{
     status_badge, tile, two_columns,
 };
 use super::layout::{PageContent, capitalize};
+use super::objects::{ObjectRoute, render_add_buttons, render_related};
 use super::overview::render_locations;
 use super::snapshot::PageContext;
 use super::what_if::{render_downtime, render_outcome};
@@ -18,6 +19,7 @@ use systole_admin::analysis::dashboard::{DashboardHealth, ResourceRow};
 use systole_admin::analysis::events::{ClusterEventRecord, load_events};
 use systole_admin::analysis::explain::resource::{ScoreTableRow, explain_resource, score_tables};
 use systole_admin::analysis::explain::{ExplainContext, agent_output::fetch_failure_output};
+use systole_admin::change::form::ObjectKind;
 use systole_admin::failure::Failure;
 use systole_admin::ops::config_history::{MoveRecord, move_constraints};
 use systole_admin::ops::resource::unknown_resource_error;
@@ -57,8 +59,18 @@ pub(super) fn render_list(context: &PageContext) -> PageContent {
         (_, 0) => (DashboardHealth::Ok, locale.no_resource_down().to_owned()),
         (_, some) => (DashboardHealth::Bad, locale.resources_down(some)),
     };
+    let kinds = [
+        ObjectKind::Resource,
+        ObjectKind::FenceDevice,
+        ObjectKind::Group,
+        ObjectKind::Clone,
+    ];
+    let buttons = html! {
+        (render_add_buttons(context, &kinds))
+        p { a href=(ObjectRoute::List.path()) { (locale.constraints_and_properties()) } }
+    };
     let body = html! {
-        (render_headline(health.into(), &sentence, &html! {}))
+        (render_headline(health.into(), &sentence, &buttons))
         (tile("services", locale.resources(), &rows.len().to_string(), &table))
     };
     PageContent::new(sentence, body)
@@ -95,7 +107,16 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     };
     let moves: Vec<&MoveRecord> = moves.iter().filter(is_about).collect();
     let moved = moves.iter().any(|constraint| constraint.what.rsc == id);
-    let kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
+    let mut kinds = applicable_actions(row, facts.rscs[found].flags.maintenance, moved);
+    let is_promotable = facts.rscs[top].flags.promotable;
+    let is_everywhere = row.is_some_and(|row| row.on.len() >= context.dashboard.nodes.len());
+    if let Some(at) = kinds.iter().position(|it| *it == UiActionKind::Move) {
+        if is_promotable {
+            kinds[at] = UiActionKind::Switchover;
+        } else if is_everywhere {
+            kinds.remove(at);
+        }
+    }
     let (sentence, rest) = split_explanation(&explanation.head);
     let reason = html! {
         @if !rest.is_empty() { p { (crm_message(&capitalize(rest))) } }
@@ -125,7 +146,8 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     };
     let whole: Vec<&str> = std::iter::once(id).chain(parts.iter().copied()).collect();
     let configuration = cib.configuration().map(|all| text_about(all, &whole));
-    let configuration = html! { pre { (configuration.unwrap_or_default()) } };
+    let configuration =
+        html! { (render_related(context, id)) pre { (configuration.unwrap_or_default()) } };
     let left = html! {
         (super::load_balancer::render_tiles(locale, &LoadBalancerStates::within(facts, found)))
         (tile("why", locale.placement(), "", &why))

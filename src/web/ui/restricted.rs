@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::View;
+use super::actions::{ActionTarget, render_buttons};
 use super::components::{
     StatusStyle, event_list, message_with_commands, node_link, render_headline, resource_link,
     status_badge, tile,
@@ -16,6 +17,7 @@ use super::forms::PageResponse;
 use super::layout::PageContent;
 use super::overview::render_locations;
 use super::snapshot::PageContext;
+use super::unpreviewed::{NODE_ACTIONS, RESOURCE_ACTIONS};
 use crate::cib::Cib;
 use crate::i18n::Locale;
 use crate::terms::CrmExit;
@@ -216,8 +218,10 @@ impl RestrictedView<'_> {
             .readable_cib
             .configuration()
             .map(|all| text_about(all, &[id]));
-        let reason =
-            html! { p { (self.render_resource_state(row)) " " (self.render_locations(row)) } };
+        let reason = html! {
+            p { (self.render_resource_state(row)) " " (self.render_locations(row)) }
+            (render_buttons(self.now, &ActionTarget::Resource(id.to_owned()), &RESOURCE_ACTIONS))
+        };
         let health = match self.is_status_readable(&row.parts) {
             true => row.mood,
             false => DashboardHealth::Unsure,
@@ -234,7 +238,10 @@ impl RestrictedView<'_> {
         let node = self.now.dashboard.nodes.iter().find(|it| it.name == id);
         let node = node.filter(|_| self.visible_nodes().contains(id));
         let node = node.ok_or_else(|| not_found("node", id))?;
-        let reason = html! { p { (self.render_node_state(node)) } };
+        let reason = html! {
+            p { (self.render_node_state(node)) }
+            (render_buttons(self.now, &ActionTarget::Node(id.to_owned()), &NODE_ACTIONS))
+        };
         let body = html! { (render_headline(DashboardHealth::Meant.into(), id, &reason)) (self.render_operations(id)) };
         Ok(PageContent::new(id.to_owned(), body))
     }

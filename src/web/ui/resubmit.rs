@@ -34,3 +34,24 @@ pub(super) fn render_view(locale: Locale, why: &str, form: &FormFields) -> Optio
     content.down = 1;
     Some(content)
 }
+
+/// Renders the submitted fields of the object form at `path` as hidden fields.
+pub(super) fn render_fields(
+    locale: Locale,
+    why: &str,
+    path: &str,
+    form: &FormFields,
+) -> PageContent {
+    let sentence = locale.nothing_changed_daemon_down();
+    let reason = html! { p { (crm_message(why)) } p { (locale.form_input_is_kept()) } };
+    let body = html! {
+        (render_headline(StatusStyle::ALERT, sentence, &reason))
+        form.tile method="post" action=(format!("{path}/plan")) {
+            @for (name, value) in form.pairs() { input type="hidden" name=(name) value=(value); }
+            p.row { button.do { (locale.resubmit()) } " " small { (locale.plan_comes_first()) } }
+        }
+    };
+    let mut content = PageContent::form(sentence.to_owned(), body);
+    content.down = 1;
+    content
+}

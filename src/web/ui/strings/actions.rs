@@ -10,6 +10,7 @@ texts! {
     action_label(kind: UiActionKind) {
         en { kind:
             UiActionKind::Move => "Move",
+            UiActionKind::Switchover => "Switch over",
             UiActionKind::Ban => "Ban",
             UiActionKind::Clear => "Clear moves and bans",
             UiActionKind::Start => "Start",
@@ -25,6 +26,7 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
+            UiActionKind::Switchover => "Umschalten",
             UiActionKind::Ban => "Sperren",
             UiActionKind::Clear => "Verschiebungen/Sperren aufheben",
             UiActionKind::Start => "Starten",
@@ -40,6 +42,7 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动",
+            UiActionKind::Switchover => "切换主实例",
             UiActionKind::Ban => "禁止运行",
             UiActionKind::Clear => "清除移动和禁止",
             UiActionKind::Start => "启动",
@@ -58,6 +61,7 @@ texts! {
     submit_label(kind: UiActionKind) {
         en { kind:
             UiActionKind::Move => "Move",
+            UiActionKind::Switchover => "Switch over",
             UiActionKind::Ban => "Ban",
             UiActionKind::Clear => "Clear",
             UiActionKind::Start => "Start",
@@ -73,6 +77,7 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Verschieben",
+            UiActionKind::Switchover => "Umschalten",
             UiActionKind::Ban => "Sperren",
             UiActionKind::Clear => "Aufheben",
             UiActionKind::Start => "Starten",
@@ -88,6 +93,7 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动",
+            UiActionKind::Switchover => "切换",
             UiActionKind::Ban => "禁止运行",
             UiActionKind::Clear => "清除",
             UiActionKind::Start => "启动",
@@ -106,6 +112,7 @@ texts! {
     action_subject(kind: UiActionKind, target: &Markup) -> Markup {
         en { kind:
             UiActionKind::Move => "Moving {target}",
+            UiActionKind::Switchover => "Switching {target} over",
             UiActionKind::Ban => "Banning {target}",
             UiActionKind::Clear => "Clearing the moves and bans of {target}",
             UiActionKind::Start => "Starting {target}",
@@ -121,6 +128,7 @@ texts! {
         }
         de { kind:
             UiActionKind::Move => "Das Verschieben von {target}",
+            UiActionKind::Switchover => "Das Umschalten von {target}",
             UiActionKind::Ban => "Das Sperren von {target}",
             UiActionKind::Clear => "Das Aufheben der Verschiebungen und Sperren von {target}",
             UiActionKind::Start => "Das Starten von {target}",
@@ -136,6 +144,7 @@ texts! {
         }
         zh { kind:
             UiActionKind::Move => "移动 {target} ",
+            UiActionKind::Switchover => "切换 {target} 的主实例",
             UiActionKind::Ban => "禁止 {target} 运行",
             UiActionKind::Clear => "清除 {target} 的移动和禁止",
             UiActionKind::Start => "启动 {target} ",
@@ -155,6 +164,16 @@ texts! {
         de "Das Verschieben von {target} auf {node}"
         zh "将 {target} 移动到 {node} "
     }
+    switching_to(target: &Markup, node: &Markup) -> Markup {
+        en "Switching {target} over to {node}"
+        de "Das Umschalten von {target} auf {node}"
+        zh "将 {target} 的主实例切换到 {node} "
+    }
+    is_not_possible(subject: &Markup) -> Markup {
+        en "{subject} is not possible now."
+        de "{subject} ist derzeit nicht möglich."
+        zh "{subject}目前无法执行。"
+    }
     banning_from(target: &Markup, node: &Markup) -> Markup {
         en "Banning {target} from {node}"
         de "Das Sperren von {target} auf {node}"
@@ -166,6 +185,18 @@ texts! {
         de "Der Knoten wird aus- und wieder eingeschaltet. Seine Ressourcen starten auf anderen \
              Knoten, sobald er ausgeschaltet ist."
         zh "该节点将被断电重启。断电后，其资源会立即在其他节点上启动。"
+    }
+    switchover_help {
+        en "The promoted instance is demoted, and the chosen one is promoted. When the duration \
+             ends, the promotion scores decide again."
+        de "Die hochgestufte Instanz wird herabgestuft und die gewählte hochgestuft. Nach Ablauf \
+             der Dauer entscheiden wieder die Promotion-Scores."
+        zh "当前的主实例将被降级，所选实例将被提升。持续时间结束后，重新由提升分数决定。"
+    }
+    no_preview_with_acls {
+        en "There is no preview, because your role cannot read the whole configuration."
+        de "Es gibt keine Vorschau, da Ihre Rolle nicht die ganze Konfiguration lesen darf."
+        zh "您的角色无法读取完整配置，因此没有预览。"
     }
     standby_help {
         en "The node runs no resources until it is brought online again, so it can be powered \
@@ -192,6 +223,7 @@ texts! {
     }
 
     move_to { en "Move to" de "Verschieben auf" zh "移动到" }
+    promote_on { en "Promote the instance on" de "Instanz hochstufen auf" zh "提升以下节点上的实例" }
     ban_from { en "Ban from" de "Sperren auf" zh "禁止在以下节点运行" }
     current_node { en "current node" de "aktueller Knoten" zh "当前节点" }
     lifetime { en "Duration" de "Dauer" zh "持续时间" }

@@ -17,6 +17,7 @@ mod layout;
 mod load_balancer;
 mod login;
 mod node;
+mod objects;
 mod overview;
 mod plan;
 mod resource;

@@ -7,6 +7,11 @@ use crate::i18n::texts;
 texts! {
     resource { en "Resource" de "Ressource" zh "资源" }
     agent { en "Agent" de "Agent" zh "代理" }
+    constraints_and_properties {
+        en "Constraints and cluster properties"
+        de "Constraints und Cluster-Eigenschaften"
+        zh "约束和集群属性"
+    }
     no_resources { en "There are no resources yet." de "Es gibt noch keine Ressourcen." zh "尚无资源。" }
     no_resource_down { en "No resource is down." de "Keine Ressource ist ausgefallen." zh "没有资源中断。" }
     resources_down(count: usize) {

@@ -1,0 +1,161 @@
+//! Lists of configuration objects, with links to their forms.
+
+use maud::{Markup, html};
+
+use super::route::ObjectRoute;
+use crate::cib::config::{constraint::referenced_resources, options};
+use crate::i18n::Locale;
+use crate::ui::components::{isolated_name, render_headline, resource_link, tile};
+use crate::ui::layout::PageContent;
+use crate::ui::permissions::UiPermission;
+use crate::ui::snapshot::PageContext;
+use crate::xml::Element;
+use systole_admin::analysis::dashboard::DashboardHealth;
+use systole_admin::change::form::{ObjectKind, find_object};
+use systole_admin::ops::object::is_resource;
+
+/// Renders the links between the list of objects and the text editor.
+pub(in crate::ui) fn render_tabs(locale: Locale, is_editor: bool) -> Markup {
+    let current = |is_current: bool| is_current.then_some("page");
+    html! {
+        nav.tabs aria-label=(locale.configuration()) {
+            a href=(ObjectRoute::List.path()) aria-current=[current(!is_editor)] { (locale.form_tab_objects()) }
+            a href="/configuration" aria-current=[current(is_editor)] { (locale.form_tab_text()) }
+        }
+    }
+}
+
+/// Renders a button that adds each kind of object, if the user has permission.
+pub(in crate::ui) fn render_add_buttons(context: &PageContext, kinds: &[ObjectKind]) -> Markup {
+    html! {
+        @if can_configure(context) {
+            div.row {
+                @for kind in kinds { a.button href=(ObjectRoute::New(*kind).path()) { (context.locale.form_add(*kind)) } }
+            }
+        }
+    }
+}
+
+/// Renders a resource, its members and their constraints.
+pub(in crate::ui) fn render_related(context: &PageContext, id: &str) -> Markup {
+    let configuration = context.cib().configuration();
+    let resource = configuration.and_then(|all| find_object(all, id).ok());
+    let parts = resource.into_iter().flat_map(Element::descendants);
+    let mut objects: Vec<&Element> = parts.filter(|it| is_resource(it.tag())).collect();
+    let ids: Vec<&str> = objects.iter().filter_map(|it| it.id()).collect();
+    let constraints = section(context, "constraints");
+    objects.extend(constraints.filter(|it| referenced_resources(it).any(|id| ids.contains(&id))));
+    render_table(context, &objects)
+}
+
+/// Renders all objects.
+pub(super) fn render_view(context: &PageContext) -> PageContent {
+    let locale = context.locale;
+    let all = section(context, "resources").flat_map(Element::descendants);
+    let (devices, resources): (Vec<_>, Vec<_>) = all
+        .filter(|it| is_resource(it.tag()))
+        .partition(|it| ObjectKind::of(it) == Some(ObjectKind::FenceDevice));
+    let constraints: Vec<_> = section(context, "constraints").collect();
+    let list = |id, title, objects: &[&Element], kinds: &[ObjectKind]| {
+        let body = html! { (render_table(context, objects)) (render_add_buttons(context, kinds)) };
+        tile(id, title, &objects.len().to_string(), &body)
+    };
+    let configured = |option: &options::ClusterOption| {
+        Some((
+            option.name,
+            options::configured(context.cib(), option.name)?,
+        ))
+    };
+    let properties = html! {
+        dl.facts {
+            @for (name, value) in options::OPTIONS.iter().filter_map(configured) { dt { (name) } dd { (isolated_name(value)) } }
+        }
+        @if can_configure(context) {
+            div.row { a.button href=(ObjectRoute::Properties.path()) { (locale.form_add(ObjectKind::Properties)) } }
+        }
+    };
+    let reason = html! {
+        p { (locale.form_list_help()) }
+        @if let Err(why) = context.check_allowed(UiPermission::Configure) { p { small { (why) } } }
+    };
+    let body = html! {
+        (render_tabs(locale, false))
+        (render_headline(DashboardHealth::Meant.into(), locale.configuration(), &reason))
+        div.cols.even {
+            div.col {
+                (list("resources", locale.resources(), &resources, &[ObjectKind::Resource, ObjectKind::Group, ObjectKind::Clone]))
+                (list("constraints", locale.form_constraints(), &constraints, &[ObjectKind::Location, ObjectKind::Colocation, ObjectKind::Order]))
+            }
+            div.col {
+                (list("devices", locale.form_fence_devices(), &devices, &[ObjectKind::FenceDevice]))
+                (tile("properties", &locale.form_kind(ObjectKind::Properties), "", &properties))
+            }
+        }
+    };
+    PageContent::new(locale.configuration().to_owned(), body)
+}
+
+fn can_configure(context: &PageContext) -> bool {
+    context.check_permission(UiPermission::Configure).is_ok()
+}
+
+fn section<'c>(
+    context: &'c PageContext,
+    name: &str,
+) -> impl Iterator<Item = &'c Element> + use<'c> {
+    let section = context.cib().section(name);
+    section.into_iter().flat_map(Element::children)
+}
+
+fn render_table(context: &PageContext, objects: &[&Element]) -> Markup {
+    let (locale, can_configure) = (context.locale, can_configure(context));
+    html! {
+        @if !objects.is_empty() {
+            table.objects { tbody {
+                @for object in objects {
+                    @let (id, kind) = (object.id().unwrap_or_default(), ObjectKind::of(object));
+                    @let has_page = is_resource(object.tag()) && !object.is("template");
+                    tr {
+                        th scope="row" {
+                            @if has_page { (resource_link(id)) } @else { (isolated_name(id)) }
+                            br; small { (summarize(locale, object)) }
+                        }
+                        @if can_configure {
+                            td.num {
+                                @if kind.is_some() { a href=(ObjectRoute::Edit(id.to_owned()).path()) aria-label=(locale.form_edit_object(id)) { (locale.form_edit()) } " " }
+                                a href=(ObjectRoute::Delete(id.to_owned()).path()) aria-label=(locale.form_delete_object(id)) { (locale.form_delete()) }
+                            }
+                        }
+                    }
+                }
+            } }
+        }
+    }
+}
+
+/// Describes an object in a few words.
+fn summarize(locale: Locale, object: &Element) -> String {
+    let Some(kind) = ObjectKind::of(object) else {
+        return object.tag().to_owned();
+    };
+    let values = |names: &[&str]| -> Vec<&str> {
+        let names = names.iter();
+        names.filter_map(|name| object.get(name)).collect()
+    };
+    let details = match kind {
+        ObjectKind::Resource | ObjectKind::FenceDevice => {
+            return values(&["class", "provider", "type", "template"]).join(":");
+        }
+        ObjectKind::Location | ObjectKind::Colocation | ObjectKind::Order => {
+            let mut names: Vec<&str> = referenced_resources(object).collect();
+            names.extend(values(&["rsc-pattern", "node", "score", "kind"]));
+            names
+        }
+        _ => {
+            let members = object.children().filter(|it| is_resource(it.tag()));
+            members.filter_map(Element::id).collect()
+        }
+    };
+    let details = details.join(locale.list_separator());
+    format!("{}: {details}", locale.form_kind(kind))
+}

@@ -1,0 +1,124 @@
+//! The preview beside an object's form, and the commit of the previewed change.
+
+use maud::{Markup, html};
+
+use crate::terms::CrmExit;
+use crate::ui::actions::{commit_options, render_commit_fields};
+use crate::ui::components::{StatusStyle, render_icon};
+use crate::ui::configuration::hidden_commit_fields;
+use crate::ui::forms::FormFields;
+use crate::ui::permissions::UiPermission;
+use crate::ui::plan::{
+    FormRejection, commit_change, describe_effect, render_diff, render_plan, reviewed_plan,
+};
+use crate::ui::snapshot::PageContext;
+use systole_admin::change::{ChangeRequest, CommitRejection, plan};
+
+/// Identifies the requested change. A commit must match the previewed change as well as the plan,
+/// since different changes can have the same plan.
+fn digest_of(change: &ChangeRequest) -> String {
+    crate::xml::digest::bytes(format!("{change:?}").as_bytes())
+}
+
+/// Commits the change if it is the one that the user has reviewed.
+pub(super) fn commit_reviewed(
+    context: &PageContext,
+    form: &FormFields,
+    change: &ChangeRequest,
+) -> Result<(), FormRejection> {
+    let locale = context.locale;
+    let mark = reviewed_plan(locale, form)?;
+    let outdated = |sentence: &str| Err(FormRejection::new(CrmExit::OLD, sentence));
+    if form.get("seen") != Some(&digest_of(change)) {
+        return outdated(locale.form_edited_after_preview());
+    }
+    match commit_change(context, change.clone(), commit_options(form, mark)) {
+        Ok(_) => Ok(()),
+        Err(CommitRejection::Otherwise(_)) => outdated(locale.cluster_state_changed()),
+        Err(CommitRejection::Failed(failure)) if failure.exit == CrmExit::OLD => {
+            outdated(locale.form_configuration_changed())
+        }
+        Err(CommitRejection::Failed(failure)) => Err(FormRejection::from(&failure)),
+    }
+}
+
+/// What the preview shows.
+pub(super) struct Review<'a> {
+    /// The requested change, or an explanation of what is missing or wrong in the form.
+    pub(super) change: Result<&'a ChangeRequest, Markup>,
+    /// Why the submitted change was not committed.
+    pub(super) rejection: Option<FormRejection>,
+    /// The path of the form.
+    pub(super) path: &'a str,
+    /// Where `Cancel` leads.
+    pub(super) back: &'a str,
+}
+
+impl Review<'_> {
+    /// Computes the plan, and renders it with the form's buttons.
+    pub(super) fn render(&self, context: &PageContext, form: &FormFields) -> Markup {
+        let (locale, allowed) = (
+            context.locale,
+            context.check_allowed(UiPermission::Configure),
+        );
+        let (details, ready) = match &self.change {
+            Err(explanation) => (explanation.clone(), None),
+            Ok(change) => match plan(&mut *context.user_access(), change) {
+                Err(failure) => {
+                    let error = FormRejection::from(&failure);
+                    let shown = self.rejection.as_ref().map(|it| &it.sentence);
+                    let is_shown = shown == Some(&error.sentence);
+                    (html! { @if !is_shown { (render_error(&error)) } }, None)
+                }
+                Ok(plan) if plan.diff.is_empty() => {
+                    (html! { p { (locale.form_nothing_changed()) } }, None)
+                }
+                Ok(plan) => {
+                    let subject = html! { (locale.this()) };
+                    let (health, sentence) = describe_effect(locale, &subject, &plan);
+                    let details = html! {
+                        (render_verdict(health.into(), &sentence))
+                        (render_plan(locale, &plan))
+                        h2 { (locale.configuration_diff()) }
+                        (render_diff(&plan.diff))
+                        input type="hidden" name="seen" value=(digest_of(change));
+                    };
+                    (details, Some(*change))
+                }
+            },
+        };
+        let label = match ready {
+            Some(ChangeRequest::Delete { .. }) => locale.form_delete(),
+            _ => locale.commit(),
+        };
+        html! {
+            section.tile.stack #plan aria-labelledby="plan-title" tabindex="-1" {
+                h2 #plan-title { (locale.preview_heading()) }
+                div #rejection role="alert" { @if let Some(it) = &self.rejection { (render_error(it)) } }
+                div.stack #effect { (details) }
+                div.stack #options {
+                    @if ready.is_some() { (render_commit_fields(context, form)) } @else { (hidden_commit_fields(form)) }
+                    @if let Err(why) = &allowed { p { small { (why) } } }
+                }
+                p.row.buttons {
+                    // Enter in a field presses the first button, which must not be the commit.
+                    button #preview formaction=(format!("{}/plan#plan", self.path)) formnovalidate { (locale.preview_button()) }
+                    @if ready.is_some() && allowed.is_ok() { " " button.do #commit { (label) } }
+                    " " a.button href=(self.back) { (locale.cancel()) }
+                }
+            }
+        }
+    }
+}
+
+/// Renders the sentence that sums up the preview.
+pub(super) fn render_verdict(style: StatusStyle, sentence: &Markup) -> Markup {
+    html! { p class=(format!("verdict {}", style.class)) { (render_icon(style.class)) span { (sentence) } } }
+}
+
+fn render_error(error: &FormRejection) -> Markup {
+    html! {
+        (render_verdict(StatusStyle::ALERT, &html! { (error.sentence) }))
+        @if let Some(help) = &error.help { p { (help) } }
+    }
+}
