@@ -164,6 +164,52 @@ fn unprivileged_local_user_has_only_acl_permissions() {
     assert!(said.contains("Logged in as <bdi>nobody</bdi>"), "{said}");
 }
 
+#[test]
+fn partial_acl_role_acts_without_a_preview() {
+    if !rustix::process::geteuid().is_root() {
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "tests cannot be skipped in CI"
+        );
+        return eprintln!("SKIPPED: only root can ask as another user");
+    }
+    let Some(bash) = program("bash") else { return };
+    let node = Node::start();
+    node.ok("crm configure property stonith-enabled=false enable-acl=true");
+    node.ok("crm configure primitive backup ocf:systole:Dummy");
+    node.ok("crm configure primitive other ocf:systole:Dummy");
+    node.ok("crm configure role part write ref:backup read ref:other read xpath:/cib/status read xpath:/cib/configuration/nodes");
+    node.ok("crm configure acl_target nobody part");
+    let web = Web::start(&node);
+    let ask = |request: &str| {
+        let script = format!(
+            "exec 3<>/dev/tcp/127.0.0.1/{}; printf '{request} HTTP/1.0\\r\\nHost: localhost\\r\\n\
+             Content-Type: application/x-www-form-urlencoded\\r\\nContent-Length: 0\\r\\n\\r\\n' >&3; cat <&3",
+            web.at.port()
+        );
+        let mut command = Command::new(&bash);
+        command.args(["-c", &script]).current_dir("/");
+        let output = command.uid(NOBODY).gid(NOBODY).output();
+        String::from_utf8(output.expect("the program starts").stdout).expect("valid UTF-8")
+    };
+    for (request, expected) in [
+        ("GET /resources/backup", "/resources/backup/stop"),
+        ("GET /resources/backup/stop", "There is no preview"),
+        ("POST /resources/backup/stop", "HTTP/1.0 303"),
+        ("POST /resources/other/stop", "HTTP/1.0 403"),
+        ("GET /configuration/objects/other/edit", "HTTP/1.0 403"),
+        ("POST /configuration/objects/backup/delete", "HTTP/1.0 403"),
+    ] {
+        let response = ask(request);
+        assert!(response.contains(expected), "{request}: {response}");
+    }
+    let is_stopped = |id: &str| {
+        let text = node.ok(&format!("crm configure show {id}"));
+        text.contains("target-role=Stopped")
+    };
+    assert!(is_stopped("backup") && !is_stopped("other"));
+}
+
 /// A browser controlled through WebDriver.
 struct Browser {
     at: SocketAddr,

@@ -12,7 +12,7 @@ use crate::browser::{Browser, ENTER, ESCAPE, TAB};
 use crate::fixture::{Stage, on_stage};
 
 const AXE: &str = "SYSTOLE_AXE";
-const VIEWS: [&str; 14] = [
+const VIEWS: [&str; 19] = [
     "/",
     "/resources",
     "/resources/vip",
@@ -25,6 +25,11 @@ const VIEWS: [&str; 14] = [
     "/timeline",
     "/configuration",
     "/configuration/changes/2",
+    "/configuration/objects",
+    "/configuration/new/resource",
+    "/configuration/new/resource?agent=IPaddr2&filled=yes",
+    "/configuration/objects/web/edit",
+    "/configuration/objects/vip/delete",
     "/what-if",
     "/resources/nothing",
 ];

@@ -173,6 +173,14 @@ impl Browser {
         assert_eq!(done, json!(true), "{old:?} is not in the text");
     }
 
+    /// Removes the editor and the changed state of a form, because leaving a page with unsaved input
+    /// opens a confirmation dialog.
+    pub(crate) fn abandon_input(&self) {
+        let script = "document.getElementById('text')?.remove();
+            document.getElementById('plan-form')?.removeAttribute('data-changed')";
+        self.run(script, vec![]);
+    }
+
     /// Runs a script and returns its result.
     pub(crate) fn run(&self, script: &str, arguments: Vec<Value>) -> Value {
         let ran = self

@@ -42,6 +42,15 @@ pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
 
 /// Like `on_stage`, with the given timing profile.
 pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
+    on_empty_stage(profile, |stage| {
+        stage.cluster.load(CONFIGURATION).unwrap();
+        stage.prober.await_reply(30_000).unwrap();
+        play(stage);
+    });
+}
+
+/// Like `on_stage_in`, with nothing configured.
+pub(crate) fn on_empty_stage(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     let lab = Lab::build(LabConfig {
         hosts: 3,
         program: PathBuf::from(env!("CARGO_BIN_EXE_systole")),
@@ -56,7 +65,6 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     assert!(done.unwrap().success(), "ip {}", address.join(" "));
     let cluster = Cluster::bootstrap(&lab, Some(profile)).unwrap();
     cluster.await_all_online(30_000).unwrap();
-    cluster.load(CONFIGURATION).unwrap();
     let program = lab.program().display().to_string();
     for host in lab.names() {
         // Allow remote access.
@@ -68,7 +76,6 @@ pub(crate) fn on_stage_in(profile: &str, play: impl FnOnce(&Stage<'_>)) {
     }
     let vip = std::net::Ipv4Addr::new(10, 77, 0, 100);
     let prober = Prober::start(&lab, vip).unwrap();
-    prober.await_reply(30_000).unwrap();
     play(&Stage {
         lab: &lab,
         cluster: &cluster,

@@ -30,17 +30,20 @@ mod fixture;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
 mod flows;
+mod forms;
 mod remote_clients;
 mod screenshots;
 
 const SCENARIO: &str = "SYSTOLE_SCENARIO";
-const SCENARIOS: [(&str, fn()); 6] = [
+const SCENARIOS: [(&str, fn()); 8] = [
     ("flows::changes", flows::changes),
     ("flows::failures", flows::failures),
+    ("forms", forms::all),
     ("remote_clients", remote_clients::visit),
     ("accessibility", accessibility::all),
     ("clusters", clusters::two),
     ("screenshots", screenshots::take),
+    ("screenshots::forms", screenshots::take_forms),
 ];
 /// Timeout per scenario in seconds, so that waiting for a page that never loads fails.
 const LIMIT: &str = "420";
@@ -74,7 +77,7 @@ fn outside() -> ExitCode {
     let wants_shots = std::env::var_os(screenshots::FOLDER).is_some();
     let trials = SCENARIOS.map(|(name, _)| {
         // Screenshots assert nothing, so they run only on request, instead of the tests.
-        let left_out = (name == "screenshots") != wants_shots;
+        let left_out = name.starts_with("screenshots") != wants_shots;
         Trial::test(name, move || run_in_child(name)).with_ignored_flag(why.is_some() || left_out)
     });
     let conclusion = libtest_mimic::run(&arguments, trials.into());

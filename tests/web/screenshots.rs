@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use crate::browser::Browser;
-use crate::fixture::{Stage, on_stage_in};
+use crate::fixture::{Stage, on_stage, on_stage_in};
+use crate::forms::fill;
 
 /// Environment variable that names the output directory.
 pub(crate) const FOLDER: &str = "SYSTOLE_SHOTS";
@@ -60,6 +61,47 @@ pub(crate) fn take() {
     });
 }
 
+/// Takes screenshots of the forms for configuration objects.
+pub(crate) fn take_forms() {
+    on_stage(|stage| {
+        let database = "primitive db ocf:systole:Stateful\nclone db-clone db meta promotable=true\n\
+            order vip-before-web Mandatory: vip web";
+        stage.cluster.load(database).unwrap();
+        let browser = stage.browser("host1");
+        for (name, path) in [
+            ("objects", "/configuration/objects"),
+            ("agents", "/configuration/new/resource"),
+            (
+                "fence-device",
+                "/configuration/new/fence-device?agent=fence_ipmilan",
+            ),
+            ("group", "/configuration/objects/web/edit"),
+            ("colocation", "/configuration/new/colocation"),
+            ("properties", "/configuration/properties"),
+            ("delete", "/configuration/objects/vip/delete"),
+            ("switchover", "/resources/db-clone/switchover"),
+        ] {
+            shoot(&browser, &format!("form-{name}"), path, |_| {});
+        }
+        let path = "/configuration/new/resource?agent=IPaddr2";
+        shoot(&browser, "form-resource", path, |browser| {
+            fill(
+                browser,
+                &[("object.id", "mail-ip"), ("parameter.ip", "10.77.0.101")],
+            );
+            browser.reads("#plan", &["Configuration diff"]);
+        });
+        browser.open("/language?speak=de&back=/");
+        shoot(&browser, "form-errors-de", path, |browser| {
+            fill(
+                browser,
+                &[("object.id", "vip"), ("action.stop.timeout", "bald")],
+            );
+            browser.reads("#plan", &["korrigieren"]);
+        });
+    });
+}
+
 fn on_trial(browser: &Browser) {
     browser.open("/configuration");
     browser.replace("cidr_netmask=24", "cidr_netmask=25");
@@ -99,7 +141,6 @@ fn shoot(browser: &Browser, name: &str, path: &str, act: impl Fn(&Browser)) {
         size(height.min(2600));
         std::thread::sleep(std::time::Duration::from_millis(150));
         std::fs::write(folder.join(format!("{name}.{mode}.png")), browser.picture()).unwrap();
-        // Remove the editor, because leaving unsaved text triggers a confirmation dialog.
-        browser.run("document.getElementById('text')?.remove()", vec![]);
+        browser.abandon_input();
     }
 }
