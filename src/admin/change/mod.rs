@@ -15,10 +15,10 @@ mod plan;
 mod request;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
+pub use commit::perform_without_preview;
 pub use commit::{
     CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, outdated_error,
-    perform_without_preview, resolve_unconfirmed_change, write_if_preview_matches,
-    write_without_preview,
+    resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,
 };
 pub use fencing::{
     is_two_node_mode, manual_confirmation_warning, missing_fence_device_warning,

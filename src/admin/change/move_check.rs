@@ -8,7 +8,7 @@ use crate::{
     },
     cib::Cib,
     clock,
-    policy::Input,
+    policy::{Input, causes::Cause},
     terms::Role,
     xml::Element,
 };
@@ -34,5 +34,15 @@ pub(super) fn why_move_fails(
     if parts.any(|it| it.active.contains(&target) && (!must_promote || it.role == Role::Promoted)) {
         return None;
     }
-    Some(explain_resource(&context, found, Some(target)).head)
+    // A ban on one member keeps the whole group away, so explain that member.
+    let bans = context.outcome.causes.scores.iter();
+    let mut bans = bans.filter(|it| it.node == Some(target) && it.score.is_minus_infinite());
+    let top = facts.top_of(found);
+    let member_ban = bans.find(|it| {
+        facts.rscs[top].group().is_some()
+            && facts.rscs[it.rsc].parent == Some(top)
+            && !matches!(it.cause, Cause::Colocation { .. } | Cause::Implied(_))
+    });
+    let subject = member_ban.map_or(found, |it| it.rsc);
+    Some(explain_resource(&context, subject, Some(target)).head)
 }
