@@ -330,6 +330,17 @@ function addMemberRow(field) {
 	/** @type {HTMLSelectElement} */ (next.firstElementChild).value = "";
 }
 
+// Submit by script, so that the input survives if the server does not respond.
+objectForm?.addEventListener("submit", async (event) => {
+	const button = /** @type {HTMLButtonElement | null} */ (event.submitter);
+	event.preventDefault();
+	event.stopPropagation();
+	if (button?.id === "commit") return commit(objectForm, button);
+	cancelPreview(objectForm);
+	await preview(objectForm);
+	byId("plan").focus();
+});
+
 // A one-line field would drop the line breaks of pasted text, so replace it with a text area.
 objectForm?.addEventListener("paste", (event) => {
 	const field = event.target, pasted = event.clipboardData?.getData("text") ?? "";
@@ -440,13 +451,7 @@ let sent = false;
 const hasUnsavedText = () => !sent && (objectForm?.hasAttribute("data-changed") || text && ("changed" in text.dataset || text.value !== text.defaultValue));
 addEventListener("submit", async (event) => {
 	const form = /** @type {HTMLFormElement} */ (event.target), button = /** @type {HTMLButtonElement | null} */ (event.submitter);
-	if (form === objectForm && button?.id === "preview") {
-		event.preventDefault();
-		cancelPreview(form);
-		await preview(form);
-		return byId("plan").focus();
-	}
-	if ((form === objectForm || text && form.contains(text)) && button?.matches(".do") && form.dataset.plan) {
+	if (text && form.contains(text) && button?.matches(".do") && form.dataset.plan) {
 		event.preventDefault(); // submit by script, so that the text survives if the server does not respond
 		commit(form, button);
 		return;
