@@ -53,21 +53,19 @@ pub(crate) fn fill(browser: &Browser, values: &[(&str, &str)]) {
 
 /// Commits once the preview contains `words`, and confirms the change.
 fn commit(browser: &Browser, words: &[&str]) {
-    let mut attempts = 0..5;
-    browser.run("window.isOld = true", vec![]);
     // If the cluster is still executing the previous change, the plan may change before the commit.
-    while browser.run("return window.isOld", vec![]) == json!(true) {
-        assert!(attempts.next().is_some(), "{}", browser.text("#plan"));
+    let is_committed = (0..5).any(|_| {
         browser.reads("#plan:not([aria-busy])", words);
         let prepare = "document.getElementById('rejection').replaceChildren();
             for (const box of document.querySelectorAll('[name=rail]')) box.checked = true";
         browser.run(prepare, vec![]);
         browser.press("#commit");
         patiently("the response to the commit", || {
-            let text = browser.text("#rejection, #trial");
-            (!text.trim().is_empty()).then_some(())
-        });
-    }
+            let is_rejected = !browser.text("#rejection").is_empty();
+            (is_rejected || browser.text("#plan").is_empty()).then_some(!is_rejected)
+        })
+    });
+    assert!(is_committed, "{}", browser.text("#plan"));
     browser.press("#trial button[value=keep]");
     browser.loses("body", "rolls back in");
 }
@@ -215,6 +213,7 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
     commit(&["order web-before-job"]);
     anna.open("/configuration/properties");
     anna.type_in(&control("property.no-quorum-policy"), "freeze");
+    await_idle(stage);
     commit(&["no-quorum-policy=freeze"]);
     disable_scripts(false);
     let all = stage.crm(&["configure", "show"]);
@@ -223,11 +222,17 @@ fn no_script(stage: &Stage<'_>, anna: &Browser) {
     }
 }
 
+/// Runs one of Pacemaker's tools on the first host, and returns its output.
+fn run_tool(stage: &Stage<'_>, name: &str, arguments: &[&str]) -> String {
+    let program = stage.lab.disk("host1").join("tools").join(name);
+    let argv = [&[program.to_str().unwrap()], arguments].concat();
+    let output = stage.cluster.run("host1", &argv).unwrap();
+    assert_eq!(output.code, 0, "{name}: {}", output.err);
+    output.out
+}
+
 fn await_idle(stage: &Stage<'_>) {
-    let waited = stage
-        .cluster
-        .run("host1", &["/run/systole-lab/bin/crm_resource", "--wait"]);
-    assert_eq!(waited.unwrap().code, 0);
+    run_tool(stage, "crm_resource", &["--wait"]);
 }
 
 fn switchover(stage: &Stage<'_>, anna: &Browser) {
@@ -294,10 +299,7 @@ fn power_cut(stage: &Stage<'_>, _: &Browser) {
     assert_eq!(stage.active(), "host2");
     stage.lab.crash("host2").unwrap();
     assert_client_is_served(stage);
-    let fenced = ["/run/systole-lab/bin/stonith_admin", "--history", "host2"];
-    let history = stage.cluster.run("host1", &fenced).unwrap().out;
-    assert!(
-        history.contains("host2") && history.contains("succe"),
-        "{history}"
-    );
+    let arguments = ["--history", "host2", "--output-as=xml"];
+    let history = run_tool(stage, "stonith_admin", &arguments);
+    assert!(history.contains("status=\"success\""), "{history}");
 }
