@@ -139,8 +139,13 @@ impl Browser {
 
     /// Clicks an element.
     pub(crate) fn press(&self, css: &str) {
-        let element = self.find(css);
-        self.runtime.block_on(element.click()).unwrap();
+        let begin = Instant::now();
+        while let Err(e) = self.runtime.block_on(self.find(css).click()) {
+            // On a busy machine, the banner for stale data can move the element just before the
+            // click. The driver then clicks nothing.
+            let is_missed = e.to_string().contains("click intercepted");
+            assert!(is_missed && begin.elapsed() < PATIENCE, "{css}: {e}");
+        }
     }
 
     /// Clicks an element that loads another page and waits for it, because navigating elsewhere in

@@ -162,7 +162,9 @@ fn edit(stage: &Stage<'_>, anna: &Browser) {
             ("attribute.description", description),
         ],
     );
-    anna.reads("#plan:not([aria-busy])", &["fake=mine"]);
+    // With such a description, the diff shows the resource as XML.
+    let mine = "value=\"mine\"";
+    anna.reads("#plan:not([aria-busy])", &[mine]);
 
     stage.crm(&["resource", "param", "job", "set", "fake", "theirs"]);
     stage.crm(&["resource", "meta", "job", "set", "priority", "7"]);
@@ -170,7 +172,7 @@ fn edit(stage: &Stage<'_>, anna: &Browser) {
     anna.reads(&problem("parameter.fake"), &["changed this to theirs"]);
     assert!(show(stage, "job").contains("fake=theirs"));
     anna.press(&control("overwrite:parameter.fake"));
-    commit(anna, &["fake=mine"]);
+    commit(anna, &[mine]);
 
     let xml = stage.crm(&["configure", "show", "xml", "job"]);
     for kept in ["\"mine\"", "\"host3\"", "\"priority\""] {
