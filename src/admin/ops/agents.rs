@@ -211,7 +211,8 @@ pub fn ocf_providers() -> BTreeSet<String> {
         for entry in entry.flatten().filter(|entry| entry.path().is_dir()) {
             let name = entry.file_name().to_string_lossy().into_owned();
             // Skip the entries of the built-in agent directory that are not providers.
-            if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "lib") {
+            if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "alert" | "lib")
+            {
                 names.insert(name);
             }
         }
