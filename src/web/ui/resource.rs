@@ -146,13 +146,13 @@ pub(super) fn render_detail(context: &mut PageContext, id: &str) -> Result<PageC
     };
     let whole: Vec<&str> = std::iter::once(id).chain(parts.iter().copied()).collect();
     let configuration = cib.configuration().map(|all| text_about(all, &whole));
-    let configuration =
-        html! { (render_related(context, id)) pre { (configuration.unwrap_or_default()) } };
+    let configuration = html! { pre { (configuration.unwrap_or_default()) } };
     let left = html! {
         (super::load_balancer::render_tiles(locale, &LoadBalancerStates::within(facts, found)))
         (tile("why", locale.placement(), "", &why))
         (tile("did", locale.resource_events(), "", &history))
     };
+    let configuration = html! { (render_related(context, id)) (configuration) };
     let right = html! {
         (tile("if-lost", locale.if_its_node_fails(), "", &render_loss_forecast(context, row, &parts)))
         (tile("moves", locale.moves_and_bans(), "", &render_moves(locale, &moves)))

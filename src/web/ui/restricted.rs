@@ -218,10 +218,10 @@ impl RestrictedView<'_> {
             .readable_cib
             .configuration()
             .map(|all| text_about(all, &[id]));
-        let reason = html! {
-            p { (self.render_resource_state(row)) " " (self.render_locations(row)) }
-            (render_buttons(self.now, &ActionTarget::Resource(id.to_owned()), &RESOURCE_ACTIONS))
-        };
+        let reason =
+            html! { p { (self.render_resource_state(row)) " " (self.render_locations(row)) } };
+        let target = ActionTarget::Resource(id.to_owned());
+        let reason = html! { (reason) (render_buttons(self.now, &target, &RESOURCE_ACTIONS)) };
         let health = match self.is_status_readable(&row.parts) {
             true => row.mood,
             false => DashboardHealth::Unsure,

@@ -83,7 +83,13 @@ impl PrimitiveFields<'_> {
                 ..Field::new(slot, FieldSection::Parameters, value_type)
             });
         }
-        fields.sort_by_key(|it| !it.is_required);
+        let rank = |field: &Field| match &field.slot {
+            Slot::Pair(_, name) if self.is_fence_device => COMMON_FENCE_PARAMETERS
+                .iter()
+                .position(|it| *it == name.as_str()),
+            _ => None,
+        };
+        fields.sort_by_key(|it| (!it.is_required, rank(it).unwrap_or(usize::MAX)));
         for option in FENCING.iter().filter(|_| self.is_fence_device) {
             let field = Field::from_option(set, FieldSection::Fencing, option);
             fields.retain(|it| it.slot != field.slot);
