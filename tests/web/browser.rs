@@ -139,8 +139,13 @@ impl Browser {
 
     /// Clicks an element.
     pub(crate) fn press(&self, css: &str) {
-        let element = self.find(css);
-        self.runtime.block_on(element.click()).unwrap();
+        let begin = Instant::now();
+        while let Err(e) = self.runtime.block_on(self.find(css).click()) {
+            // On a busy machine, the banner for stale data can move the element just before the
+            // click. The driver then clicks nothing.
+            let is_missed = e.to_string().contains("click intercepted");
+            assert!(is_missed && begin.elapsed() < PATIENCE, "{css}: {e}");
+        }
     }
 
     /// Clicks an element that loads another page and waits for it, because navigating elsewhere in
@@ -171,6 +176,14 @@ impl Browser {
             text.dispatchEvent(new Event('input', { bubbles: true })); return before !== text.value;";
         let done = self.run(script, vec![json!(old), json!(new)]);
         assert_eq!(done, json!(true), "{old:?} is not in the text");
+    }
+
+    /// Removes the editor and the changed state of a form, because leaving a page with unsaved input
+    /// opens a confirmation dialog.
+    pub(crate) fn abandon_input(&self) {
+        let script = "document.getElementById('text')?.remove();
+            document.getElementById('plan-form')?.removeAttribute('data-changed')";
+        self.run(script, vec![]);
     }
 
     /// Runs a script and returns its result.

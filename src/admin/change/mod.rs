@@ -9,10 +9,13 @@ mod commit;
 mod copy;
 mod dry_run;
 mod fencing;
+pub mod form;
+mod move_check;
 mod plan;
 mod request;
 
 pub use crate::ops::load::{InputFormat, LoadMode};
+pub use commit::perform_without_preview;
 pub use commit::{
     CommitOptions, CommitOutcome, CommitRejection, WriteAttempt, commit, commit_with_check,
     outdated_error, resolve_unconfirmed_change, write_if_preview_matches, write_without_preview,

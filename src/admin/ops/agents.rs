@@ -1,5 +1,7 @@
 //! Locally installed agents: their locations, names and metadata.
 
+mod description;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     os::unix::fs::PermissionsExt,
@@ -13,6 +15,9 @@ use crate::{
     fencer,
     terms::{AgentName, CrmExit},
 };
+
+pub(crate) use description::AdvertisedAction;
+pub use description::AgentDescription;
 
 /// Provider name of the built-in agents.
 const BUILTIN_PROVIDER: &str = "systole";
@@ -206,7 +211,8 @@ pub fn ocf_providers() -> BTreeSet<String> {
         for entry in entry.flatten().filter(|entry| entry.path().is_dir()) {
             let name = entry.file_name().to_string_lossy().into_owned();
             // Skip the entries of the built-in agent directory that are not providers.
-            if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "lib") {
+            if !name.starts_with('.') && !matches!(name.as_str(), "ocf" | "fence" | "alert" | "lib")
+            {
                 names.insert(name);
             }
         }
