@@ -2,11 +2,15 @@
 //!
 //! Inputs: the CIB, the daemon's view of members and network paths, and a report from each node.
 //! Outputs: findings, each with its consequence and a command that fixes it.
-//! Side effects: none; pure.
+//! Side effects: none, except in `inspection`, which the daemon runs for its report.
 
 mod config;
+#[doc(hidden)]
+pub mod inspection;
 mod load_balancer;
 mod nodes;
+pub(crate) mod packages;
+mod prerequisites;
 mod sbd;
 mod stop_budgets;
 mod watchdog;
@@ -70,6 +74,7 @@ pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     found.extend(watchdog::findings(input));
     found.extend(stop_budgets::findings(input));
     found.extend(nodes::findings(input));
+    found.extend(prerequisites::findings(input));
     found.extend(sbd::findings(input));
     found.extend(load_balancer::findings(input));
     found.sort_by_key(|it| it.severity);
@@ -82,6 +87,9 @@ pub fn health_report_request(facts: &Facts, cluster: &ClusterStatus) -> HealthRe
     let mut agents: Vec<String> = agents.filter_map(agent_file_name).collect();
     agents.sort();
     agents.dedup();
+    if !agents.is_empty() {
+        agents.push(prerequisites::REPORT_KEY.to_owned());
+    }
     let names = cluster.members.iter().map(|it| it.name.to_string());
     HealthReportRequest {
         agents,

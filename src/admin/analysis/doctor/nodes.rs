@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use super::packages::{Package, install_advice};
+use super::prerequisites::REPORT_KEY;
 use super::{DoctorInput, Finding, Severity};
 use crate::{
     rpc::{DISK_FULL_MIB, DISK_HANGS_MS, NodeHealthReport, PathState, PathStatus},
@@ -291,7 +293,7 @@ fn check_node_report(input: &DoctorInput<'_>, node: &NodeHealthReport) -> Vec<Fi
 fn check_agents(reports: &[&NodeHealthReport]) -> Vec<Finding> {
     let mut by_agent: BTreeMap<&str, BTreeMap<Option<&str>, Vec<&str>>> = BTreeMap::new();
     for node in reports {
-        for (agent, digest) in &node.agents {
+        for (agent, digest) in node.agents.iter().filter(|(name, _)| *name != REPORT_KEY) {
             let nodes = by_agent.entry(agent).or_default();
             nodes.entry(digest.as_deref()).or_default().push(&node.name);
         }
@@ -310,7 +312,7 @@ fn check_agents(reports: &[&NodeHealthReport]) -> Vec<Finding> {
                 } else {
                     "Resources that use it cannot fail over there."
                 },
-                command: format!("install it on {}", without.join(", ")),
+                command: install_advice(Package::of_agent(agent), &without.join(", ")),
             });
         }
         let differ: Vec<String> = versions
