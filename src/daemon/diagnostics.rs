@@ -1,9 +1,12 @@
 //! Collects node-local diagnostics: clock, agents, name resolution, interfaces, certificate, guard.
 
+use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use systole_admin::analysis::doctor::inspection;
 
 use super::service::Service;
 use crate::clock::{Mono, wall_ms};
@@ -148,6 +151,7 @@ pub(super) async fn local_report(
         .lock()
         .expect("lock is not poisoned")
         .clone();
+    let (runtime, node) = (tokio::runtime::Handle::current(), name.clone());
     // Reading files, resolving names and listing interfaces are blocking calls.
     let task = tokio::task::spawn_blocking(move || NodeHealthReport {
         name,
@@ -159,7 +163,19 @@ pub(super) async fn local_report(
         agents: request
             .agents
             .iter()
-            .map(|agent| (agent.clone(), agent_digest(&agent_env, agent)))
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .map(|agent| {
+                let value = match agent == inspection::REPORT_KEY {
+                    true => Some(runtime.block_on(inspection::report(
+                        &state.cib,
+                        &node,
+                        &agent_env.path(),
+                    ))),
+                    false => agent_digest(&agent_env, agent),
+                };
+                (agent.clone(), value)
+            })
             .collect(),
         unresolved: request
             .names
