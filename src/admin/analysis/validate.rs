@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::doctor::packages::Package;
 use crate::{
     agents,
     cib::{self, Cib, config, upgrade},
@@ -451,12 +452,19 @@ fn check_primitive(
                 ));
                 return;
             }
-            let similar = agents.similar_name(&agent);
+            let package = Package::of_agent(&agent.to_string());
+            // A well-known agent from another package, such as pgsqlms, is not a misspelling.
+            let similar = agents.similar_name(&agent).filter(|similar| {
+                let is_separate =
+                    |package| Package::of_agent(similar).is_some_and(|it| it != package);
+                similar.ends_with(&format!(":{kind}")) || !package.is_some_and(is_separate)
+            });
+            let package = package.map(|it| format!(" ({it})")).unwrap_or_default();
             found.push(ValidationFinding::error(
                 format!("{id}: there is no agent {agent}: {reason}"),
                 match similar {
                     Some(similar) => format!("did you mean {similar}? If the agent is installed on other nodes only, use --force"),
-                    None => "install it; if it is installed on other nodes only, use --force".to_owned(),
+                    None => format!("install it{package}; if it is installed on other nodes only, use --force"),
                 },
             ));
             return;
