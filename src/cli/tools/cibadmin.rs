@@ -11,6 +11,7 @@ use crate::{
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 
+use super::drbd_handler;
 use super::show_access::{self, AccessStyle};
 
 const OPTIONS: &[(char, &str, bool)] = &[
@@ -213,7 +214,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return print_match_paths(tool, cib.root(), xpath);
     }
     match crate::cib::query(&cib, &command).map_err(cib_call_failure)? {
-        Some(result) => output(tool, &result),
+        Some(mut result) => {
+            if drbd_handler::is_caller() {
+                drbd_handler::use_legacy_node_states(&mut result);
+            }
+            output(tool, &result)
+        }
         None => Ok(()),
     }
 }

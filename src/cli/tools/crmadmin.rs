@@ -202,6 +202,11 @@ fn print_controller_state(tool: &mut Tool, node: &str, quiet: bool) -> Result<()
         .iter()
         .find(|member| member.name.as_str().eq_ignore_ascii_case(node))
         .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, format!("the node {node:?} is not known")))?;
+    // DRBD's fence-peer handler takes "ok" as proof that the node is alive.
+    if member.id != status.me && status.paths.contains(&(member.id, None)) {
+        let text = format!("failed to query the controller on {node}: the node is unreachable");
+        return Err(Failure::new(CrmExit::UNAVAILABLE, text).with_hint("run `crm cluster status`"));
+    }
     let state = if Some(member.id) != status.leader {
         "S_NOT_DC"
     } else if is_busy(&status) {

@@ -14,6 +14,7 @@ pub mod crm_verify;
 pub mod crmadmin;
 pub mod daemon;
 pub mod diff;
+mod drbd_handler;
 pub mod iso8601;
 pub mod node;
 mod option_help;
