@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::{ProcessExit, ProcessSpec, run};
+use super::{ProcessExit, ProcessOutput, ProcessSpec, run};
 use crate::clock::Mono;
 
 /// Timeout of `getent`, so that an unreachable directory server does not block callers.
@@ -162,8 +162,8 @@ fn has_remote_group_source(nsswitch: &str) -> bool {
 
 type GetentCache = BTreeMap<Vec<String>, (Mono, String)>;
 
-/// Returns the cached output of `getent`. The output is empty for an unknown key. Returns `None` if
-/// `getent` is unavailable.
+/// Returns the cached output of `getent`. The output is empty for an unknown key or a failed
+/// lookup. Returns `None` if `getent` is unavailable.
 fn getent(args: &[&str]) -> Option<String> {
     static CACHE: Mutex<GetentCache> = Mutex::new(BTreeMap::new());
     let now = Mono::now();
@@ -177,7 +177,12 @@ fn getent(args: &[&str]) -> Option<String> {
             return Some(stdout.clone());
         }
     }
-    let stdout = run_getent(args)?;
+    let output = run_getent(args)?;
+    if !is_answer(&output.how) {
+        // Do not cache a timeout: the directory server may respond to the next query.
+        return Some(String::new());
+    }
+    let stdout = output.stdout.text();
     let mut cache = CACHE
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -185,7 +190,12 @@ fn getent(args: &[&str]) -> Option<String> {
     Some(stdout)
 }
 
-fn run_getent(args: &[&str]) -> Option<String> {
+/// Whether `getent` completed its lookup: it exits with 0 if the key exists, and with 2 if not.
+fn is_answer(exit: &ProcessExit) -> bool {
+    matches!(exit, ProcessExit::Exited(0 | 2))
+}
+
+fn run_getent(args: &[&str]) -> Option<ProcessOutput> {
     let program = ["/usr/bin/getent", "/bin/getent"].iter().map(PathBuf::from);
     let program = program.into_iter().find(|path| path.exists())?;
     let spec = ProcessSpec::new(program).arg("--").timeout(GETENT_TIMEOUT);
@@ -198,9 +208,7 @@ fn run_getent(args: &[&str]) -> Option<String> {
         runtime.map(|runtime| runtime.block_on(run(spec, std::future::pending())))
     });
     match output.join() {
-        Ok(Ok(output)) if !matches!(output.how, ProcessExit::CannotExec(..)) => {
-            Some(output.stdout.text())
-        }
+        Ok(Ok(output)) if !matches!(output.how, ProcessExit::CannotExec(..)) => Some(output),
         _ => None,
     }
 }

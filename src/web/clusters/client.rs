@@ -1,5 +1,7 @@
 //! Queries another cluster's web server as an ordinary API client, over TLS and with a token.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +18,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::ClusterSummary;
+use crate::process::nss;
 use crate::rpc::{LinkedCluster, WEB_PORT};
 
 /// Timeout for one address, after which the next is tried.
@@ -114,6 +117,15 @@ fn build_tls_config(text: &str) -> Result<ClientConfig, String> {
     Ok(config.with_root_certificates(roots).with_no_client_auth())
 }
 
+/// Connects to a host. The name is resolved with `nss`, because the resolver of a statically linked
+/// binary cannot load the system's NSS modules.
+async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let host = host.to_owned();
+    let addresses = tokio::task::spawn_blocking(move || nss::addresses(&host)).await??;
+    let addresses = addresses.into_iter().map(|ip| SocketAddr::new(ip, port));
+    TcpStream::connect(addresses.collect::<Vec<_>>().as_slice()).await
+}
+
 async fn fetch_from_address(
     address: &str,
     token: &str,
@@ -121,8 +133,7 @@ async fn fetch_from_address(
 ) -> Result<ClusterSummary, String> {
     let (host, port) = split_host_port(address);
     let name = host.trim_matches(['[', ']']);
-    let stream = TcpStream::connect((name, port)).await;
-    let stream = stream.map_err(|e| e.to_string())?;
+    let stream = connect(name, port).await.map_err(|e| e.to_string())?;
     let server_name = ServerName::try_from(name.to_owned()).map_err(|e| e.to_string())?;
     let stream = TlsConnector::from(Arc::clone(tls_config))
         .connect(server_name, stream)
