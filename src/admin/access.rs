@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     cib::{self, Cib, Command},
-    clock,
+    clock, decode,
     raft::Outcome,
     rpc::{
         self, AdminRequest, AdminResponse, ClusterStatus, ImpersonatedRequest, Paths, Question,
@@ -175,7 +175,7 @@ impl FileAccess {
             let input = std::io::stdin().lock().take(limit).read_to_end(&mut bytes);
             input.map(|_| bytes)
         } else {
-            fs::read(&self.path)
+            decode::read_file(&self.path, Limits::CIB.bytes)
         };
         let bytes = read.map_err(|error| {
             // Like Pacemaker's tools, use the same exit code for a missing file as for a cluster

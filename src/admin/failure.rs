@@ -12,6 +12,8 @@ use crate::{cib, language::SyntaxError, terms::CrmExit};
 
 /// Width of the source excerpt when the output is not a terminal.
 const DEFAULT_EXCERPT_WIDTH: usize = 100;
+/// Length in bytes above which a source line is not shown in full.
+const MAX_EXCERPT_LINE: usize = 1000;
 
 /// The error of a rejected or failed command.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,7 +66,8 @@ impl Failure {
         if self.message.is_empty() {
             return;
         }
-        let escaped = errors.is_terminal().then(|| self.escaped());
+        let shortened = self.shortened();
+        let escaped = errors.is_terminal().then(|| shortened.escaped());
         let theme = if colour {
             GraphicalTheme::unicode()
         } else {
@@ -76,11 +79,51 @@ impl Failure {
         let handler = GraphicalReportHandler::new_themed(theme)
             .with_width(columns.unwrap_or(DEFAULT_EXCERPT_WIDTH))
             .with_wrap_lines(columns.is_some());
-        let escaped = escaped.as_ref().unwrap_or(self);
+        let escaped = escaped.as_ref().unwrap_or(&shortened);
         if handler.render_report(&mut text, escaped).is_err() {
             text = format!("{escaped}\n");
         }
         let _ = errors.write_styled(text.trim_start_matches('\n'));
+    }
+
+    /// Returns a copy of the error in which very long source lines are cut to the part around the
+    /// start of the span. Line numbers stay the same.
+    fn shortened(&self) -> Self {
+        let mut copy = self.clone();
+        let Some((text, span)) = &self.source else {
+            return copy;
+        };
+        if text.split('\n').all(|line| line.len() <= MAX_EXCERPT_LINE) {
+            return copy;
+        }
+        let (mut excerpt, mut new_span, mut line_start) = (String::new(), 0..0, 0);
+        for line in text.split('\n') {
+            let column = span.start.checked_sub(line_start);
+            let column = column.filter(|column| *column <= line.len());
+            let (from, to) = match line.len() > MAX_EXCERPT_LINE {
+                true => {
+                    let from = column
+                        .unwrap_or(0)
+                        .saturating_sub(DEFAULT_EXCERPT_WIDTH / 2);
+                    let to = line.floor_char_boundary(from + DEFAULT_EXCERPT_WIDTH);
+                    (line.floor_char_boundary(from), to)
+                }
+                false => (0, line.len()),
+            };
+            excerpt.push_str(if from > 0 { "..." } else { "" });
+            if let Some(column) = column {
+                let start = excerpt.len() + column - from;
+                new_span = start..start + span.len().min(to.saturating_sub(column));
+            }
+            excerpt.push_str(&line[from..to]);
+            excerpt.push_str(if to < line.len() { "...\n" } else { "\n" });
+            line_start += line.len() + 1;
+        }
+        excerpt.pop();
+        copy.message = shorten_words(&self.message);
+        copy.help = self.help.as_deref().map(shorten_words);
+        copy.source = Some((excerpt, new_span));
+        copy
     }
 
     /// Returns a copy of the error with control characters escaped for a terminal. Escaping is
@@ -97,6 +140,18 @@ impl Failure {
             source: source.map(|(text, span)| (mask_controls(text), span.clone())),
         }
     }
+}
+
+/// Cuts very long words, which a message may quote from the input.
+fn shorten_words(text: &str) -> String {
+    let shorten = |word: &str| match word.len() > MAX_EXCERPT_LINE {
+        true => format!(
+            "{}...",
+            &word[..word.floor_char_boundary(DEFAULT_EXCERPT_WIDTH)]
+        ),
+        false => word.to_owned(),
+    };
+    text.split(' ').map(shorten).collect::<Vec<_>>().join(" ")
 }
 
 impl fmt::Display for Failure {

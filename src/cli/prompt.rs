@@ -1,6 +1,6 @@
 //! The interactive shell with its levels, and batch execution of command files.
 
-use std::io::{IsTerminal, Read};
+use std::io::IsTerminal;
 
 use clap::CommandFactory;
 use rustyline::{CompletionType, Editor, error::ReadlineError, history::FileHistory};
@@ -12,6 +12,7 @@ use crate::{
     language::{Statement, statements},
     ops::configuration::ConfigSession,
     terms::CrmExit,
+    xml::Limits,
 };
 
 use super::{
@@ -176,15 +177,15 @@ impl PromptState {
 /// Runs commands from a file or standard input. Stops at the first error without committing pending
 /// changes.
 pub(crate) fn batch(shell: &mut Shell, file: &str) -> Result<(), Failure> {
-    let mut bytes = Vec::new();
-    if file == "-" {
-        std::io::stdin().lock().read_to_end(&mut bytes)?;
+    let bytes = if file == "-" {
+        decode::read_stdin(Limits::CIB.bytes)?
     } else {
-        bytes = std::fs::read(file).map_err(|error| {
+        decode::read_file(file, Limits::CIB.bytes).map_err(|error| {
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
-        })?;
-    }
+        })?
+    };
+    decode::check_size("the script", &bytes, Limits::CIB.bytes)?;
     let (source, warning) = decode::decode_with_warning(file, &bytes)?;
     if let Some(warning) = warning {
         shell.warn(&warning);
@@ -434,8 +435,8 @@ pub(crate) fn help(
 /// Runs the interactive shell until end of input.
 pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
-        let mut bytes = Vec::new();
-        std::io::stdin().lock().read_to_end(&mut bytes)?;
+        let bytes = decode::read_stdin(Limits::CIB.bytes)?;
+        decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
         let (source, _) = decode::decode_with_warning("standard input", &bytes)?;
         return run_script(shell, &source, level);
     }

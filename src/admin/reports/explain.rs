@@ -9,6 +9,7 @@ use crate::{
         types::{NodeExplanation, ResourceExplanation, TransitionExplanation},
     },
     cib::Cib,
+    decode,
     failure::Failure,
     ops::{resource::unknown_resource_error, transition_archive},
     scheduler_inputs,
@@ -82,7 +83,8 @@ pub fn load_transition(data: &Path, which: &str) -> Result<(ExplainContext, Stri
 
 fn load_file(path: &str) -> Result<(ExplainContext, String), Failure> {
     let failed = |error: String| Failure::new(CrmExit::NO_INPUT, format!("{path}: {error}"));
-    let mut text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+    let mut text =
+        decode::read_file(path, Limits::STORED.bytes).map_err(|error| failed(error.to_string()))?;
     if path.ends_with(".bz2") {
         text = scheduler_inputs::unpack(&text).map_err(|error| failed(error.to_string()))?;
     }

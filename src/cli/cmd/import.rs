@@ -172,7 +172,7 @@ fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source,
         let read = std::io::stdin().lock().take(limit).read_to_end(&mut bytes);
         ("standard input", read.map(|_| bytes))
     } else {
-        (file, std::fs::read(file))
+        (file, decode::read_file(file, Limits::STORED.bytes))
     };
     let bytes = bytes
         .and_then(|bytes| {
@@ -186,6 +186,7 @@ fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source,
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {name}: {failure}"))
         })?;
+    decode::check_size(name, &bytes, Limits::STORED.bytes)?;
     let blocks::IncludedFile {
         file,
         text,

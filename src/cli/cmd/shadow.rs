@@ -6,6 +6,7 @@ use std::{ffi::OsStr, fs, path::Path};
 use crate::{
     access::{self, open_cluster, open_without_shadow},
     cib::{Cib, SCHEMA},
+    decode,
     failure::Failure,
     ops::{
         shadow::{self, validate_name},
@@ -215,7 +216,8 @@ fn read(file: &Path) -> Result<Cib, Failure> {
             format!("failed to read {}: {text}", file.display()),
         )
     };
-    let mut text = fs::read(file).map_err(|error| failed(error.to_string()))?;
+    let mut text =
+        decode::read_file(file, Limits::STORED.bytes).map_err(|error| failed(error.to_string()))?;
     if file.extension().is_some_and(|end| end == "bz2") {
         text = scheduler_inputs::unpack(&text).map_err(|error| failed(error.to_string()))?;
     }

@@ -2,8 +2,6 @@
 //! Without a daemon (`CIB_file`), it reads and edits the CIB directly, with no dampening and no
 //! private attributes.
 
-use std::io::Read as _;
-
 use crate::{
     attributes::{AckMode, AttributeRejection, AttributeResponse, AttributeSelector, Request},
     cib::status::node_state::NodeIdentity,
@@ -21,6 +19,7 @@ use crate::{
         tool::Tool,
     },
     xml::Element,
+    xml::Limits,
 };
 
 const OPTIONS: &[(char, &str, bool)] = &[
@@ -233,8 +232,8 @@ fn run_on_cluster(
 
 /// Reads names and values from standard input; a name without a value is deleted.
 fn read_stdin_pairs() -> Result<Vec<(String, Option<String>)>, Failure> {
-    let mut bytes = Vec::new();
-    std::io::stdin().lock().read_to_end(&mut bytes)?;
+    let bytes = decode::read_stdin(Limits::CIB.bytes)?;
+    decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
     let text = decode::decode_file("standard input", &bytes)?.text;
     let lines = text.lines().filter(|line| !line.is_empty());
     let pair = |line: &str| match line.split_once('=') {

@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Read, Write as _};
 
 use crate::{
     cib::{Cib, Command, Flags, Op, Target, acl::Acl, patch},
+    decode,
     failure::Failure,
     show::xml::text_element,
     terms::CrmExit,
@@ -427,7 +428,7 @@ fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {
 
 fn read_input(options: &CibadminArgs) -> Result<Option<Element>, Failure> {
     let bytes = if let Some(file) = &options.file {
-        std::fs::read(file).map_err(|error| {
+        decode::read_file(file, Limits::CIB.bytes).map_err(|error| {
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?

@@ -2,12 +2,13 @@
 //! checks as `crm configure verify`, but skips the agent checks, because the agents may not be
 //! installed locally.
 
-use std::{io::Read, path::PathBuf};
+use std::path::PathBuf;
 
 use crate::{
     access,
     analysis::validate,
     cib::{config::chains, upgrade},
+    decode,
     failure::Failure,
     terms::CrmExit,
     tools::{
@@ -114,15 +115,14 @@ fn read(tool: &mut Tool, source: Source) -> Result<Element, Failure> {
         Source::Text(text) => ("the text".to_owned(), text.into_bytes()),
         Source::File(path) => {
             let name = path.display().to_string();
-            let bytes = std::fs::read(&path).map_err(|error| {
+            let bytes = decode::read_file(&path, Limits::STORED.bytes).map_err(|error| {
                 let text = format!("failed to read {name}: {error}");
                 Failure::new(CrmExit::NO_INPUT, text)
             })?;
             (name, bytes)
         }
         Source::Pipe => {
-            let mut bytes = Vec::new();
-            std::io::stdin().lock().read_to_end(&mut bytes)?;
+            let bytes = decode::read_stdin(Limits::STORED.bytes)?;
             ("standard input".to_owned(), bytes)
         }
     };

@@ -4,6 +4,7 @@ use std::io::Read;
 
 use crate::{
     cib::{Change, Patch, Version, patch},
+    decode,
     failure::Failure,
     show::xml::text_element,
     terms::CrmExit,
@@ -107,7 +108,7 @@ impl Input {
                 ("the standard input", bytes)
             }
             Input::File(file) => {
-                let bytes = std::fs::read(file).map_err(|error| {
+                let bytes = decode::read_file(file, Limits::CIB.bytes).map_err(|error| {
                     let failure = Failure::from(error);
                     Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
                 })?;

@@ -2,7 +2,7 @@
 //! so the rule must have exactly one date expression.
 
 use crate::{
-    clock,
+    clock, decode,
     failure::Failure,
     policy::{DateVerdict, evaluate_date},
     terms::{CrmExit, DateTime},
@@ -75,7 +75,11 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
 fn load_document(tool: &mut Tool, text: Option<String>) -> Result<Element, Failure> {
     let text = match text {
         None => return Ok(tool.access.cib()?.into_root()),
-        Some(text) if text == "-" => std::io::read_to_string(std::io::stdin())?,
+        Some(text) if text == "-" => {
+            let bytes = decode::read_stdin(Limits::CIB.bytes)?;
+            decode::check_size("standard input", &bytes, Limits::CIB.bytes)?;
+            std::io::read_to_string(bytes.as_slice())?
+        }
         Some(text) => text,
     };
     xml::parse(&text, &Limits::CIB).map_err(|error| {

@@ -1,7 +1,6 @@
 //! Reads the input CIB, decompresses it and upgrades it to the latest schema.
 //! (rules/simulation §1.3)
 
-use std::io::Read;
 use std::path::Path;
 
 use thiserror::Error;
@@ -9,6 +8,7 @@ use thiserror::Error;
 use super::args::Source;
 use crate::access::open_cluster;
 use crate::cib::{self, Cib, Violation, config::chains};
+use crate::decode;
 use crate::scheduler_inputs;
 use crate::terms::CrmExit;
 use crate::xml::{self, Element, Limits};
@@ -75,11 +75,10 @@ pub(super) fn read(source: &Source) -> Result<LoadedCib, Error> {
             let text = xml::write::pretty(cib);
             ("the configuration".to_owned(), Ok(text.into_bytes()))
         }
-        Source::Pipe => {
-            let mut bytes = Vec::new();
-            let read = std::io::stdin().lock().read_to_end(&mut bytes);
-            ("standard input".to_owned(), read.map(|_| bytes))
-        }
+        Source::Pipe => (
+            "standard input".to_owned(),
+            decode::read_stdin(Limits::STORED.bytes),
+        ),
         Source::Live => {
             let cib = open_cluster(None).deciding().map_err(Error::NoCluster)?;
             check_chains("the configuration", cib.root())?;
@@ -105,7 +104,7 @@ fn check_chains(name: &str, cib: &Element) -> Result<(), Error> {
 }
 
 fn read_file(path: &Path) -> std::io::Result<Vec<u8>> {
-    let bytes = std::fs::read(path)?;
+    let bytes = decode::read_file(path, Limits::STORED.bytes)?;
     if path.extension().is_some_and(|end| end == "bz2") {
         return scheduler_inputs::unpack(&bytes);
     }

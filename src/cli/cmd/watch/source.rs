@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use crate::process::{self, ProcessExit, ProcessSpec};
 use crate::terms::CrmExit;
 use crate::xml::Limits;
-use crate::{args, failure::Failure, scheduler_inputs};
+use crate::{args, decode, failure::Failure, scheduler_inputs};
 
 /// Timeout for external commands.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -137,9 +137,11 @@ fn hash_cib(text: &[u8]) -> u64 {
 
 fn read(path: &Path) -> Result<CibSnapshot, Failure> {
     let name = path.display().to_string();
-    let bytes = std::fs::read(path).and_then(|bytes| match bytes.starts_with(b"BZh") {
-        true => scheduler_inputs::unpack(&bytes),
-        false => Ok(bytes),
+    let bytes = decode::read_file(path, Limits::STORED.bytes).and_then(|bytes| {
+        match bytes.starts_with(b"BZh") {
+            true => scheduler_inputs::unpack(&bytes),
+            false => Ok(bytes),
+        }
     });
     let text = bytes.map_err(|error| {
         let failure = Failure::from(error);
