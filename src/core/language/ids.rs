@@ -1,7 +1,7 @@
 //! Generated ids, such as `p-instance_attributes`, `p-instance_attributes-ip` and `p-monitor-10s`.
 //! Existing elements keep their ids. Collisions get the suffix `-0`, `-1`, ...
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::xml::{Element, id_of};
 
@@ -37,8 +37,9 @@ pub(crate) fn find_duplicate_id(object: &Element) -> Option<&str> {
 /// Generates ids for the object's elements that have none.
 pub(crate) fn generate_ids(object: &mut Element, used: &mut BTreeSet<String>) {
     if object.is("fencing-topology") {
+        let mut next_suffix = 0;
         for level in object.children_mut().filter(|level| !level.has("id")) {
-            let id = reserve_id("fencing".to_owned(), used);
+            let id = reserve_id("fencing", &mut next_suffix, used);
             level.set("id", &id);
         }
         return;
@@ -60,6 +61,7 @@ fn generate_child_ids(
     used: &mut BTreeSet<String>,
 ) {
     let mut recipients = 0;
+    let mut next_suffixes = BTreeMap::new();
     for (index, child) in parent.children_mut().enumerate() {
         let tag = child.tag().to_owned();
         if tag == "recipient" {
@@ -113,7 +115,11 @@ fn generate_child_ids(
                 continue;
             }
         };
-        let own = reserve_id(wanted, used);
+        let own = reserve_id(
+            &wanted,
+            next_suffixes.entry(wanted.clone()).or_default(),
+            used,
+        );
         child.set("id", &own);
         generate_child_ids(child, &own, object_id, used);
     }
@@ -123,14 +129,14 @@ fn is_resource_tag(tag: &str) -> bool {
     matches!(tag, "primitive" | "group" | "clone" | "master" | "template")
 }
 
-/// Reserves the wanted id, adding a numeric suffix if it is taken.
-fn reserve_id(wanted: String, used: &mut BTreeSet<String>) -> String {
-    let wanted = id_of(&wanted);
+/// Reserves the wanted id, adding a numeric suffix if it is taken. The search starts at
+/// `next_suffix`, so that many siblings that want the same id do not take quadratic time.
+fn reserve_id(wanted: &str, next_suffix: &mut usize, used: &mut BTreeSet<String>) -> String {
+    let wanted = id_of(wanted);
     let mut id = wanted.clone();
-    let mut number = 0;
     while !used.insert(id.clone()) {
-        id = format!("{wanted}-{number}");
-        number += 1;
+        id = format!("{wanted}-{next_suffix}");
+        *next_suffix += 1;
     }
     id
 }
