@@ -2,9 +2,13 @@ Name: systole
 Version: %{systole_version}
 Release: 1
 Summary: High-availability cluster resource manager
-License: MIT OR Apache-2.0
+License: %{systole_licence}
 Group: System Environment/Daemons
-AutoReqProv: no
+# The units reload with /bin/kill. Dependencies on libraries and interpreters are detected.
+Requires: util-linux, procps-ng
+Requires(post): shadow-utils, coreutils
+AutoProv: no
+%global __requires_exclude_from ^/usr/share/doc/
 
 # The binary is already built and stripped.
 %global __os_install_post %{nil}
