@@ -40,7 +40,8 @@ colocation vip-with-promoted inf: vip db-clone:Promoted
 order promoted-then-vip Mandatory: db-clone:promote vip:start symmetrical=false
 ";
 
-fn on_stage(play: impl FnOnce(&Stage<'_>)) {
+/// Starts three nodes with the default timing profile.
+pub(crate) fn on_stage(play: impl FnOnce(&Stage<'_>)) {
     furnish();
     let lab = Lab::build(LabConfig {
         hosts: 3,
@@ -68,7 +69,7 @@ fn on_stage(play: impl FnOnce(&Stage<'_>)) {
 }
 
 /// Runs a shell command that must succeed.
-fn sh(stage: &Stage<'_>, host: &str, line: &str) -> String {
+pub(crate) fn sh(stage: &Stage<'_>, host: &str, line: &str) -> String {
     let ran = stage.sh(host, line);
     assert_eq!(ran.code, 0, "{line} on {host}: {}", ran.text());
     ran.out
@@ -89,7 +90,7 @@ fn state(stage: &Stage<'_>) -> String {
     format!("{out}{err}{}", stage.logs())
 }
 
-fn until(stage: &Stage<'_>, what: &str, limit_s: u64, is_so: impl Fn() -> bool) {
+pub(crate) fn until(stage: &Stage<'_>, what: &str, limit_s: u64, is_so: impl Fn() -> bool) {
     let so = stage.until(Duration::from_secs(limit_s), is_so);
     assert!(
         so,
