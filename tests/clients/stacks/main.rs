@@ -1,0 +1,80 @@
+//! Follows the guides for stateful services with Debian's unmodified packages. A client writes
+//! throughout a switchover, a power cut and the return of the failed node. No acknowledged write
+//! may be lost, and the longest outage of each phase is printed.
+//!
+//! `docs/NAME.md` has the operator's commands. `NAME.sh` in this directory has the rest: what the
+//! package installation and the boot would do on a real machine, and the client.
+//!
+//! ```text
+//! .ci/stacks                                 installs the packages and runs all stacks
+//! cargo test --test stacks -- postgresql     one stack
+//! ```
+
+#![allow(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    missing_docs,
+    reason = "a custom test harness: it prints its results and spawns the programs under test"
+)]
+
+use std::process::ExitCode;
+
+use runner::Scenario;
+use stack::ADDRESS;
+
+#[path = "../../support/fixtures.rs"]
+mod fixtures;
+mod guide;
+#[path = "../lab.rs"]
+#[allow(dead_code, reason = "shared with the test program `clients`")]
+mod lab;
+#[path = "../runner.rs"]
+mod runner;
+mod stack;
+
+fn main() -> ExitCode {
+    runner::run(&[
+        (
+            "stacks::postgresql",
+            "/usr/lib/postgresql/15 /usr/lib/ocf/resource.d/heartbeat/pgsqlms",
+            || test_database("postgresql"),
+        ),
+        (
+            "stacks::galera",
+            "/usr/sbin/mariadbd /usr/lib/galera /usr/lib/ocf/resource.d/heartbeat/galera",
+            || test_database("galera"),
+        ),
+    ])
+}
+
+/// Tests a database on three nodes. Its guide switches over to host2, and later returns host2.
+fn test_database(name: &str) {
+    stack::run(name, |stack| {
+        // If host2 already has the address, host3 takes its place in the guide.
+        let target = match stack.lab.holders(ADDRESS) == ["host2"] {
+            true => "host3",
+            false => "host2",
+        };
+        let renamed = [("host2", target)];
+        stack.phase("switchover", || {
+            stack.follow("Switch over", &renamed);
+            stack.wait("the address has moved", || {
+                stack.lab.holders(ADDRESS) == [target]
+            });
+            stack.wait_until_redundant();
+        });
+
+        stack.phase("power cut", || stack.lab.crash(target).unwrap());
+        assert!(!stack.lab.switch_log().is_empty(), "no node was fenced");
+
+        let holders = stack.lab.holders(ADDRESS);
+        stack.phase("return", || {
+            stack.lab.boot(target).unwrap();
+            stack.mount_and_boot(target);
+            stack.follow("Return a failed node", &renamed);
+            stack.wait_until_redundant();
+        });
+        assert_eq!(stack.lab.holders(ADDRESS), holders, "the service moved");
+    });
+}
