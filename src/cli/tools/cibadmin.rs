@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Read, Write as _};
 
 use crate::{
     cib::{Cib, Command, Flags, Op, Target, acl::Acl, patch},
+    decode,
     failure::Failure,
     show::xml::text_element,
     terms::CrmExit,
@@ -11,6 +12,7 @@ use crate::{
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 
+use super::drbd_handler;
 use super::show_access::{self, AccessStyle};
 
 const OPTIONS: &[(char, &str, bool)] = &[
@@ -213,7 +215,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return print_match_paths(tool, cib.root(), xpath);
     }
     match crate::cib::query(&cib, &command).map_err(cib_call_failure)? {
-        Some(result) => output(tool, &result),
+        Some(mut result) => {
+            if drbd_handler::is_caller() {
+                drbd_handler::use_legacy_node_states(&mut result);
+            }
+            output(tool, &result)
+        }
         None => Ok(()),
     }
 }
@@ -421,7 +428,7 @@ fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {
 
 fn read_input(options: &CibadminArgs) -> Result<Option<Element>, Failure> {
     let bytes = if let Some(file) = &options.file {
-        std::fs::read(file).map_err(|error| {
+        decode::read_file(file, Limits::CIB.bytes).map_err(|error| {
             let failure = Failure::from(error);
             Failure::new(failure.exit, format!("failed to read {file}: {failure}"))
         })?
