@@ -11,6 +11,7 @@ pub(super) mod metrics;
 mod removal;
 mod scheduler_inputs;
 mod status;
+mod two_node;
 pub(super) mod web_auth;
 
 use std::sync::Arc;
@@ -288,6 +289,10 @@ impl Service {
             (Some(AdminResponse::Status(mut status)), _) => {
                 self.add_to_status(&mut status);
                 Ok(AdminResponse::Status(status))
+            }
+            (Some(AdminResponse::Done), AdminRequest::TwoNode { on: true }) => {
+                self.await_two_node_mode().await?;
+                Ok(AdminResponse::Done)
             }
             (Some(response), _) => Ok(response),
             (None, AdminRequest::Shutdown) => {

@@ -24,7 +24,7 @@ fn manual_commands(cluster: &Cluster, n: usize, heading: &str) -> Vec<String> {
     commands.map(localize).collect()
 }
 
-fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
+pub(crate) fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
     let (ok, text) = cluster.run(n, &line.split(' ').collect::<Vec<_>>());
     assert!(!ok && text.contains(reason), "{line} on n{n}: {text}");
 }

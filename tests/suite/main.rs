@@ -35,6 +35,7 @@ mod sample_inputs;
 mod schemas;
 mod terminal;
 mod tidy;
+mod two_node_live;
 mod upgrade;
 mod watch;
 mod web_ui;
