@@ -138,8 +138,8 @@ impl Authkey {
             return Err(Error::Config {
                 path: path.display().to_string(),
                 detail: format!(
-                    "the secret is too short ({} bytes): remove the file from all nodes, and the \
-                     cluster will generate one",
+                    "the secret is too short ({} bytes): move the file aside on all nodes, and \
+                     the cluster will generate one",
                     bytes.len()
                 ),
             });
