@@ -5,7 +5,7 @@ mod archive;
 mod nodes;
 mod restore;
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use clap::Args;
 use systole_admin::access::{self, Access};
 use systole_admin::ops::cluster::cluster_status;
 use systole_admin::out::OutputWriter;
+use systole_admin::waiting::prompt_line;
 
 pub(super) use archive::Archive;
 pub use restore::{RestoreArgs, restore};
@@ -22,7 +23,7 @@ pub use restore::{RestoreArgs, restore};
 use crate::clock::wall_s;
 use crate::outcome::{Failure, rpc_failure, run_and_report};
 use crate::process::secrets::Secret;
-use crate::raft::{HistoryEntry, Store};
+use crate::raft::{HistoryEntry, State, Store};
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
 use crate::secrets::referenced_secrets;
 use crate::terms::CrmExit;
@@ -87,7 +88,7 @@ pub fn backup(args: &BackupArgs) -> ExitCode {
 
 /// Returns a node's paths. If `--dir` names the default node directory, the default socket is used,
 /// although it is outside that directory. A socket inside the directory takes precedence.
-fn node_paths(dir: Option<&Path>) -> Paths {
+pub(super) fn node_paths(dir: Option<&Path>) -> Paths {
     let (named, default) = (Paths::from_dir_or_env(dir), Paths::new(None));
     match named.data == default.data && !named.socket.exists() {
         true => default,
@@ -95,7 +96,7 @@ fn node_paths(dir: Option<&Path>) -> Paths {
     }
 }
 
-fn is_daemon_running(paths: &Paths) -> bool {
+pub(super) fn is_daemon_running(paths: &Paths) -> bool {
     let error = UnixStream::connect(&paths.socket).err().map(|e| e.kind());
     // No daemon can listen on a path that is too long for a socket (`InvalidInput`).
     !matches!(
@@ -136,7 +137,7 @@ fn from_daemon(daemon: &mut dyn Access) -> Result<Archive, Failure> {
 
 const UNCONFIRMED_CHANGE_WARNING: &str = "the backup includes a change that awaits confirmation";
 
-fn fetch_history(
+pub(super) fn fetch_history(
     daemon: &mut dyn Access,
     request: AdminRequest,
 ) -> Result<Vec<HistoryEntry>, Failure> {
@@ -146,13 +147,18 @@ fn fetch_history(
     }
 }
 
+/// Reads the replicated state of a stopped node from a copy of its store in `scratch`.
+pub(super) fn read_stored_state(paths: &Paths, scratch: &Path) -> Result<State, Failure> {
+    Store::read_state(&paths.data, scratch).map_err(|e| {
+        let text = format!("failed to read a copy of {}: {e}", paths.data.display());
+        (CrmExit::DATA, text)
+    })
+}
+
 /// Reads everything but the secrets from the directory of a stopped node, without changing it.
 fn from_store(paths: &Paths, scratch: &Path) -> Result<Archive, Failure> {
     NodeConfig::load(paths).map_err(rpc_failure)?;
-    let state = Store::read_state(&paths.data, scratch).map_err(|e| {
-        let text = format!("failed to read a copy of {}: {e}", paths.data.display());
-        (CrmExit::DATA, text)
-    })?;
+    let state = read_stored_state(paths, scratch)?;
     let cluster = state.uuid.ok_or_else(no_state_error)?;
     warn("the daemon is not running, so the backup lacks any changes made since it stopped");
     if state.trial.is_some() {
@@ -174,13 +180,13 @@ fn no_state_error() -> Failure {
     (CrmExit::NO_SUCH, text.into())
 }
 
-fn secrets_dir(paths: &Paths) -> PathBuf {
+pub(super) fn secrets_dir(paths: &Paths) -> PathBuf {
     paths.data.join("secrets")
 }
 
 /// Returns the intact resource secrets of a node. Web credentials are bound to their cluster and
 /// are left out.
-fn read_secrets(paths: &Paths) -> Result<Vec<Secret>, Failure> {
+pub(super) fn read_secrets(paths: &Paths) -> Result<Vec<Secret>, Failure> {
     let dir = secrets_dir(paths);
     let mut secrets = Vec::new();
     for rsc in file_names(&dir)?.iter().filter(|rsc| *rsc != rpc::OWNER) {
@@ -191,7 +197,7 @@ fn read_secrets(paths: &Paths) -> Result<Vec<Secret>, Failure> {
 }
 
 /// Returns the sorted names in a directory; none if there is no such directory.
-fn file_names(dir: &Path) -> Result<Vec<String>, Failure> {
+pub(super) fn file_names(dir: &Path) -> Result<Vec<String>, Failure> {
     let names = std::fs::read_dir(dir).and_then(|entries| {
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect::<std::io::Result<Vec<_>>>()
@@ -222,16 +228,20 @@ fn missing_secrets(archive: &Archive) -> Result<Option<String>, Failure> {
 }
 
 /// A private directory for temporary files, removed on drop.
-struct ScratchDir(PathBuf);
+pub(super) struct ScratchDir(PathBuf);
 
 impl ScratchDir {
     /// Creates the scratch directory on the same file system as `file`, so that a rename from it to
     /// `file` is atomic.
-    fn beside(file: &Path) -> Result<Self, Failure> {
+    pub(super) fn beside(file: &Path) -> Result<Self, Failure> {
         let dir = file.with_file_name(format!(".systole-backup-{}", uuid::Uuid::new_v4()));
         let created = std::fs::DirBuilder::new().mode(0o700).create(&dir);
         created.map_err(|e| (CrmExit::CANNOT_CREATE, io_failure("write", file, e).1))?;
         Ok(Self(dir))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
     }
 }
 
@@ -242,20 +252,37 @@ impl Drop for ScratchDir {
     }
 }
 
-fn io_failure(action: &str, path: &Path, error: std::io::Error) -> Failure {
+pub(super) fn io_failure(action: &str, path: &Path, error: std::io::Error) -> Failure {
     let (exit, cause) = admin_failure(error.into());
     let text = format!("failed to {action} {}: {cause}", path.display());
     (exit, text)
 }
 
-fn admin_failure(failure: systole_admin::failure::Failure) -> Failure {
+pub(super) fn admin_failure(failure: systole_admin::failure::Failure) -> Failure {
     match failure.help {
         Some(help) => (failure.exit, format!("{}; {help}", failure.message)),
         None => (failure.exit, failure.message),
     }
 }
 
-fn warn(text: &str) {
+/// Asks the operator to accept a risk. Without a terminal, fails with the risk followed by `hint`.
+pub(super) fn confirm(risk: &str, question: &str, hint: &str) -> Result<(), Failure> {
+    if !std::io::stdin().is_terminal() {
+        return Err((
+            CrmExit::UNSAFE,
+            format!("nothing was changed: {risk}{hint}"),
+        ));
+    }
+    warn(risk);
+    let answer = prompt_line(&mut std::io::stderr(), &format!("{question} [y/N]"));
+    let answer = answer.ok().flatten().unwrap_or_default();
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err((CrmExit::UNSAFE, "nothing was changed".into())),
+    }
+}
+
+pub(super) fn warn(text: &str) {
     // Nothing can be reported if standard error is closed.
     let _ = writeln!(
         OutputWriter::from_stream(std::io::stderr()),

@@ -1,4 +1,4 @@
-//! Node setup commands: create a cluster, issue join tokens, join, and install support files.
+//! Node setup commands: create a cluster, join one, and install support files.
 
 use std::io::{BufRead as _, BufReader, IsTerminal as _, Read, Write as _};
 use std::net::SocketAddr;
@@ -7,22 +7,23 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::backup::Archive;
+use super::identity_switch::{self, IdentitySwitch};
 use super::outcome::{Failure, rpc_failure, run_and_report};
-use super::web_token::WebTokenArgs;
-use super::{preflight, systemd_unit};
+use super::systemd_unit::NODE_UNIT;
+use super::{preflight, systemd_unit, token};
 use crate::clock::Mono;
-use crate::raft::{Member, MemberRole};
+use crate::raft::MemberRole;
 use crate::rpc::{self, AdminRequest, AdminResponse, NodeConfig, Paths};
-use crate::terms::{CrmExit, NodeName, span};
+use crate::terms::{CrmExit, NodeId, NodeName, span};
 
 /// Timeout for a request to the daemon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between the attempts of `join --wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The systemd unit of a node.
-const NODE_UNIT: &str = "systole.service";
 
 /// `systole init`.
 #[derive(Debug, Args)]
@@ -35,6 +36,13 @@ pub struct InitArgs {
     /// Import the configuration history from this file, written by `systole backup`
     #[arg(long, value_name = "BACKUP")]
     history: Option<PathBuf>,
+    /// Let any number of voters join with the pre-shared token in this file, written by `systole
+    /// token generate`
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// How long the pre-shared token is valid. Default: 1h
+    #[arg(long, value_name = "SPAN", requires = "token_file")]
+    token_valid: Option<String>,
     /// Succeed without a change if this node is already a member of a cluster with that name. The
     /// output starts with "changed" or "unchanged"
     #[arg(long)]
@@ -53,6 +61,9 @@ pub(super) struct SetupArgs {
     /// Create the node even if the checks of its name, address, ports or clock fail
     #[arg(long)]
     force: bool,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// `systole join`.
@@ -66,6 +77,10 @@ pub struct JoinArgs {
     /// starts with "changed" or "unchanged"
     #[arg(long)]
     if_needed: bool,
+    /// Replace this node's membership in a cluster that has lost quorum or has removed it. The node
+    /// keeps its name, addresses and settings, and its old data is kept in its directory
+    #[arg(long)]
+    rejoin: bool,
     /// Retry for this long (5m if no span is given) while the cluster is unreachable or has no
     /// quorum
     #[arg(long, value_name = "SPAN", num_args = 0..=1, require_equals = true)]
@@ -109,11 +124,7 @@ impl TokenSource {
                 read_first_line(input, "standard input")?
             }
             (Some(token), _) => token.to_owned(),
-            (None, Some(file)) => {
-                let name = file.display().to_string();
-                let opened = std::fs::File::open(file);
-                read_first_line(opened.map_err(|e| token_read_error(&name, &e))?, &name)?
-            }
+            (None, Some(file)) => read_token_file(file)?,
             (None, None) => String::new(),
         };
         Ok(text)
@@ -132,6 +143,12 @@ fn resolve_token(text: &str) -> Result<(rpc::JoinToken, Option<i64>), Failure> {
     Ok((text.parse().map_err(rpc_failure)?, None))
 }
 
+fn read_token_file(file: &Path) -> Result<String, Failure> {
+    let name = file.display().to_string();
+    let opened = std::fs::File::open(file);
+    read_first_line(opened.map_err(|e| token_read_error(&name, &e))?, &name)
+}
+
 /// Reads one line, so that interactive input ends at Enter.
 fn read_first_line(from: impl Read, name: &str) -> Result<String, Failure> {
     let mut text = String::new();
@@ -144,29 +161,6 @@ fn read_first_line(from: impl Read, name: &str) -> Result<String, Failure> {
 fn token_read_error(name: &str, e: &std::io::Error) -> Failure {
     let text = format!("failed to read the token from {name}: {e}");
     (CrmExit::NO_INPUT, text)
-}
-
-/// `systole token`.
-#[derive(Debug, Args)]
-pub struct TokenArgs {
-    /// Node directory
-    #[arg(long, env = "SYSTOLE_DIR")]
-    dir: Option<PathBuf>,
-    /// Role of the new node: voter, learner (runs resources, does not vote) or witness (only votes)
-    #[arg(long, default_value = "voter")]
-    role: MemberRole,
-    /// How long the token is valid. Default: 1h, or 90d for an API token
-    #[arg(long, value_name = "SPAN")]
-    valid: Option<String>,
-    /// Create a token for the named remote node, which does not become a member; use it with
-    /// `systole remote join`
-    #[arg(long, value_name = "NAME", conflicts_with = "role")]
-    remote: Option<String>,
-    /// Print a short token that is easy to type: a member's address and a code
-    #[arg(long)]
-    short: bool,
-    #[command(flatten)]
-    web_token: WebTokenArgs,
 }
 
 /// Options that describe the local node.
@@ -190,13 +184,18 @@ struct LocalNodeArgs {
 pub fn init(init: &InitArgs) -> ExitCode {
     run_and_report("init", || {
         let paths = Paths::from_dir_or_env(init.node.dir.as_deref());
+        identity_switch::check_not_interrupted(&paths)?;
         if init.if_needed && paths.config().exists() {
-            return init
-                .node
-                .check_membership(&paths, |config, _| Ok(config.cluster_name == init.cluster));
+            let config = NodeConfig::load(&paths).map_err(rpc_failure)?;
+            if config.cluster_name != init.cluster {
+                return Err(mismatch(&config, OTHER_CLUSTER));
+            }
+            init.node.check_matches(&config)?;
+            return Ok(init.setup.report_unchanged(&config));
         }
         let backup = init.history.as_deref().map(Archive::read).transpose()?;
         let history = backup.map(|backup| backup.history).unwrap_or_default();
+        let token = init.preshared_token()?;
         let mut addresses = init.node.addresses()?;
         if addresses.is_empty() {
             addresses.push(preflight::sole_address()?);
@@ -207,26 +206,48 @@ pub fn init(init: &InitArgs) -> ExitCode {
             addresses,
             lease_addresses: Vec::new(),
         };
-        refuse_member(&paths)?;
+        refuse_member(&paths, "In scripts, use --if-needed")?;
         if !init.setup.force {
             preflight::check(&params.name, &params.addresses, None)?;
         }
-        let config = rpc::init_with_history(&paths, params, &history).map_err(rpc_failure)?;
-        let created = format!(
-            "{}created cluster {} with {} as node {}",
+        let config = rpc::init_with(&paths, params, &history, token).map_err(rpc_failure)?;
+        let started = init.setup.start_unit(init.node.dir.as_deref())?;
+        let text = format!(
+            "{}created cluster {} with {} as node {}{}",
             changed_prefix(init.if_needed),
             config.cluster_name,
             config.name,
-            config.node
+            config.node,
+            match started {
+                true => ", and started it; run `systole token --short` to add another node",
+                false => START_HINT,
+            }
         );
-        let next = "run `systole token --short` to add another node";
-        Ok(
-            match init.setup.start_unit(NODE_UNIT, init.node.dir.as_deref())? {
-                true => format!("{created}, and started it; {next}"),
-                false => format!("{created}; start it with `systole daemon`"),
-            },
-        )
+        Ok(init.setup.report(&config, Setup::Changed { started }, text))
     })
+}
+
+impl InitArgs {
+    /// Returns the secret and the properties of the pre-shared token, if one is given.
+    fn preshared_token(&self) -> Result<Option<(String, rpc::JoinTokenSpec)>, Failure> {
+        let Some(file) = &self.token_file else {
+            return Ok(None);
+        };
+        let secret = rpc::ShortToken::secret_of(&read_token_file(file)?).map_err(|_| {
+            let text = format!(
+                "{} does not hold a pre-shared token: create one with `systole token generate \
+                 ADDRESS`",
+                file.display()
+            );
+            (CrmExit::USAGE, text)
+        })?;
+        let spec = rpc::JoinTokenSpec {
+            kind: rpc::JoinTokenKind::Reusable,
+            role: MemberRole::Voter,
+            valid_s: token::parse_lifetime_s(self.token_valid.as_deref().unwrap_or("1h"))?,
+        };
+        Ok(Some((secret, spec)))
+    }
 }
 
 /// Joins a cluster.
@@ -235,72 +256,174 @@ pub fn join(join: &JoinArgs) -> ExitCode {
         let paths = Paths::from_dir_or_env(join.node.dir.as_deref());
         let wait_ms = join.wait.as_deref().map_or(Ok(0), span::parse_ms);
         let wait_ms = wait_ms.map_err(|e| (CrmExit::USAGE, e.to_string()))?;
-        if !join.if_needed {
-            refuse_member(&paths)?;
+        if join.rejoin && identity_switch::is_interrupted(&paths) {
+            let former = IdentitySwitch::lock(&paths)?.finish()?;
+            return join.finish(&paths, Some(&former));
         }
+        identity_switch::check_not_interrupted(&paths)?;
+        if !join.if_needed && !join.rejoin {
+            let hint = "After `systole force-quorum` on another node, use --rejoin; in scripts, \
+                        use --if-needed";
+            refuse_member(&paths, hint)?;
+        }
+        // Reject a mistyped address now: the attempts below retry if a host name is unknown.
+        join.node.addresses()?;
         let token = join.token.text()?;
         let deadline = Mono::now().plus(wait_ms);
-        if paths.config().exists() {
-            return join.node.check_membership(&paths, |config, members| {
-                retry(deadline, || match resolve_token(&token) {
-                    Ok((resolved, _)) => Ok(resolved.cluster == config.cluster),
-                    // Compare addresses only if the token cannot be resolved, because another
-                    // cluster may now use a member's address.
-                    Err(_) if is_issued_by(&token, members) => Ok(true),
-                    Err(failure) => Err(failure),
-                })
-            });
+        if !paths.config().exists() {
+            retry(deadline, || join.attempt(&paths, &token, None))?;
+            return join.finish(&paths, None);
         }
-        let config = retry(deadline, || join.attempt(&paths, &token))?;
-        let joined = format!(
-            "{}{} is node {} of cluster {}",
-            changed_prefix(join.if_needed),
-            config.name,
-            config.node,
-            config.cluster_name
-        );
-        Ok(
-            match join.setup.start_unit(NODE_UNIT, join.node.dir.as_deref())? {
-                true => format!("{joined}, and is running"),
-                false => format!("{joined}; start it with `systole daemon`"),
-            },
-        )
+        let config = NodeConfig::load(&paths).map_err(rpc_failure)?;
+        match retry(deadline, || membership(&paths, &config, &token))? {
+            Membership::Current => {
+                join.node.check_matches(&config)?;
+                Ok(join.setup.report_unchanged(&config))
+            }
+            _ if join.rejoin => {
+                let former = join.replace_membership(&paths, &config, &token, deadline)?;
+                join.finish(&paths, Some(&former))
+            }
+            Membership::OtherCluster => Err(mismatch(&config, OTHER_CLUSTER)),
+            Membership::Removed => {
+                let text = format!(
+                    "{} was removed from cluster {}; nothing was changed. To add it again, run \
+                     `systole stop`, then `systole join --rejoin` with a new token",
+                    config.name, config.cluster_name
+                );
+                Err((CrmExit::EXISTS, text))
+            }
+        }
     })
 }
 
 impl JoinArgs {
-    /// Makes one attempt to join.
-    fn attempt(&self, paths: &Paths, token: &str) -> Result<NodeConfig, Failure> {
-        let mut addresses = self.node.addresses()?;
+    /// Makes one attempt to join. The name and addresses default to those in `previous`.
+    fn attempt(
+        &self,
+        paths: &Paths,
+        token: &str,
+        previous: Option<&NodeConfig>,
+    ) -> Result<NodeConfig, Failure> {
         let (token, cluster_s) = resolve_token(token)?;
-        if addresses.is_empty() {
-            let routed = token
-                .addresses
-                .iter()
-                .find_map(|peer| preflight::source_address_for(*peer));
-            addresses.push(routed.map_or_else(preflight::sole_address, Ok)?);
-        }
-        let params = rpc::JoinParams {
+        let mut params = rpc::JoinParams {
             token,
             name: self.node.name(),
-            addresses,
+            addresses: self.node.addresses()?,
             lease_addresses: Vec::new(),
         };
+        if let Some(previous) = previous {
+            if self.node.name.is_none() {
+                params.name.clone_from(&previous.name);
+            }
+            if params.addresses.is_empty() {
+                params.addresses.clone_from(&previous.addresses);
+                params.lease_addresses.clone_from(&previous.lease_addresses);
+            }
+        }
+        if params.addresses.is_empty() {
+            let mut peers = params.token.addresses.iter();
+            let routed = peers.find_map(|peer| preflight::source_address_for(*peer));
+            let address = routed.map_or_else(preflight::sole_address, Ok)?;
+            params.addresses.push(address);
+        }
         if !self.setup.force {
             preflight::check(&params.name, &params.addresses, cluster_s)?;
         }
         let joined = build_runtime()?.block_on(rpc::join(paths, params));
         joined.map_err(rpc_failure)
     }
+
+    /// Joins in place of the membership in `config`, which is untouched until the cluster has
+    /// admitted the node. Returns the directory with the old data.
+    fn replace_membership(
+        &self,
+        paths: &Paths,
+        config: &NodeConfig,
+        token: &str,
+        deadline: Mono,
+    ) -> Result<PathBuf, Failure> {
+        let switch = IdentitySwitch::lock(paths)?;
+        let staging = switch.staging();
+        // An interrupted attempt may have been admitted already. If it missed the response, the
+        // cluster recognizes the node by the key in the staging directory.
+        if let Ok(staged) = NodeConfig::load(&staging) {
+            match retry(deadline, || membership(&staging, &staged, token))? {
+                Membership::Current => return switch.commit(),
+                Membership::Removed | Membership::OtherCluster => switch.clear_staging()?,
+            }
+        }
+        retry(deadline, || self.attempt(&staging, token, Some(config)))?;
+        switch.commit()
+    }
+
+    /// Starts the node that has joined, and returns the output. `former` holds its old data.
+    fn finish(&self, paths: &Paths, former: Option<&Path>) -> Result<String, Failure> {
+        let config = NodeConfig::load(paths).map_err(rpc_failure)?;
+        let started = self.setup.start_unit(self.node.dir.as_deref())?;
+        let mut text = format!(
+            "{}{} is node {} of cluster {}{}",
+            changed_prefix(self.if_needed),
+            config.name,
+            config.node,
+            config.cluster_name,
+            match started {
+                true => ", and is running",
+                false => START_HINT,
+            }
+        );
+        if let Some(former) = former {
+            text.push_str(&format!("\nits old data is in {}", former.display()));
+        }
+        Ok(self.setup.report(&config, Setup::Changed { started }, text))
+    }
+}
+
+/// How a node that has joined before relates to a token's cluster.
+enum Membership {
+    Current,
+    Removed,
+    OtherCluster,
+}
+
+/// Compares a node with the token's cluster. The token with which the node joined is recognized
+/// without the cluster, so it may have expired or been revoked. A node counts as removed only if a
+/// member reports that.
+fn membership(paths: &Paths, config: &NodeConfig, token: &str) -> Result<Membership, Failure> {
+    let is_own = || {
+        rpc::ShortToken::secret_of(token)
+            .is_ok_and(|secret| rpc::has_joined_with(paths, config, &secret))
+    };
+    let mut addresses = match token.trim().rsplit_once('/') {
+        // Resolving an expired short token would fail, and would count as a wrong code.
+        Some((address, _)) if is_own() => Vec::from_iter(rpc::parse_address(address, rpc::PORT)),
+        _ => match resolve_token(token)? {
+            (resolved, _) if resolved.cluster == config.cluster => resolved.addresses,
+            _ => return Ok(Membership::OtherCluster),
+        },
+    };
+    if let Ok(AdminResponse::Status(status)) =
+        rpc::call_blocking(&paths.socket, &AdminRequest::Status, REQUEST_TIMEOUT)
+    {
+        addresses.extend(status.members.into_iter().flat_map(|it| it.addresses));
+    }
+    addresses.sort();
+    addresses.dedup();
+    let removed = build_runtime()?.block_on(rpc::was_removed(paths, config, &addresses));
+    Ok(match removed.map_err(rpc_failure)? {
+        true => Membership::Removed,
+        false => Membership::Current,
+    })
 }
 
 /// Repeats an attempt until the deadline while the cluster is unreachable or has no quorum.
 fn retry<T>(deadline: Mono, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
     loop {
         match attempt() {
-            Err((CrmExit::DISCONNECTED | CrmExit::QUORUM | CrmExit::INDETERMINATE, _))
-                if Mono::now() < deadline =>
-            {
+            Err((
+                CrmExit::DISCONNECTED | CrmExit::NO_HOST | CrmExit::QUORUM | CrmExit::INDETERMINATE,
+                _,
+            )) if Mono::now() < deadline => {
                 std::thread::sleep(RETRY_INTERVAL);
             }
             result => return result,
@@ -308,42 +431,32 @@ fn retry<T>(deadline: Mono, mut attempt: impl FnMut() -> Result<T, Failure>) -> 
     }
 }
 
-/// Whether a short token contains the address of one of these members. Unlike resolving the token,
-/// this check also works after the token has expired.
-fn is_issued_by(token: &str, members: &[Member]) -> bool {
-    let address = token.trim().rsplit_once('/').map(|(address, _)| address);
-    let address = address.and_then(|text| rpc::parse_address(text, rpc::PORT).ok());
-    address.is_some_and(|address| members.iter().any(|it| it.addresses.contains(&address)))
-}
-
-fn refuse_member(paths: &Paths) -> Result<(), Failure> {
+fn refuse_member(paths: &Paths, hint: &str) -> Result<(), Failure> {
     rpc::ensure_not_member(paths).map_err(|e| match e {
-        rpc::Error::Joined { .. } => (e.exit(), format!("{e}. In scripts, use --if-needed")),
+        rpc::Error::Joined { .. } => (e.exit(), format!("{e}. {hint}")),
         e => rpc_failure(e),
     })
 }
 
-fn changed_prefix(if_needed: bool) -> &'static str {
-    if if_needed { "changed: " } else { "" }
+const START_HINT: &str = "; start it with `systole daemon`";
+const OTHER_CLUSTER: &str = "which is not the requested cluster";
+
+fn describe_member(config: &NodeConfig) -> String {
+    format!(
+        "{} is already node {} of cluster {}",
+        config.name, config.node, config.cluster_name
+    )
 }
 
-/// Creates and prints a join token, or with `--web` a login link or an API token.
-pub fn token(token: &TokenArgs) -> ExitCode {
-    run_and_report("token", || {
-        let valid = token.valid.as_deref();
-        if token.web_token.web {
-            return token.web_token.run(token.dir.as_deref(), valid);
-        }
-        let valid = valid.unwrap_or("1h");
-        let valid_ms = span::parse_ms(valid).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
-        let request = AdminRequest::Token {
-            role: token.role,
-            valid_s: span::ms_to_s(valid_ms),
-            remote: token.remote.as_deref().map(NodeName::from),
-            short: token.short,
-        };
-        send_request(token.dir.as_deref(), &request)
-    })
+/// Returns the error for an existing node that differs from the requested one.
+fn mismatch(config: &NodeConfig, difference: &str) -> Failure {
+    let node = describe_member(config);
+    let text = format!("{node}, {difference}; nothing was changed");
+    (CrmExit::EXISTS, text)
+}
+
+fn changed_prefix(if_needed: bool) -> &'static str {
+    if if_needed { "changed: " } else { "" }
 }
 
 /// Creates the symlinks for the command-line tools.
@@ -410,49 +523,71 @@ pub fn unit(remote: bool, web: bool) -> ExitCode {
 /// Where packages install the binary.
 const PACKAGED_BINARY_PATH: &str = "/usr/sbin/systole";
 
+/// What `init` or `join` did.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Setup {
+    Unchanged,
+    Changed { started: bool },
+}
+
+/// The JSON output of `init` and `join`.
+#[derive(Serialize)]
+struct SetupReport<'a> {
+    changed: bool,
+    /// Whether this command started the daemon.
+    started: bool,
+    cluster: &'a str,
+    cluster_uuid: Uuid,
+    name: &'a NodeName,
+    id: NodeId,
+}
+
 impl SetupArgs {
     /// Starts the node's unit, unless it is not installed or `--no-start` was given. Returns
     /// whether it was started.
-    pub(super) fn start_unit(&self, unit: &str, dir: Option<&Path>) -> Result<bool, Failure> {
-        let should_start = !self.no_start && systemd_unit::can_start(unit, dir);
+    fn start_unit(&self, dir: Option<&Path>) -> Result<bool, Failure> {
+        let should_start = !self.no_start && systemd_unit::can_start(NODE_UNIT, dir);
         if should_start {
-            systemd_unit::start(unit)?;
+            systemd_unit::start(NODE_UNIT)?;
         }
         Ok(should_start)
+    }
+
+    /// Returns the command's output: `text`, or JSON if that was requested.
+    fn report(&self, config: &NodeConfig, setup: Setup, text: String) -> String {
+        if !self.json {
+            return text;
+        }
+        let report = SetupReport {
+            changed: setup != Setup::Unchanged,
+            started: setup == Setup::Changed { started: true },
+            cluster: &config.cluster_name,
+            cluster_uuid: config.cluster,
+            name: &config.name,
+            id: config.node,
+        };
+        serde_json::to_string(&report).expect("our types have only string map keys")
+    }
+
+    fn report_unchanged(&self, config: &NodeConfig) -> String {
+        let text = format!("unchanged: {}", describe_member(config));
+        self.report(config, Setup::Unchanged, text)
     }
 }
 
 impl LocalNodeArgs {
-    /// Returns the "unchanged" message if the existing node matches these options.
-    /// `is_same_cluster` is called with the current members, or with an empty list if the daemon is
-    /// not running.
-    fn check_membership(
-        &self,
-        paths: &Paths,
-        is_same_cluster: impl FnOnce(&NodeConfig, &[Member]) -> Result<bool, Failure>,
-    ) -> Result<String, Failure> {
-        let config = NodeConfig::load(paths).map_err(rpc_failure)?;
-        let members =
-            match rpc::call_blocking(&paths.socket, &AdminRequest::Status, REQUEST_TIMEOUT) {
-                Ok(AdminResponse::Status(status)) => status.members,
-                _ => Vec::new(),
-            };
+    /// Checks that the existing node has the name and addresses that were given, if any.
+    fn check_matches(&self, config: &NodeConfig) -> Result<(), Failure> {
         let addresses = self.addresses()?;
-        let node = format!(
-            "{} is already node {} of cluster {}",
-            config.name, config.node, config.cluster_name
-        );
-        let difference = if !is_same_cluster(&config, &members)? {
-            "which is not the requested cluster".to_owned()
-        } else if self.name.is_some() && self.name() != config.name {
-            format!("and cannot be renamed to {}", self.name())
-        } else if !addresses.is_empty() && addresses != config.addresses {
-            "with other addresses (see `crm cluster set-address`)".to_owned()
-        } else {
-            return Ok(format!("unchanged: {node}"));
-        };
-        let text = format!("{node}, {difference}; nothing was changed");
-        Err((CrmExit::EXISTS, text))
+        if self.name.is_some() && self.name() != config.name {
+            let difference = format!("and cannot be renamed to {}", self.name());
+            return Err(mismatch(config, &difference));
+        }
+        if !addresses.is_empty() && addresses != config.addresses {
+            let difference = "with other addresses (see `crm cluster set-address`)";
+            return Err(mismatch(config, difference));
+        }
+        Ok(())
     }
 
     fn name(&self) -> NodeName {
@@ -483,18 +618,4 @@ pub(super) fn build_runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .enable_all()
         .build()
         .map_err(|e| (CrmExit::OS, e.to_string()))
-}
-
-fn send_request(dir: Option<&Path>, request: &AdminRequest) -> Result<String, Failure> {
-    match rpc::call_blocking(
-        &Paths::from_dir_or_env(dir).socket,
-        request,
-        REQUEST_TIMEOUT,
-    )
-    .map_err(rpc_failure)?
-    {
-        AdminResponse::Text(text) => Ok(text),
-        AdminResponse::Failed { exit, message } => Err((exit, message)),
-        _ => Ok(String::new()),
-    }
 }

@@ -23,6 +23,7 @@ mod diagnostics;
 mod event_metrics;
 pub mod guard;
 mod housekeeping;
+mod identity_switch;
 mod log;
 mod notifications;
 mod outcome;
@@ -45,13 +46,15 @@ mod start;
 mod stop;
 mod supervisor;
 mod systemd_unit;
+mod token;
 mod voter_replacement;
 mod web_token;
 
 #[doc(hidden)]
 pub use backup::{BackupArgs, RestoreArgs, backup, restore};
-pub use command::{InitArgs, JoinArgs, TokenArgs, init, join, links, schemas, token, unit};
+pub use command::{InitArgs, JoinArgs, init, join, links, schemas, unit};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
 pub use start::{Options, run};
 pub use stop::{StopArgs, stop};
+pub use token::{TokenArgs, token};

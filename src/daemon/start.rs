@@ -126,6 +126,8 @@ pub(super) fn die_with_parent() {
 
 async fn run_node(options: &Options) -> anyhow::Result<()> {
     let paths = Paths::from_dir_or_env(options.dir.as_deref());
+    let locked = super::identity_switch::lock_for_daemon(&paths);
+    let _lock = locked.map_err(|(_, why)| anyhow::anyhow!(why))?;
     let config = Arc::new(NodeConfig::load(&paths)?);
     let timing = resolve_timing(&config, options.profile.as_deref())?;
     let (me, name) = (config.node, config.name.clone());

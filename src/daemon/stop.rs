@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, watch};
 
 pub use tool::StopArgs;
 pub use tool::stop;
+pub(super) use tool::{DEFAULT_TIMEOUT, stop_daemon};
 
 use super::shared::{RouterRequest, SharedState};
 use crate::cib::config::options;

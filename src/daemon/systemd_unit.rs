@@ -8,6 +8,8 @@ use super::outcome::Failure;
 use crate::process::{ProcessExit, ProcessSpec, run};
 use crate::terms::CrmExit;
 
+/// The systemd unit of a node.
+pub(super) const NODE_UNIT: &str = "systole.service";
 /// Unit search directories. Packages install into one of the last two.
 const UNIT_DIRS: &[&str] = &[
     "/etc/systemd/system",

@@ -21,6 +21,7 @@ mod first_use;
 mod foreign_input;
 mod i18n;
 mod import;
+mod join_tokens;
 mod launcher;
 mod library;
 mod man_pages;

@@ -7,7 +7,6 @@ use std::sync::{Arc, mpsc};
 use openraft::{CommittedLeaderId, EmptyNode, EntryPayload, Membership};
 
 use super::dedup::Dedup;
-use super::history::{History, HistoryEntry};
 use super::snapshot;
 use super::state::{self, State};
 use super::store::{Contents, DATABASE_FILE, Store, TAIL_FILE, Write, disk_error};
@@ -66,24 +65,9 @@ impl Store {
         Ok(state)
     }
 
-    /// Imports the configuration history of an earlier cluster into the newly created store of a
-    /// cluster's first node. The history is written as a snapshot of an otherwise empty state.
-    ///
-    /// The entries lose their full configurations, so that no undo or rollback can start the
-    /// earlier cluster's resources.
-    pub(crate) fn import_history(dir: &Path, entries: &[HistoryEntry]) -> Result<(), Error> {
-        let Some(newest) = entries.iter().map(|entry| entry.number).max() else {
-            return Ok(());
-        };
-        let imported = entries.iter().map(|entry| HistoryEntry {
-            index: 0,
-            configuration: None,
-            ..entry.clone()
-        });
-        let state = State {
-            history: Arc::new(History::from_snapshot(newest, imported.collect())),
-            ..State::default()
-        };
+    /// Writes a cluster's initial state, as a snapshot, to the newly created store of its first
+    /// node.
+    pub(crate) fn import_state(dir: &Path, state: &State) -> Result<(), Error> {
         let store = Self::open(dir, None)?;
         let me = store.identity().node;
         let id = LogId::new(CommittedLeaderId::new(1, me), 1);
@@ -96,7 +80,7 @@ impl Store {
             last_membership: StoredMembership::new(Some(id), voters),
             snapshot_id: "1-1".into(),
         };
-        let data = Arc::new(snapshot::save(&state, &Dedup::default()));
+        let data = Arc::new(snapshot::save(state, &Dedup::default()));
         store.set_committed(Some(id));
         let (sender, results) = mpsc::channel();
         for write in [

@@ -154,11 +154,11 @@ fn apply_cluster(state: &mut State, change: &ClusterChange) -> (Outcome, Option<
                 );
                 return refuse(CrmExit::UNSATISFIED, message);
             }
-            let now_s = token.expires_s;
+            // Below level 3, drop the tokens that expire at least a week before the new token
+            // does, even if they are still valid. From level 3, the issuer drops expired tokens.
+            let keeps_all = state.level() >= Level::OWNERSHIP;
             let tokens = Arc::make_mut(&mut state.tokens);
-            // Expired tokens are kept so that an error can say "expired" instead of "unknown". Drop
-            // the tokens that expire at least a week before the new token does.
-            tokens.retain(|_, old| old.expires_s + 7 * 86_400 > now_s);
+            tokens.retain(|_, old| keeps_all || old.expires_s + 7 * 86_400 > token.expires_s);
             tokens.insert(token.hash.clone(), token.clone());
             done()
         }
@@ -339,7 +339,9 @@ fn apply_join(
     key: &str,
 ) -> (Outcome, Option<Patch>) {
     let refuse = |exit, message| (rejected_outcome(exit, message), None);
-    let Some(token) = state.tokens.get(hash) else {
+    let reusable = state.reusable_token(hash);
+    let reusable = reusable.filter(|_| state.has_reusable_tokens());
+    let Some(token) = reusable.or_else(|| state.tokens.get(hash)) else {
         let message = format!("this cluster does not know the token: {NEW_TOKEN_HINT}");
         return refuse(CrmExit::INSUFFICIENT_PRIV, message);
     };
@@ -366,6 +368,10 @@ fn apply_join(
         return refuse(CrmExit::USAGE, message);
     }
     if let Some(other) = state.member_named(name.as_str()) {
+        if reusable.is_some() && other.key == key {
+            // The same node is retrying because it missed the response.
+            return (Outcome::Joined { id: other.id }, None);
+        }
         let message = format!(
             "a member named `{name}` already exists (id {}): choose another name, \
              or remove the old one with `crm cluster remove {name}`",
@@ -436,8 +442,8 @@ fn apply_enrollment(
 /// Adds a member and, unless it is a witness, its node entry in the CIB.
 fn add_member(state: &mut State, member: Member, now_s: i64) -> (Outcome, Option<Patch>) {
     state.next_id = state.next_id.max(NodeId(member.id.0 + 1));
-    let command = (member.role != MemberRole::Witness)
-        .then(|| node_entry_command(&state.cib, &member, now_s));
+    let command =
+        (member.role != MemberRole::Witness).then(|| node_entry_command(state, &member, now_s));
     Arc::make_mut(&mut state.members).insert(member.id, member);
     match command {
         Some(command) => apply_cib(state, &command),
@@ -482,9 +488,10 @@ fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<
 /// Returns the command that creates a new member's node entry in the CIB. If an entry with the same
 /// name but another id exists, the command reuses it, so that the entry's configuration applies to
 /// the new node.
-fn node_entry_command(cib: &Cib, member: &Member, now_s: i64) -> Command {
+fn node_entry_command(state: &State, member: &Member, now_s: i64) -> Command {
     let id = member.id.to_string();
-    let nodes = cib.section("nodes").into_iter().flat_map(Element::children);
+    let nodes = state.cib.section("nodes").into_iter();
+    let nodes = nodes.flat_map(Element::children);
     let same: Vec<&Element> = nodes
         .filter(|node| node.get("uname") == Some(member.name.as_str()) && node.id() != Some(&id))
         .collect();
@@ -494,6 +501,15 @@ fn node_entry_command(cib: &Cib, member: &Member, now_s: i64) -> Command {
     let entry = entry.with("id", &id).with("uname", member.name.as_str());
     let drop = |node: &&Element| Command::delete("nodes", node.without_children());
     let mut commands: Vec<Command> = same.iter().map(drop).collect();
+    if state.level() >= Level::OWNERSHIP {
+        // After a forced quorum, a former member has a status entry without a name.
+        let status = state.cib.status();
+        let entries = same
+            .iter()
+            .filter_map(|node| status?.child_by_id("node_state", node.id()?));
+        let unnamed = entries.filter(|entry| !entry.has("uname"));
+        commands.extend(unnamed.map(|entry| Command::delete("status", entry.without_children())));
+    }
     commands.push(Command::modify("nodes", entry).or_create());
     let comment = format!("node {} joined", member.name);
     with_system_origin(Command::transaction(commands), comment, now_s)

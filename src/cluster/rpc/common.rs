@@ -4,23 +4,20 @@
 use std::sync::Arc;
 
 use super::authorise::AccessGrant;
-use super::short_token::ShortCode;
+use super::join_tokens::{self, JOIN_TOKENS_CALL, JoinTokenKind, JoinTokenSpec};
 use super::{
-    AdminRequest, AdminResponse, Caller, CertificateSummary, ClusterStatus, Error, JoinToken,
-    Keyring, NodeConfig, Peers, ShortToken, UnconfirmedChangeInfo,
+    AdminRequest, AdminResponse, CallDecodeError, Caller, CertificateSummary, ClusterStatus, Error,
+    JoinToken, Keyring, NodeConfig, Peers, UnconfirmedChangeInfo,
 };
 use crate::cib;
 use crate::clock;
 use crate::counts;
 use crate::raft::{
-    ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, TokenRecord,
-    WriteBody, WriteResponse,
+    ClientWrite, ClusterChange, HistoryEntry, MemberRole, Outcome, Raft, State, WriteBody,
+    WriteResponse,
 };
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{Element, write::compact};
-
-/// Maximum lifetime of a join token, in seconds.
-const MAX_TOKEN_LIFETIME_S: u64 = 30 * 86_400;
 
 /// The handler for common admin requests.
 #[derive(Clone)]
@@ -102,16 +99,19 @@ impl CommonAdminHandler {
                 remote,
                 short,
             } => {
-                let code = short.then(ShortCode::generate);
-                let secret = match code.clone() {
-                    Some(code) => code.derive_secret(),
-                    None => JoinToken::generate_secret(),
-                };
-                let recipient = (*role, remote.clone());
-                let ca = self.ca_fingerprint();
-                let token =
-                    issue_token_with_secret(&self.raft, &ca, recipient, *valid_s, secret).await;
-                token.map(|token| AdminResponse::Text(self.format_token(&token, code)))
+                let spec = single_use_spec((*role, remote.clone()), *valid_s);
+                let created = self.create_token(&spec, *short).await;
+                created.map(|info| AdminResponse::Text(info.token.unwrap_or_default()))
+            }
+            AdminRequest::Call(name, body) if name == JOIN_TOKENS_CALL => {
+                match serde_json::from_value(body.clone()) {
+                    Ok(request) => (self.handle_join_tokens(request).await)
+                        .map(|tokens| AdminResponse::Json(serde_json::json!(tokens))),
+                    Err(e) => Ok(AdminResponse::failed(
+                        CrmExit::USAGE,
+                        CallDecodeError::Body(e).to_string(),
+                    )),
+                }
             }
             AdminRequest::Remove { node } => self.remove_member(node).await,
             AdminRequest::SetRole { node, role } => self.set_role(node, *role).await,
@@ -134,17 +134,6 @@ impl CommonAdminHandler {
             | AdminRequest::Call(..) => return None,
         };
         Some(response.unwrap_or_else(|e| AdminResponse::failed(e.exit(), e.to_string())))
-    }
-
-    /// Formats a token in long or short form. A short token contains the address of a member that
-    /// can resolve its short code: either this node or another member.
-    fn format_token(&self, token: &JoinToken, code: Option<ShortCode>) -> String {
-        let own = self.config.addresses.first();
-        let own = own.filter(|own| token.addresses.contains(own));
-        match (code, own.or(token.addresses.first())) {
-            (Some(code), Some(&address)) => ShortToken { address, code }.to_string(),
-            _ => token.to_string(),
-        }
     }
 
     fn set_origin(&self, caller: &Caller, command: &mut cib::Command) {
@@ -430,48 +419,18 @@ pub async fn make_token(
     recipient: (MemberRole, Option<NodeName>),
     valid_s: u64,
 ) -> Result<JoinToken, Error> {
-    issue_token_with_secret(
-        raft,
-        ca_fingerprint,
-        recipient,
-        valid_s,
+    let (spec, secret) = (
+        single_use_spec(recipient, valid_s),
         JoinToken::generate_secret(),
-    )
-    .await
+    );
+    let (token, _) = join_tokens::issue(raft, ca_fingerprint, &spec, secret).await?;
+    Ok(token)
 }
 
-/// Issues a join token with this secret.
-async fn issue_token_with_secret(
-    raft: &Raft,
-    ca_fingerprint: &str,
-    (role, remote): (MemberRole, Option<NodeName>),
-    valid_s: u64,
-    secret: String,
-) -> Result<JoinToken, Error> {
-    let state = raft.barrier().await?;
-    if let Some(name) = &remote {
-        super::join::check_name(name)?;
-        super::remote_enrollment::check_name_unused(&state, name)?;
-    }
-    let valid_s = i64::try_from(valid_s.min(MAX_TOKEN_LIFETIME_S)).expect("a month fits");
-    let expires_s = clock::wall_s() + valid_s;
-    let token = JoinToken {
-        secret,
-        ..JoinToken::without_secret(&state, ca_fingerprint, expires_s)?
-    };
-    let record = TokenRecord {
-        hash: JoinToken::hash(&token.secret),
-        expires_s,
+fn single_use_spec((role, remote): (MemberRole, Option<NodeName>), valid_s: u64) -> JoinTokenSpec {
+    JoinTokenSpec {
+        kind: remote.map_or(JoinTokenKind::SingleUse, JoinTokenKind::Remote),
         role,
-        used: None,
-        remote,
-    };
-    let response = raft.change(ClusterChange::AddToken(record)).await?;
-    match response.outcome.message() {
-        None => Ok(token),
-        Some(message) => Err(Error::Refused {
-            exit: response.outcome.exit(),
-            message,
-        }),
+        valid_s,
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::ca::{self, CertificateSpec, ClusterCa, KeyAndCsr};
+use super::join_tokens::{JoinTokenSpec, require_reusable_tokens};
 use super::node::{create_data_dir, read_text_file, write_private_file};
 use super::remote_enrollment::EnrollmentResponse;
 use super::wire::peer_client::PeerClient;
@@ -53,23 +54,42 @@ pub struct JoinParams {
 /// # Errors
 /// Fails if the node is already a member, or a file cannot be written.
 pub fn init(paths: &Paths, params: BootstrapParams) -> Result<NodeConfig, Error> {
-    init_with_history(paths, params, &[])
+    init_with(paths, params, &[], None)
 }
 
-/// Like [`init`], but the new cluster continues the configuration history of an earlier one.
+/// Like [`init`], but the new cluster continues the configuration history of an earlier one, and
+/// accepts the pre-shared token with this secret and these properties.
 ///
 /// # Errors
 /// Fails if the node is already a member, or a file cannot be written.
 #[doc(hidden)]
-pub fn init_with_history(
+pub fn init_with(
     paths: &Paths,
     params: BootstrapParams,
     history: &[HistoryEntry],
+    token: Option<(String, JoinTokenSpec)>,
+) -> Result<NodeConfig, Error> {
+    let mut state = State::with_history(history);
+    if let Some((secret, spec)) = &token {
+        let record = spec.record(secret);
+        Arc::make_mut(&mut state.tokens).insert(record.hash.clone(), record);
+    }
+    let state = (!history.is_empty() || token.is_some()).then_some(state);
+    bootstrap(paths, params, NodeId(1), |_| Ok(state))
+}
+
+/// Creates a cluster identity, a CA and the files of the first node. The cluster starts with the
+/// state that `initial_state` returns, or else with an empty one.
+pub(super) fn bootstrap(
+    paths: &Paths,
+    params: BootstrapParams,
+    node: NodeId,
+    initial_state: impl FnOnce(&NodeConfig) -> Result<Option<State>, Error>,
 ) -> Result<NodeConfig, Error> {
     ensure_not_member(paths)?;
     check_name(&params.name)?;
     create_data_dir(&paths.data)?;
-    let (cluster, node) = (Uuid::new_v4(), NodeId(1));
+    let cluster = Uuid::new_v4();
     let authority = ClusterCa::create(cluster)?;
     let key = KeyAndCsr::create(None)?;
     let spec = CertificateSpec {
@@ -100,7 +120,8 @@ pub fn init_with_history(
         web: None,
     };
     let ca = tls::to_pem(authority.certificate());
-    write_member_files(paths, &config, &ca, &certificate, history)?;
+    let state = initial_state(&config)?;
+    write_member_files(paths, &config, &ca, &certificate, state.as_ref())?;
     Ok(config)
 }
 
@@ -111,24 +132,29 @@ fn write_member_files(
     config: &NodeConfig,
     ca: &str,
     own: &[u8],
-    history: &[HistoryEntry],
+    initial_state: Option<&State>,
 ) -> Result<(), Error> {
     write_private_file(&paths.data.join("ca.pem"), ca)?;
     write_private_file(&paths.data.join("node.pem"), &tls::to_pem(own))?;
-    // Remove leftovers of an attempt that failed before writing the configuration.
-    for name in ["raft.redb", "raft.tail"] {
-        let path = paths.data.join(name);
-        match std::fs::remove_file(&path) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                return Err(super::node::file_error("remove", &path, &e));
-            }
-            _ => {}
-        }
-    }
+    remove_leftover(paths, "raft.redb")?;
+    remove_leftover(paths, "raft.tail")?;
     let Identity { .. } = config.identity();
     Store::create(&paths.data, config.identity())?;
-    Store::import_history(&paths.data, history)?;
+    if let Some(state) = initial_state {
+        Store::import_state(&paths.data, state)?;
+    }
     config.save(paths)
+}
+
+/// Removes a file that an attempt left behind when it failed before writing the configuration.
+fn remove_leftover(paths: &Paths, name: &str) -> Result<(), Error> {
+    let path = paths.data.join(name);
+    match std::fs::remove_file(&path) {
+        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
+            Err(super::node::file_error("remove", &path, &e))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that this machine is not already a member.
@@ -295,6 +321,13 @@ impl JoinHandler {
     ) -> Result<short_token::ResolveResponse, Error> {
         // The local copy may be stale.
         let state = raft.barrier().await?;
+        if state.uuid.is_none() {
+            return Err(Error::Refused {
+                exit: CrmExit::QUORUM,
+                message: "the cluster is still starting: retry, or use `systole join --wait`"
+                    .into(),
+            });
+        }
         let (authority, _) = self.signing_ca(&state)?;
         self.failed_attempts
             .resolve(&state, &authority.fingerprint(), resolve)
@@ -326,9 +359,15 @@ impl JoinHandler {
         let key = ca::csr_key_fingerprint(&request)?;
         // Check that this member can sign before consuming the token.
         self.signing_ca(&raft.local())?;
+        let (hash, local) = (JoinToken::hash(&join_request.secret), raft.local());
+        if local.reusable_token(&hash).is_some() {
+            // A new cluster has its pre-shared token before its leader has raised the level.
+            // `join --wait` retries on this exit status.
+            require_reusable_tokens(&local, CrmExit::QUORUM)?;
+        }
         let now_s = clock::wall_s();
         let join = |level| ClusterChange::Join {
-            hash: JoinToken::hash(&join_request.secret),
+            hash: hash.clone(),
             now_s,
             name: join_request.name.clone(),
             addresses: join_request.addresses.clone(),
@@ -449,8 +488,9 @@ pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error
             "the cluster's response does not match the token".into(),
         ));
     }
-    if let Some(ca_key) = &accepted.ca_key {
-        write_private_file(&paths.data.join("ca.key"), ca_key)?;
+    match &accepted.ca_key {
+        Some(ca_key) => write_private_file(&paths.data.join("ca.key"), ca_key)?,
+        None => remove_leftover(paths, "ca.key")?,
     }
     let config = NodeConfig {
         cluster_name: accepted.cluster_name,
@@ -470,7 +510,8 @@ pub async fn join(paths: &Paths, params: JoinParams) -> Result<NodeConfig, Error
         metrics: None,
         web: None,
     };
-    write_member_files(paths, &config, &accepted.ca, &own, &[])?;
+    super::rejoin::write_receipt(paths, token)?;
+    write_member_files(paths, &config, &accepted.ca, &own, None)?;
     Ok(config)
 }
 

@@ -16,6 +16,7 @@ mod convert;
 mod health_report;
 mod impersonation;
 mod join;
+mod join_tokens;
 mod keyring;
 mod metrics;
 mod node;
@@ -23,6 +24,7 @@ mod path;
 mod path_health;
 mod peers;
 mod preauth_limits;
+mod rejoin;
 mod remote;
 mod remote_enrollment;
 mod report_part;
@@ -52,10 +54,14 @@ pub use health_report::{
 };
 pub use impersonation::{ImpersonatedRequest, UserCredential};
 #[doc(hidden)]
-pub use join::init_with_history;
+pub use join::init_with;
 pub use join::{
     BootstrapParams, CERTIFICATE_DAYS_OPTION, JoinHandler, JoinParams, certificate_expiry,
     ensure_not_member, init, join,
+};
+#[doc(hidden)]
+pub use join_tokens::{
+    JOIN_TOKENS_CALL, JoinTokenInfo, JoinTokenKind, JoinTokenRequest, JoinTokenSpec,
 };
 pub use keyring::{Keyring, renew_if_expired};
 pub use metrics::{METRICS, MetricsResponse};
@@ -64,6 +70,8 @@ pub use node::{
     lease_address, parse_address,
 };
 pub use peers::Peers;
+#[doc(hidden)]
+pub use rejoin::{copy_settings, has_joined_with, init_successor, was_removed};
 pub use remote::{
     CommandStamp, FromRemote, Incoming, REMOTE_PORT, RemoteCertificateInfo, RemoteChannel,
     RemoteKeys, ToRemote, call_remote, serve_remote,

@@ -436,8 +436,8 @@ impl PeerGrpcService {
         }
         if self.raft.local().was_removed(from) {
             let why = format!(
-                "node {from} was removed from the cluster; move its data directory aside and join \
-                 again"
+                "node {from} was removed from the cluster; to add it again, stop its daemon and run \
+                 `systole join --rejoin` with a new token"
             );
             return Err(Status::permission_denied(why));
         }

@@ -202,12 +202,12 @@ impl FailedAttempts {
         let mut matching = open.filter(|it| {
             verify_proof(
                 &request.proof,
-                &compute_proof(&it.hash, REQUEST_PROOF_LABEL, request.nonce, ""),
+                &compute_proof(it.secret_hash(), REQUEST_PROOF_LABEL, request.nonce, ""),
             )
         });
         let Some(record) = matching.next() else {
             failures.push(now);
-            let why = "no token has this code: it is mistyped or has expired; create another with \
+            let why = "no token has this code: it is mistyped, expired or revoked; create another with \
                  `systole token --short`";
             return Err(refused(CrmExit::INSUFFICIENT_PRIV, why));
         };
@@ -215,7 +215,7 @@ impl FailedAttempts {
         let rest = serde_json::to_string(&TokenDetails { token, now_s })
             .map_err(|e| Error::Tls(format!("failed to serialize the token: {e}")))?;
         let proof = hex::encode(compute_proof(
-            &record.hash,
+            record.secret_hash(),
             RESPONSE_PROOF_LABEL,
             request.nonce,
             &rest,
@@ -225,6 +225,23 @@ impl FailedAttempts {
 }
 
 impl ShortToken {
+    /// Returns the text of a new token that no cluster knows yet, for the member at `address`.
+    #[doc(hidden)]
+    pub fn generate(address: &str) -> String {
+        format!("{address}/{}", ShortCode::generate())
+    }
+
+    /// Returns the secret of a token in text form. Its address is neither resolved nor contacted.
+    ///
+    /// # Errors
+    /// Fails if the text is not a short token.
+    #[doc(hidden)]
+    pub fn secret_of(text: &str) -> Result<String, Error> {
+        let parts = text.trim().rsplit_once('/');
+        let (_, code) = parts.ok_or(Error::BadToken("it has the wrong format"))?;
+        Ok(code.parse::<ShortCode>()?.derive_secret())
+    }
+
     /// Fetches the rest of the token from the member at the address.
     ///
     /// # Errors

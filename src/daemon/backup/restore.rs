@@ -1,7 +1,6 @@
 //! `systole restore`: loads a backup's configuration and secrets into a running cluster. Everything
 //! is checked before the first change.
 
-use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -10,7 +9,6 @@ use systole_admin::access::{self, Access, send_request};
 use systole_admin::ops::cluster::cluster_status;
 use systole_admin::ops::configuration::ConfigSession;
 use systole_admin::ops::load::{self, InputFormat, LoadInput, LoadMode};
-use systole_admin::waiting::prompt_line;
 
 use super::nodes::NodeMap;
 use super::{Archive, admin_failure, missing_secrets, node_paths, read_secrets, warn};
@@ -207,19 +205,9 @@ fn confirm(file: &Path) -> Result<(), Failure> {
          they will run twice and may corrupt data",
         file.display()
     );
-    if std::io::stdin().is_terminal() {
-        warn(&risk);
-        let question = "Is every such node powered off, or are its resources stopped? [y/N]";
-        let answer = prompt_line(&mut std::io::stderr(), question).ok().flatten();
-        let answer = answer.unwrap_or_default().trim().to_ascii_lowercase();
-        return match answer.as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err((CrmExit::UNSAFE, "nothing was changed".into())),
-        };
-    }
-    let text =
-        format!("nothing was changed: {risk}. Power off such nodes, then confirm with --yes");
-    Err((CrmExit::UNSAFE, text))
+    let question = "Is every such node powered off, or are its resources stopped?";
+    let hint = ". Power off such nodes, then confirm with --yes";
+    super::confirm(&risk, question, hint)
 }
 
 /// Sends a secret request to all members. Offline members fetch the secret when they return.

@@ -15,7 +15,8 @@ use crate::executor;
 use crate::node::reports;
 use crate::route::Router;
 use crate::rpc::{
-    AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ToRemote, WEB_AUTH_CALL,
+    AdminCall, AdminRequest, AdminResponse, AdminService, Caller, JOIN_TOKENS_CALL, ToRemote,
+    WEB_AUTH_CALL,
 };
 use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
@@ -100,7 +101,7 @@ fn is_members_only(request: &AdminRequest) -> bool {
         | AdminRequest::Log { .. }
         | AdminRequest::Show { .. }
         | AdminRequest::About { .. } => false,
-        AdminRequest::Call(name, _) => name == WEB_AUTH_CALL,
+        AdminRequest::Call(name, _) => [WEB_AUTH_CALL, JOIN_TOKENS_CALL].contains(&name.as_str()),
     }
 }
 
@@ -214,6 +215,8 @@ mod tests {
             short: false,
         };
         assert!(is_members_only(&token));
+        let list = crate::rpc::Question::request(crate::rpc::JoinTokenRequest::List);
+        assert!(is_members_only(&list));
         assert!(!is_members_only(&AdminRequest::Status));
     }
 }

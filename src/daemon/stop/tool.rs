@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::clock::Mono;
-use crate::outcome::{rpc_failure, run_and_report};
+use crate::outcome::{Failure, rpc_failure, run_and_report};
 use crate::rpc::{self, AdminRequest, AdminResponse, Paths};
 use crate::terms::{CrmExit, span};
 
@@ -25,6 +25,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between progress queries.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long the daemon may take to exit. It exceeds the daemon's own shutdown timeout.
+pub(crate) const DEFAULT_TIMEOUT: &str = "21m";
+
 /// `systole stop`.
 #[derive(Debug, Args)]
 pub struct StopArgs {
@@ -33,52 +36,56 @@ pub struct StopArgs {
     dir: Option<PathBuf>,
     /// Kill the daemon if it has not exited after this time; its guard then stops the remaining
     /// resources
-    #[arg(long, value_name = "SPAN", default_value = "21m")]
+    #[arg(long, value_name = "SPAN", default_value = DEFAULT_TIMEOUT)]
     within: String,
 }
 
 /// Stops the daemon of this node.
 pub fn stop(stop: &StopArgs) -> ExitCode {
     run_and_report("stop", || {
-        let within_ms =
-            span::parse_ms(&stop.within).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
-        let started_at = Mono::now();
         let socket = Paths::from_dir_or_env(stop.dir.as_deref()).socket;
-        let Some(daemon) = DaemonProcess::find_by_socket(&socket) else {
-            // Send the request anyway, to get a precise error.
-            let response = rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
-            return response
-                .map(|_| "cluster services stopped on this node".into())
-                .map_err(rpc_failure);
-        };
-        let mut last_shown = String::new();
-        let mut is_accepted = false;
-        loop {
-            // Keep retrying: a hung daemon may resume, and must then receive the request.
-            if !is_accepted {
-                match rpc::call_blocking(&socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT) {
-                    Ok(AdminResponse::Failed { exit, message }) => return Err((exit, message)),
-                    result => is_accepted = result.is_ok(),
-                }
-            }
-            if daemon.wait_for_exit(PROGRESS_INTERVAL) {
-                break;
-            }
-            let waited_ms = Mono::now().since(started_at);
-            if waited_ms >= within_ms {
-                return daemon.kill(&stop.within);
-            }
-            let text = match is_accepted {
-                true => query_wait_reason(&socket),
-                false => "the daemon is not responding".to_owned(),
-            };
-            if text != last_shown {
-                print_progress(waited_ms / 1000, &text);
-                last_shown = text;
+        stop_daemon(&socket, &stop.within)
+    })
+}
+
+/// Stops the daemon that listens on `socket`, and kills it after the time span `within`.
+pub(crate) fn stop_daemon(socket: &Path, within: &str) -> Result<String, Failure> {
+    let within_ms = span::parse_ms(within).map_err(|e| (CrmExit::USAGE, e.to_string()))?;
+    let started_at = Mono::now();
+    let Some(daemon) = DaemonProcess::find_by_socket(socket) else {
+        // Send the request anyway, to get a precise error.
+        let response = rpc::call_blocking(socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT);
+        return response
+            .map(|_| "cluster services stopped on this node".into())
+            .map_err(rpc_failure);
+    };
+    let mut last_shown = String::new();
+    let mut is_accepted = false;
+    loop {
+        // Keep retrying: a hung daemon may resume, and must then receive the request.
+        if !is_accepted {
+            match rpc::call_blocking(socket, &AdminRequest::Shutdown, REQUEST_TIMEOUT) {
+                Ok(AdminResponse::Failed { exit, message }) => return Err((exit, message)),
+                result => is_accepted = result.is_ok(),
             }
         }
-        Ok("cluster services stopped on this node".into())
-    })
+        if daemon.wait_for_exit(PROGRESS_INTERVAL) {
+            break;
+        }
+        let waited_ms = Mono::now().since(started_at);
+        if waited_ms >= within_ms {
+            return daemon.kill(within);
+        }
+        let text = match is_accepted {
+            true => query_wait_reason(socket),
+            false => "the daemon is not responding".to_owned(),
+        };
+        if text != last_shown {
+            print_progress(waited_ms / 1000, &text);
+            last_shown = text;
+        }
+    }
+    Ok("cluster services stopped on this node".into())
 }
 
 /// The process that listens on the socket.
