@@ -45,9 +45,10 @@ enum Command {
         after_help = "Example:\n  systole init --name host1 --address 192.0.2.11:5405 --cluster web"
     )]
     Init(daemon::InitArgs),
-    /// Print a one-time join token for a new node (run it on a cluster node)
+    /// Create, list or revoke join tokens for new nodes (run it on a cluster node)
     #[command(
-        after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  systole \
+        after_help = "Examples:\n  systole token\n  systole token --role witness --valid 1h\n  \
+             systole token --reusable --valid 24h\n  systole token list\n  systole \
              token --web                               create a web UI login link\n  systole \
              token --web --name grafana --scope read   create an API token\n  systole token --web \
              --revoke grafana"
@@ -88,6 +89,15 @@ enum Command {
         To keep the history too, create the cluster with `systole init --history FILE`."
     )]
     Restore(daemon::RestoreArgs),
+    /// Make this node the only member of a new cluster, after a majority of the voters is lost
+    #[command(
+        after_help = "Examples:\n  systole force-quorum --dry-run\n  systole force-quorum\n\n\
+        First power off the lost nodes, and run `systole stop` on the other survivors.\n\
+        The configuration, secrets and history are kept; the cluster's identity and CA are new.\n\
+        Other survivors follow with `systole join --rejoin TOKEN`.\n\
+        Resources stay stopped until `crm cluster start --all`."
+    )]
+    ForceQuorum(daemon::ForceQuorumArgs),
     /// The crm shell
     #[command(disable_help_flag = true)]
     Crm(PassthroughArgs),
@@ -313,6 +323,7 @@ fn main() -> ExitCode {
         Command::Stop(stop) => daemon::stop(&stop),
         Command::Backup(backup) => daemon::backup(&backup),
         Command::Restore(restore) => daemon::restore(&restore),
+        Command::ForceQuorum(args) => daemon::force_quorum(&args),
         Command::Sbd(tool) => ExitCode::from(sbd::run(&tool)),
         Command::Guard(dir) => daemon::guard_process(dir.dir.as_deref()),
         #[cfg(any(debug_assertions, feature = "simulation"))]

@@ -21,6 +21,7 @@ mod containers;
 mod deliver;
 mod diagnostics;
 mod event_metrics;
+mod force_quorum;
 pub mod guard;
 mod housekeeping;
 mod identity_switch;
@@ -53,6 +54,8 @@ mod web_token;
 #[doc(hidden)]
 pub use backup::{BackupArgs, RestoreArgs, backup, restore};
 pub use command::{InitArgs, JoinArgs, init, join, links, schemas, unit};
+#[doc(hidden)]
+pub use force_quorum::{ForceQuorumArgs, force_quorum};
 pub use guard::process::guard_process;
 pub use log::init as start_log;
 pub use start::{Options, run};

@@ -30,7 +30,7 @@ pub(crate) fn rejected(cluster: &Cluster, n: usize, line: &str, reason: &str) {
 }
 
 #[test]
-fn survivor_recovers_by_the_manual() {
+fn backup_is_restored_onto_other_nodes_by_the_manual() {
     let mut cluster = Cluster::start();
     for line in [
         "crm configure property stonith-enabled=false",
@@ -46,11 +46,15 @@ fn survivor_recovers_by_the_manual() {
         cluster.daemons[lost].kill().expect("the signal is sent");
     }
 
+    cluster.say(2, "stop");
+    for line in manual_commands(&cluster, 2, "## Backup and restore") {
+        cluster.say(2, &line);
+    }
+    std::fs::remove_dir_all(cluster.home(2)).expect("the node is wiped");
+
     let mut restore = String::new();
-    for line in manual_commands(&cluster, 2, "## Recover from permanent loss of quorum") {
-        let words: Vec<&str> = line.split(' ').collect();
-        match words[0] {
-            "mv" => std::fs::rename(words[1], words[2]).expect("the directory is moved"),
+    for line in manual_commands(&cluster, 2, "## Recover from the loss of all nodes") {
+        match line.split(' ').next().unwrap_or_default() {
             "init" => {
                 cluster.say(2, &format!("{line} --name n2 --address {}", free_address()));
                 cluster.daemon(2);

@@ -18,6 +18,7 @@ mod doc_links;
 mod examples;
 mod fencing_live;
 mod first_use;
+mod force_quorum;
 mod foreign_input;
 mod i18n;
 mod import;
