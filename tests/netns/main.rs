@@ -39,6 +39,7 @@ mod keepalived_tutorials;
 mod login;
 mod metrics;
 mod paths;
+mod recovery;
 #[path = "../suite/released.rs"]
 mod released;
 mod remote;
@@ -89,6 +90,7 @@ fn scenarios() -> Vec<Scenario> {
         rest_api::SCENARIOS,
         report::SCENARIOS,
         secrets::SCENARIOS,
+        recovery::SCENARIOS,
         impairment::SCENARIOS,
         upgrade::SCENARIOS,
     ]
