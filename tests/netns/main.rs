@@ -23,6 +23,7 @@ use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
 
+mod automation;
 mod balance;
 mod balance_status;
 mod bundles;
@@ -91,6 +92,7 @@ fn scenarios() -> Vec<Scenario> {
         report::SCENARIOS,
         secrets::SCENARIOS,
         recovery::SCENARIOS,
+        automation::SCENARIOS,
         impairment::SCENARIOS,
         upgrade::SCENARIOS,
     ]
