@@ -23,6 +23,7 @@ use systole::demo::namespaces::{NamespaceSide, enter_namespaces};
 
 use fixtures::in_ci;
 
+mod automation;
 mod balance;
 mod balance_status;
 mod bundles;
@@ -41,6 +42,7 @@ mod masking;
 mod metrics;
 mod outages;
 mod paths;
+mod recovery;
 #[path = "../suite/released.rs"]
 mod released;
 mod remote;
@@ -93,6 +95,8 @@ fn scenarios() -> Vec<Scenario> {
         rest_api::SCENARIOS,
         report::SCENARIOS,
         secrets::SCENARIOS,
+        recovery::SCENARIOS,
+        automation::SCENARIOS,
         impairment::SCENARIOS,
         upgrade::SCENARIOS,
     ]

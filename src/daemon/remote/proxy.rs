@@ -15,8 +15,8 @@ use crate::executor;
 use crate::node::reports;
 use crate::route::Router;
 use crate::rpc::{
-    AdminCall, AdminRequest, AdminResponse, AdminService, Caller, ToRemote, WEB_AUTH_CALL,
-    WEB_SESSION_CALL,
+    AdminCall, AdminRequest, AdminResponse, AdminService, Caller, JOIN_TOKENS_CALL, ToRemote,
+    WEB_AUTH_CALL, WEB_SESSION_CALL,
 };
 use crate::service::Service;
 use crate::terms::{CrmExit, NodeName};
@@ -101,7 +101,9 @@ fn is_members_only(request: &AdminRequest) -> bool {
         | AdminRequest::Log { .. }
         | AdminRequest::Show { .. }
         | AdminRequest::About { .. } => false,
-        AdminRequest::Call(name, _) => name == WEB_AUTH_CALL || name == WEB_SESSION_CALL,
+        AdminRequest::Call(name, _) => {
+            [WEB_AUTH_CALL, WEB_SESSION_CALL, JOIN_TOKENS_CALL].contains(&name.as_str())
+        }
     }
 }
 
@@ -215,6 +217,8 @@ mod tests {
             short: false,
         };
         assert!(is_members_only(&token));
+        let list = crate::rpc::Question::request(crate::rpc::JoinTokenRequest::List);
+        assert!(is_members_only(&list));
         assert!(!is_members_only(&AdminRequest::Status));
     }
 }
