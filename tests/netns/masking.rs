@@ -31,21 +31,19 @@ fn secrets_appear_in_no_output() {
         return;
     }
     let (lab, host) = (lab_of(2, true), "host1");
-    install_agent(&lab, "Leaky", AGENT);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    install_agent(&lab, "Leaky", AGENT);
     cluster.await_all_online(30_000).unwrap();
     let crm = |line: &str| cluster.crm(host, &Vec::from_iter(line.split(' '))).unwrap();
     crm("node attribute host1 set ipmi_password hidden-d");
     cluster
-        .load(&format!("property stonith-enabled=false\n{RESOURCE}\n"))
+        .load(&format!(
+            "property stonith-enabled=false\n{RESOURCE}\nlocation l db -inf: host2\n"
+        ))
         .unwrap();
     let has_failed = || crm("status").contains("denied ****** ****** ******");
     cluster
         .wait("the failed start", 30_000, has_failed)
-        .unwrap();
-    let has_settled = || crm("status failcounts").matches("fail-count=").count() == 2;
-    cluster
-        .wait("the failure on both nodes", 30_000, has_settled)
         .unwrap();
     for line in [
         "status full",

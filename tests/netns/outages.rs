@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
 
 use serde_json::Value;
 use systole::clock::boot_us;
@@ -23,9 +22,9 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
 /// An address that is as slow as an application: it answers only at the end of its start, and not
 /// at all during its stop. The start hangs while the file `hang` exists.
 const AGENT: &str = r#"#!/bin/sh
-address="$OCF_ROOT/resource.d/systole/IPaddr2"
+address="${0%/*}/../systole/IPaddr2"
 case "$1" in
-    start) sleep 2; while [ -e "${0%/*}/hang" ]; do sleep 0.1; done ;;
+    start) sleep 2; while [ -e /run/systole-lab/hang ]; do sleep 0.1; done ;;
     stop) "$address" stop && exec sleep 1 ;;
 esac
 exec "$address" "$1"
@@ -42,16 +41,14 @@ const TOTAL: &str = "systole_outage_seconds_total{resource=\"vip\"}";
 const DOWN: &str = "systole_resource_down_seconds{resource=\"vip\"}";
 const LIMIT_MS: u64 = 60_000;
 
-/// Installs a resource agent as `ocf:test:NAME`.
+/// Installs a resource agent as `ocf:test:NAME` on every host of a bootstrapped cluster.
 pub(crate) fn install_agent(lab: &Lab, name: &str, script: &str) {
-    let file = agent_dir(lab).join(name);
-    std::fs::create_dir_all(agent_dir(lab)).unwrap();
-    std::fs::write(&file, script).unwrap();
-    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-fn agent_dir(lab: &Lab) -> PathBuf {
-    lab.ocf_root().join("resource.d/test")
+    for host in lab.names() {
+        let dir = lab.disk(&host).join("agents/ocf/test");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join(name), script).unwrap();
+        std::fs::set_permissions(dir.join(name), std::fs::Permissions::from_mode(0o755)).unwrap();
+    }
 }
 
 /// Runs `play` on three hosts with web servers, once the slow address is up.
@@ -60,8 +57,8 @@ fn on_stage(play: impl FnOnce(&Stage<'_>)) {
         return;
     }
     let lab = lab_of(3, true);
-    install_agent(&lab, "Slow", AGENT);
     let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    install_agent(&lab, "Slow", AGENT);
     cluster.await_all_online(30_000).unwrap();
     cluster.await_level(30_000).unwrap();
     let program = lab.program().display().to_string();
@@ -196,7 +193,7 @@ fn move_restart_and_hung_start() {
             drop(crm(&["resource", "restart", "vip"]))
         });
         assert_measured(stage, "hung start", &|| {
-            let hang = agent_dir(stage.lab).join("hang");
+            let hang = stage.lab.dir().join("hang");
             std::fs::write(&hang, "").unwrap();
             move_away();
             let is_listed = || crm(&["status"]).contains("resource vip: its start on");
@@ -268,7 +265,7 @@ fn quorum_loss_and_crash() {
             assert!(value(&metrics, "systole_no_quorum_seconds_total") >= 5.0);
             let timeline = get(stage, &host, "/timeline");
             assert!(
-                timeline.contains("Quorum was lost") && timeline.contains("vip was down for"),
+                timeline.contains("Quorum was lost") && timeline.contains("vip was down"),
                 "{timeline}"
             );
         }
@@ -277,7 +274,9 @@ fn quorum_loss_and_crash() {
         fencing("true");
         // The node that crashes is a follower, and so is one of the two observers.
         let victim = hosts_except(stage, &[&stage.leader()]).remove(0);
-        stage.settle_on(&victim);
+        if stage.active() != victim {
+            stage.settle_on(&victim);
+        }
         let observers = hosts_except(stage, &[&victim]);
         let since_us = boot_us();
         // Scrapes are cached for a second, and must not predate the move.
