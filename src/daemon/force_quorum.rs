@@ -132,6 +132,7 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
         comment,
         ..Origin::default()
     };
+    let before_rollback = read_facts(&state.cib);
     if let Some(number) = state.trial.as_ref().map(|trial| trial.number) {
         let outcome = state.apply_cluster_change(&ClusterChange::EndTrial {
             number,
@@ -144,7 +145,8 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
             Some(why) => format!("failed to roll back the unconfirmed change {number}: {why}"),
         });
     }
-    let held = configuration::hold_resources(&state.cib, &read_facts(&state.cib), &config.name);
+    let facts = read_facts(&state.cib);
+    let held = configuration::hold_resources(&state.cib, &facts, &before_rollback, &config.name);
     let mut change = Command::modify("configuration", held.configuration);
     change.op = Op::Replace;
     let comment = format!("quorum forced on {}", config.name);
@@ -154,7 +156,7 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
 
     for (rsc, node) in &held.unmanaged {
         warn(&format!(
-            "{rsc} may still run on {node}, which is in maintenance, so it stays unmanaged; run \
+            "{rsc} may still run on {node}, where it was unmanaged, so it stays unmanaged; run \
              `crm resource manage {rsc}` once {node} has rejoined or is powered off"
         ));
     }

@@ -17,13 +17,26 @@ pub(super) struct HeldConfiguration {
 /// Sets `stop-all-resources`, and makes the resources of other nodes in maintenance unmanaged.
 ///
 /// Such a resource keeps running when its node's daemon stops. Only the status section says that it
-/// is there, so the new cluster would otherwise start it a second time.
-pub(super) fn hold_resources(cib: &Cib, facts: &Facts, survivor: &NodeName) -> HeldConfiguration {
+/// is there, so the new cluster would otherwise start it a second time. The same applies to a
+/// resource that was unmanaged until an unconfirmed change was rolled back.
+pub(super) fn hold_resources(
+    cib: &Cib,
+    facts: &Facts,
+    before_rollback: &Facts,
+    survivor: &NodeName,
+) -> HeldConfiguration {
+    let is_managed_now = |id: &str| {
+        let mut rscs = facts.rscs.iter();
+        rscs.any(|rsc| rsc.id.base() == id && rsc.flags.managed)
+    };
     let mut candidates = BTreeMap::new();
-    let nodes = facts.nodes.iter();
-    for node in nodes.filter(|node| node.maintenance && node.name != *survivor) {
-        for rsc in &node.running {
-            candidates.insert(facts.rscs[*rsc].id.base().to_owned(), node.name.clone());
+    let nodes = before_rollback.nodes.iter();
+    for node in nodes.filter(|node| node.name != *survivor) {
+        for rsc in node.running.iter().map(|at| &before_rollback.rscs[*at]) {
+            let id = rsc.id.base();
+            if node.maintenance || (!rsc.flags.managed && is_managed_now(id)) {
+                candidates.insert(id.to_owned(), node.name.clone());
+            }
         }
     }
     let mut root = cib.root().clone();
