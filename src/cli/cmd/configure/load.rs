@@ -55,13 +55,15 @@ pub(crate) fn apply(shell: &mut Shell, apply: &ApplyArgs) -> Result<(), Failure>
 }
 
 /// Updates or replaces the configuration from a file. Scripts written for crmsh expect nothing on
-/// standard output, so the result goes to standard error.
+/// standard output, so the result goes to standard error, and only for a running cluster.
 pub(super) fn load(
     shell: &mut Shell,
     words: &[String],
     options: &CommitArgs,
 ) -> Result<(), Failure> {
-    if let Some(result) = load_file(shell, words, options)? {
+    if let Some(result) = load_file(shell, words, options)?
+        && shell.access.live()
+    {
         shell.note(&result);
     }
     Ok(())
