@@ -333,7 +333,7 @@ pub(super) fn render_nodes(locale: Locale, dashboard: &ClusterDashboard) -> Mark
             tbody {
                 @for it in &dashboard.nodes {
                     tr {
-                        th scope="row" { (node_link(&it.name)) @if dashboard.dc.as_ref() == Some(&it.name) { " " small { "DC" } } }
+                        th scope="row" { (node_link(&it.name)) @if dashboard.dc.as_ref() == Some(&it.name) { " " small lang="en" { "DC" } } }
                         td { (status_badge(it.mood, locale.node_state(it.state))) }
                         td {
                             @if let Some(protection) = &it.protection {
