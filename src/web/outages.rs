@@ -392,6 +392,7 @@ impl OutageTracker {
     pub(super) fn lose_quorum(&mut self, now: Mono, last_heard: &LastHeard) {
         self.quorum_losses += 1;
         let earlier = self.quorum_loss.take().filter(|it| it.is_unreported(now));
+        let was_exported_in_full = earlier.is_none();
         let (first_from, last_heard) = earlier.map_or_else(
             || (now, last_heard.clone()),
             |it| (it.first_from, it.last_heard),
@@ -404,6 +405,9 @@ impl OutageTracker {
         });
         for tracked in self.services.iter_mut().flat_map(BTreeMap::values_mut) {
             if let Availability::Interrupted(outage) = &mut tracked.availability {
+                if was_exported_in_full {
+                    outage.counted_ms = None;
+                }
                 outage.counted_ms.get_or_insert(now.since(outage.since));
             }
         }

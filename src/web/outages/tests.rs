@@ -190,6 +190,17 @@ fn a_takeover_is_counted_even_if_the_partitioned_node_receives_only_its_result()
 }
 
 #[test]
+fn the_total_does_not_decrease_when_quorum_is_lost_again() {
+    let mut script = Script::running();
+    script.is(2_000, Down);
+    script.lose_quorum(10_000);
+    script.tracker.regain_quorum(Mono(20_000));
+    assert_eq!(script.metrics(100_000)[1], 98.0);
+    script.lose_quorum(100_000);
+    assert_eq!(script.metrics(101_000)[1], 98.0);
+}
+
+#[test]
 fn a_move_soon_after_a_loss_of_quorum_is_not_backdated() {
     let mut script = Script::running();
     script.lose_quorum(10_000);
