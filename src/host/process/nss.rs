@@ -178,8 +178,9 @@ fn getent(args: &[&str]) -> Option<String> {
         }
     }
     let output = run_getent(args)?;
-    if !is_answer(&output.how) {
-        // Do not cache a timeout: the directory server may respond to the next query.
+    // A failed host lookup is retried at once. Other failures are cached: the daemon looks up the
+    // caller of every request, so an unresponsive directory server would delay all agents' tools.
+    if !is_answer(&output.how) && args.first() == Some(&"ahosts") {
         return Some(String::new());
     }
     let stdout = output.stdout.text();
