@@ -3,7 +3,6 @@
 
 use super::problem::Problem;
 use super::request::{ApiRequest, ApiResponse};
-use crate::language::SecretMasker;
 use crate::xml::write;
 use systole_admin::access::Access as _;
 use systole_admin::show::changes::masked_text;
@@ -14,7 +13,7 @@ pub(super) fn get(request: &mut ApiRequest) -> Result<ApiResponse, Problem> {
     let Some(configuration) = cib.configuration() else {
         return Ok(ApiResponse::Text("text/x-crm", String::new()));
     };
-    let secrets = SecretMasker::for_cib(cib.root());
+    let secrets = request.access.secrets()?;
     Ok(match request.optional_param("as") {
         Some("xml") => {
             let masked = secrets.masked(configuration);

@@ -14,6 +14,7 @@ use super::problem::Problem;
 use crate::cib::{Cib, Command};
 use crate::clock;
 use crate::daemon::DaemonSnapshot;
+use crate::language::SecretMasker;
 use crate::rpc::{AdminRequest, AdminResponse, ClusterStatus};
 use crate::terms::CrmExit;
 use crate::xml::Element;
@@ -86,6 +87,8 @@ pub(super) struct SnapshotAccess {
     status: ClusterStatus,
     /// Whether ACLs hide a part of the CIB from the caller.
     is_partial: bool,
+    /// The CIB before ACLs are applied. Used only to find the names of private parameters.
+    unrestricted_cib: Cib,
     daemon: Box<dyn Access>,
 }
 
@@ -93,6 +96,7 @@ impl SnapshotAccess {
     /// Combines this process's snapshot with the caller's connection to the daemon.
     pub(super) fn new(snapshot: DaemonSnapshot, daemon: Box<dyn Access>) -> Self {
         Self {
+            unrestricted_cib: snapshot.cib.clone(),
             cib: snapshot.cib,
             status: snapshot.status,
             is_partial: false,
@@ -127,6 +131,10 @@ impl SnapshotAccess {
 impl Access for SnapshotAccess {
     fn cib(&mut self) -> Result<Cib, Failure> {
         Ok(self.cib.clone())
+    }
+
+    fn secrets(&mut self) -> Result<SecretMasker, Failure> {
+        Ok(SecretMasker::for_cib(self.unrestricted_cib.root()))
     }
 
     fn deciding(&mut self) -> Result<Cib, Failure> {
