@@ -7,7 +7,7 @@ use super::health_report::HEALTH_REPORT_CALL;
 use super::metrics::METRICS;
 use super::scheduler_inputs::INPUTS;
 use super::types::{AdminRequest, Caller};
-use super::web_auth::WEB_AUTH_CALL;
+use super::web_auth::{WEB_AUTH_CALL, WEB_SESSION_CALL};
 use crate::attributes;
 use crate::cib::acl::Acl;
 use crate::cib::config::options;
@@ -146,6 +146,7 @@ fn is_monitoring_request(request: &AdminRequest) -> bool {
             HEALTH_REPORT_CALL,
             FAILURE_OUTPUT_QUERY,
             WEB_AUTH_CALL,
+            WEB_SESSION_CALL,
             INPUTS,
         ]
         .contains(&name.as_str()),
