@@ -14,6 +14,7 @@ use crate::{
         config::options::{Audience, ClusterOption, Kind, OPTIONS},
     },
     failure::Failure,
+    language::SecretMasker,
     ops::{agents::AgentDescription, facts::facts_of, object::is_resource},
     out::escape_controls,
     show::resource_options::PRIMITIVE,
@@ -171,7 +172,14 @@ impl ObjectForm {
                 .is_advanced = !element.has("description");
         }
         let mut fields = builder.fields;
+        // The agent may be missing on this node, but other nodes record its private parameters.
+        let secrets = SecretMasker::for_cib(cib.root());
         for field in &mut fields {
+            if let Slot::Pair(PairSet::Parameter, name) = &field.slot
+                && secrets.is_secret(name)
+            {
+                (field.is_secret, field.value_type) = (true, ValueType::Text);
+            }
             if escape_controls(field.displayed()) != field.displayed() {
                 field.lock.get_or_insert(Lock::ControlCharacters);
             }
