@@ -94,7 +94,9 @@ fn read_primitives<'a>(root: &'a Element, resources: &'a Element) -> Vec<Primiti
         })
     };
     let primitives = elements.filter(|it| it.is("primitive"));
-    primitives.filter_map(read).collect()
+    // The remote connection agent marks `port` as unique, but remote nodes usually share a port.
+    let primitives = primitives.filter_map(read);
+    primitives.filter(|it| !it.agent.is_connection()).collect()
 }
 
 /// Returns the parameter names of each unique group. Omits groups that contain a secret, because
