@@ -275,8 +275,8 @@ pub fn join(join: &JoinArgs) -> ExitCode {
             return join.finish(&paths, None);
         }
         let config = NodeConfig::load(&paths).map_err(rpc_failure)?;
-        match retry(deadline, || membership(&paths, &config, &token))? {
-            Membership::Current => {
+        match retry(deadline, || join.check_membership(&paths, &config, &token))? {
+            Membership::Current | Membership::Unknown => {
                 join.node.check_matches(&config)?;
                 Ok(join.setup.report_unchanged(&config))
             }
@@ -298,6 +298,19 @@ pub fn join(join: &JoinArgs) -> ExitCode {
 }
 
 impl JoinArgs {
+    /// Like `membership`, but with `--rejoin` an unknown result is an error that `retry` repeats.
+    fn check_membership(
+        &self,
+        paths: &Paths,
+        config: &NodeConfig,
+        token: &str,
+    ) -> Result<Membership, Failure> {
+        match membership(paths, config, token)? {
+            Membership::Unknown if self.rejoin => Err(unknown_membership(paths, config)),
+            result => Ok(result),
+        }
+    }
+
     /// Makes one attempt to join. The name and addresses default to those in `previous`.
     fn attempt(
         &self,
@@ -348,7 +361,8 @@ impl JoinArgs {
         // An interrupted attempt may have been admitted already. If it missed the response, the
         // cluster recognizes the node by the key in the staging directory.
         if let Ok(staged) = NodeConfig::load(&staging) {
-            match retry(deadline, || membership(&staging, &staged, token))? {
+            match retry(deadline, || self.check_membership(&staging, &staged, token))? {
+                Membership::Unknown => return Err(unknown_membership(&staging, &staged)),
                 Membership::Current => return switch.commit(),
                 Membership::Removed | Membership::OtherCluster => switch.clear_staging()?,
             }
@@ -384,6 +398,21 @@ enum Membership {
     Current,
     Removed,
     OtherCluster,
+    /// The cluster is unreachable, or does not accept the node's certificate.
+    Unknown,
+}
+
+fn unknown_membership(paths: &Paths, config: &NodeConfig) -> Failure {
+    let text = format!(
+        "cannot tell whether {} is still a member of cluster {}: no other member is reachable and \
+         accepts its certificate; nothing was changed. Retry when the cluster is reachable. If \
+         `crm_node -l` on a member does not list this node, run `systole stop`, move {} aside, and \
+         join with a new token",
+        config.name,
+        config.cluster_name,
+        paths.data.display()
+    );
+    (CrmExit::DISCONNECTED, text)
 }
 
 /// Compares a node with the token's cluster. The token with which the node joined is recognized
@@ -409,10 +438,11 @@ fn membership(paths: &Paths, config: &NodeConfig, token: &str) -> Result<Members
     }
     addresses.sort();
     addresses.dedup();
-    let removed = build_runtime()?.block_on(rpc::was_removed(paths, config, &addresses));
-    Ok(match removed.map_err(rpc_failure)? {
-        true => Membership::Removed,
-        false => Membership::Current,
+    let report = build_runtime()?.block_on(rpc::query_membership(paths, config, &addresses));
+    Ok(match report.map_err(rpc_failure)? {
+        rpc::MembershipReport::Removed => Membership::Removed,
+        rpc::MembershipReport::Member => Membership::Current,
+        rpc::MembershipReport::Unknown => Membership::Unknown,
     })
 }
 

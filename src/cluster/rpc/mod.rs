@@ -71,7 +71,9 @@ pub use node::{
 };
 pub use peers::Peers;
 #[doc(hidden)]
-pub use rejoin::{copy_settings, has_joined_with, init_successor, was_removed};
+pub use rejoin::{
+    MembershipReport, copy_settings, has_joined_with, init_successor, query_membership,
+};
 pub use remote::{
     CommandStamp, FromRemote, Incoming, REMOTE_PORT, RemoteCertificateInfo, RemoteChannel,
     RemoteKeys, ToRemote, call_remote, serve_remote,

@@ -91,24 +91,47 @@ pub fn has_joined_with(paths: &Paths, config: &NodeConfig, secret: &str) -> bool
     stored.is_ok_and(|stored| stored == receipt(config.cluster, secret))
 }
 
-/// Returns whether a member at one of these addresses reports that this node was removed.
+/// What other members report about this node. A later variant overrides an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MembershipReport {
+    /// No member was reachable and accepted this node's certificate.
+    Unknown,
+    /// A member accepts this node.
+    Member,
+    /// A member reports that this node was removed.
+    Removed,
+}
+
+/// Asks the members at these addresses whether this node is still a member. The node's own daemon
+/// is not asked, because it may have missed its removal.
 ///
 /// # Errors
 /// Fails if this node's certificate cannot be loaded.
-pub async fn was_removed(
+pub async fn query_membership(
     paths: &Paths,
     config: &NodeConfig,
     addresses: &[SocketAddr],
-) -> Result<bool, Error> {
+) -> Result<MembershipReport, Error> {
     let keys = Keyring::load(paths, config.cluster, config.node)?;
-    let rejects = async |address: &SocketAddr| {
+    let ask = async |address: &SocketAddr| {
+        if config.addresses.contains(address) {
+            return MembershipReport::Unknown;
+        }
         let name = tls::any_node(config.cluster);
         let mut peer = PeerClient::new(path::one_shot_channel(*address, name, keys.client()));
         let response = tokio::time::timeout(PING_TIMEOUT, peer.ping(Frame::default())).await;
-        // The peer listener uses this code only for removed nodes.
-        matches!(response, Ok(Err(status)) if status.code() == tonic::Code::PermissionDenied)
+        match response {
+            Ok(Ok(_)) => MembershipReport::Member,
+            // The peer listener uses this code only for removed nodes.
+            Ok(Err(status)) if status.code() == tonic::Code::PermissionDenied => {
+                MembershipReport::Removed
+            }
+            Ok(Err(_)) | Err(_) => MembershipReport::Unknown,
+        }
     };
-    Ok(join_all(addresses.iter().map(rejects))
-        .await
-        .contains(&true))
+    let reports = join_all(addresses.iter().map(ask)).await;
+    Ok(reports
+        .into_iter()
+        .max()
+        .unwrap_or(MembershipReport::Unknown))
 }
