@@ -11,7 +11,7 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::backup::Archive;
-use super::identity_switch::{self, IdentitySwitch};
+use super::identity_switch::{self, IdentitySwitch, Secrets};
 use super::outcome::{Failure, rpc_failure, run_and_report};
 use super::systemd_unit::NODE_UNIT;
 use super::{preflight, systemd_unit, token};
@@ -363,12 +363,12 @@ impl JoinArgs {
         if let Ok(staged) = NodeConfig::load(&staging) {
             match retry(deadline, || self.check_membership(&staging, &staged, token))? {
                 Membership::Unknown => return Err(unknown_membership(&staging, &staged)),
-                Membership::Current => return switch.commit(),
+                Membership::Current => return switch.commit(Secrets::LeaveBehind),
                 Membership::Removed | Membership::OtherCluster => switch.clear_staging()?,
             }
         }
         retry(deadline, || self.attempt(&staging, token, Some(config)))?;
-        switch.commit()
+        switch.commit(Secrets::LeaveBehind)
     }
 
     /// Starts the node that has joined, and returns the output. `former` holds its old data.

@@ -20,7 +20,7 @@ use systole_admin::ops::cluster::cluster_status;
 use crate::backup::{self, admin_failure, warn};
 use crate::cib::{Cib, Command, Op, Origin, Target};
 use crate::clock::{input_at, wall_s};
-use crate::identity_switch::{self, IdentitySwitch};
+use crate::identity_switch::{self, IdentitySwitch, Secrets};
 use crate::outcome::{Failure, rpc_failure, run_and_report};
 use crate::policy::facts::{self, Facts};
 use crate::raft::{ClusterChange, Member, State};
@@ -164,8 +164,7 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
     for (rsc, param) in referenced_secrets(&state.cib) {
         if !secrets.iter().any(|it| it.rsc == rsc && it.param == param) {
             warn(&format!(
-                "this node lacks the secret {param} of {rsc}; unless a node that rejoins has it, \
-                 set it with `crm resource secret`"
+                "this node lacks the secret {param} of {rsc}; set it with `crm resource secret`"
             ));
         }
     }
@@ -174,7 +173,7 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
             "two-node mode is now off; run `crm cluster two-node on` once a second node has joined",
         );
     }
-    switch.commit()
+    switch.commit(Secrets::Copy)
 }
 
 fn read_state(paths: &Paths) -> Result<State, Failure> {

@@ -20,7 +20,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::backup::{file_names, io_failure, is_daemon_running, read_secrets, secrets_dir};
 use crate::outcome::{Failure, rpc_failure};
-use crate::rpc::{self, NodeConfig, Paths};
+use crate::rpc::{self, Paths};
 use crate::terms::CrmExit;
 
 const STAGING: &str = "identity.staging";
@@ -70,6 +70,15 @@ pub(super) fn lock_for_daemon(paths: &Paths) -> Result<Option<File>, Failure> {
     check_not_interrupted(paths).map(|()| dir)
 }
 
+/// Whether the new node gets the old one's resource secrets. The old files keep them in any case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Secrets {
+    /// The new cluster is formed from this node's data, and has no other source of secrets.
+    Copy,
+    /// The node joins a cluster, whose own secrets must not be overridden.
+    LeaveBehind,
+}
+
 /// Exclusive access to the data directory of a stopped node.
 pub(super) struct IdentitySwitch<'a> {
     paths: &'a Paths,
@@ -105,15 +114,13 @@ impl<'a> IdentitySwitch<'a> {
     }
 
     /// Replaces the node with the prepared one, and returns the directory with the old files. The
-    /// node keeps its settings. It keeps its resource secrets if the cluster's name is unchanged.
-    pub(super) fn commit(self) -> Result<PathBuf, Failure> {
+    /// node keeps its settings.
+    pub(super) fn commit(self, secrets: Secrets) -> Result<PathBuf, Failure> {
         let staging = self.staging();
         rpc::copy_settings(self.paths, &staging).map_err(rpc_failure)?;
-        let old = NodeConfig::load(self.paths).map_err(rpc_failure)?;
-        let new = NodeConfig::load(&staging).map_err(rpc_failure)?;
         let dir = secrets_dir(&staging);
         remove_dir(&dir)?;
-        if old.cluster_name == new.cluster_name && new.role.runs_resources() {
+        if secrets == Secrets::Copy {
             for secret in read_secrets(self.paths)? {
                 let written = secret.write(&dir).and_then(|()| sync_dir(&dir));
                 written.map_err(|e| io_failure("write", &dir, e))?;
