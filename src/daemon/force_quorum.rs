@@ -32,6 +32,8 @@ use crate::{stop, systemd_unit};
 
 /// Timeout for connecting to another member. It allows for one lost packet.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The outcome of a refusal before the daemon is stopped.
+const UNCHANGED: &str = "nothing was changed";
 
 /// `systole force-quorum`.
 #[derive(Debug, Args)]
@@ -42,7 +44,8 @@ pub struct ForceQuorumArgs {
     /// Confirm that every other node is powered off, or has stopped its daemon and will rejoin
     #[arg(long)]
     yes: bool,
-    /// Check everything and show what this node knows, but change nothing
+    /// Check that this node may force quorum and show what it knows, but change nothing. The new
+    /// configuration is not built or validated
     #[arg(short = 'n', long)]
     dry_run: bool,
     /// Do not start the node. By default it is started now and enabled at boot, if its systemd unit
@@ -71,7 +74,7 @@ pub fn force_quorum(args: &ForceQuorumArgs) -> ExitCode {
                 config.name, config.cluster_name
             ));
         }
-        let summary = view.check(&config)?;
+        let summary = view.check(&config, UNCHANGED)?;
         if args.dry_run {
             return Ok(format!("would form a new cluster. {summary}"));
         }
@@ -88,7 +91,7 @@ pub fn force_quorum(args: &ForceQuorumArgs) -> ExitCode {
         }
         if backup::is_daemon_running(&paths) {
             // The cluster may have regained quorum during the prompt.
-            LocalView::read(&paths)?.check(&config)?;
+            LocalView::read(&paths)?.check(&config, UNCHANGED)?;
             stop::stop_daemon(&paths.socket, stop::DEFAULT_TIMEOUT)?;
         }
         let former = replace_cluster(&paths)?;
@@ -125,7 +128,8 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
     let config = NodeConfig::load(paths).map_err(rpc_failure)?;
     let mut state = read_state(paths)?;
     // A node may have started while the daemon was stopping.
-    LocalView::of_stopped_node(&state).check(&config)?;
+    let outcome = "this node's daemon is stopped, but its cluster was not replaced";
+    LocalView::of_stopped_node(&state).check(&config, outcome)?;
     let origin = |comment: String| Origin {
         node: config.name.to_string(),
         client: "systole force-quorum".into(),
@@ -241,8 +245,9 @@ impl LocalView {
     }
 
     /// Checks that this node may replace its cluster. Returns a description of the other nodes.
-    fn check(&self, config: &NodeConfig) -> Result<String, Failure> {
-        let refuse = |why: String| Err((CrmExit::UNSAFE, format!("nothing was changed: {why}")));
+    /// A refusal starts with `outcome`, which says in what state the command leaves the node.
+    fn check(&self, config: &NodeConfig, outcome: &str) -> Result<String, Failure> {
+        let refuse = |why: String| Err((CrmExit::UNSAFE, format!("{outcome}: {why}")));
         let (name, elsewhere) = (&config.name, "run this command on another survivor");
         match self.members.iter().find(|it| it.id == config.node) {
             None => return refuse(format!("{name} has no current cluster data; {elsewhere}")),
