@@ -32,8 +32,7 @@ pub(crate) fn run(shell: &mut Shell, undo: &UndoArgs) -> Result<(), Failure> {
         // cannot be recognized by the user name, because operators run as root too. They are
         // recognized by the client name: agents and fence handlers use Pacemaker's tools, not `crm`
         // or the web UI.
-        let by_operator = matches!(change.client.as_str(), "crm" | "web")
-            || change.client.starts_with("web (token ");
+        let by_operator = matches!(change.client.as_str(), "crm" | "web");
         if !by_operator && agent_state::is_only_difference(&previous, &after) {
             continue;
         }

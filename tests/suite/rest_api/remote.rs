@@ -118,7 +118,8 @@ fn token_is_named_in_the_history_and_its_revocation_closes_streams() {
         "",
     );
     let log = server.node.ok("crm cib log -n 1");
-    assert!(log.contains("web (token deploy) by "), "{log}");
+    assert!(log.contains("web by "), "{log}");
+    assert!(log.contains("(token deploy)"), "{log}");
     assert_response(
         server.get("/", &[&bearer]),
         200,

@@ -6,7 +6,8 @@ use crate::rpc::{AdminRequest, ImpersonatedRequest, UserCredential};
 
 impl ImpersonatedRequest {
     /// Returns the user's request. If it is a write with an API token, the token's name is added to
-    /// the client name. The token must have been verified.
+    /// the comment. The client name stays unchanged, because `crm undo` and scripts compare it. The
+    /// token must have been verified.
     pub(in crate::rpc) fn into_attributed_request(self) -> AdminRequest {
         let mut request = self.request;
         if let UserCredential::Token(token) = &self.pass
@@ -14,7 +15,11 @@ impl ImpersonatedRequest {
                 &mut request
             && let Some(name) = AccessTokenClaims::unverified_name(token)
         {
-            command.origin.client.push_str(&format!(" (token {name})"));
+            let comment = &mut command.origin.comment;
+            if !comment.is_empty() {
+                comment.push(' ');
+            }
+            comment.push_str(&format!("(token {name})"));
         }
         request
     }
