@@ -14,8 +14,7 @@ use crate::xml::Element;
 pub const MASK: &str = "******";
 
 /// Name fragments whose values are always secret.
-pub const SECRET_NAME_PATTERN: &str =
-    "passw|passphrase|secret|token|community|auth_pass|_pass$|(?:api|access|private)[_-]?key";
+pub const SECRET_NAME_PATTERN: &str = "passw|secret|token|community|auth_pass|passphrase$|(?:admin|db|login|root|test|user)_pass$|(?:api|access)[_-]?key$";
 
 static SECRET_NAME_REGEX: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(&format!("(?i){SECRET_NAME_PATTERN}")).ok());
@@ -250,7 +249,16 @@ mod tests {
         ] {
             assert_eq!(secrets.shown(name, "1234"), MASK, "{name}");
         }
-        for name in ["user", "keyfile", "bypass", "ping"] {
+        for name in [
+            "user",
+            "keyfile",
+            "bypass",
+            "ping",
+            "proxy_pass",
+            "private_key",
+            "api_key_file",
+            "passphrase_file",
+        ] {
             assert_eq!(secrets.shown(name, "1234"), "1234", "{name}");
         }
     }
