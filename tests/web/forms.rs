@@ -262,14 +262,17 @@ fn switchover(stage: &Stage<'_>, anna: &Browser) {
 
     anna.open("/resources/db-clone");
     anna.press("a[href='/resources/db-clone/switchover']");
-    anna.reads("#dialog #plan-title", &[&others[0], "is not possible"]);
+    anna.reads(
+        "#dialog #plan-title",
+        &[&others[0], "cannot take effect yet"],
+    );
     anna.reads("#dialog .note", &["never"]);
     let disabled =
         "return [...document.querySelectorAll('#dialog :disabled')].map((it) => it.value)";
     assert_eq!(
         anna.run(disabled, vec![]),
-        json!([old, ""]),
-        "node and button"
+        json!([old]),
+        "only the current node"
     );
     anna.press(&format!("#dialog input[value={}]", others[1]));
     anna.reads("#dialog #plan", &["Promote", &others[1]]);
@@ -284,7 +287,7 @@ fn switchover(stage: &Stage<'_>, anna: &Browser) {
         .load("location not-here nginx -inf: host3")
         .unwrap();
     anna.open("/resources/web/move?to=host3");
-    anna.reads("#plan-title", &["is not possible"]);
+    anna.reads("#plan-title", &["cannot take effect yet"]);
     anna.reads("#plan .note", &["not-here"]);
 }
 

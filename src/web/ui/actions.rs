@@ -437,11 +437,11 @@ fn render_form(
         Some(rejection) => Err(rejection),
         None => planned.map_err(FormRejection::from),
     };
-    let is_impossible = planned.is_ok_and(|plan| plan.move_obstacle.is_some());
+    let is_deferred = planned.is_ok_and(|plan| plan.move_obstacle.is_some());
     let (style, sentence, reason) = match preview {
         // The reason is among the plan's notes.
-        Ok(_) if is_impossible => {
-            let sentence = locale.is_not_possible(&action.preview_subject(locale, form));
+        Ok(_) if is_deferred => {
+            let sentence = locale.is_deferred(&action.preview_subject(locale, form));
             (DashboardHealth::Warn.into(), sentence, None)
         }
         Ok(plan) => {
@@ -472,7 +472,7 @@ fn render_form(
                 @if let Err(why) = &allowed { p { small { (why) } } }
             }
             p.row #buttons {
-                @if has_permission { button.do disabled[allowed.is_err() || is_impossible] { (locale.submit_label(action.kind)) } }
+                @if has_permission { button.do disabled[allowed.is_err()] { (locale.submit_label(action.kind)) } }
                 " " button.no-script formaction=(format!("{path}/plan")) formnovalidate { (locale.update_preview()) }
                 " " a.button href=(action.target_path()) data-close { (locale.cancel()) }
             }

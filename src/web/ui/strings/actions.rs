@@ -169,10 +169,10 @@ texts! {
         de "Das Umschalten von {target} auf {node}"
         zh "将 {target} 的主实例切换到 {node} "
     }
-    is_not_possible(subject: &Markup) -> Markup {
-        en "{subject} is not possible now."
-        de "{subject} ist derzeit nicht möglich."
-        zh "{subject}目前无法执行。"
+    is_deferred(subject: &Markup) -> Markup {
+        en "{subject} cannot take effect yet. The preference is saved and applies as soon as possible."
+        de "{subject} kann noch nicht wirksam werden. Die Präferenz wird gespeichert und gilt, sobald es möglich ist."
+        zh "{subject}暂时无法生效。该偏好会被保存，并在条件允许时生效。"
     }
     banning_from(target: &Markup, node: &Markup) -> Markup {
         en "Banning {target} from {node}"
