@@ -2,9 +2,10 @@
 
 use crate::{
     access::unexpected_response,
+    cib::status::node_state::NodeState,
     failure::Failure,
     ops::object,
-    rpc::{AdminRequest, AdminResponse, ClusterStatus},
+    rpc::{AdminRequest, AdminResponse, ClusterStatus, PathState},
     terms::{CrmExit, DateTime},
     tools::{
         options::{OptionParser, help, version},
@@ -203,7 +204,16 @@ fn print_controller_state(tool: &mut Tool, node: &str, quiet: bool) -> Result<()
         .find(|member| member.name.as_str().eq_ignore_ascii_case(node))
         .ok_or_else(|| Failure::new(CrmExit::NO_SUCH, format!("the node {node:?} is not known")))?;
     // DRBD's fence-peer handler takes "ok" as proof that the node is alive.
-    if member.id != status.me && status.paths.contains(&(member.id, None)) {
+    let mut is_alive = member.id == status.me || !status.paths.contains(&(member.id, None));
+    let mut links = status.links.iter().filter(|link| link.node == member.id);
+    if !is_alive && status.quorate && links.all(|link| link.state == PathState::Unknown) {
+        // No path has been tried yet, as just after a daemon start. The node's state decides.
+        let states = NodeState::all(&tool.access.cib()?);
+        is_alive = states
+            .iter()
+            .any(|it| it.name.eq_ignore_ascii_case(node) && it.is_active());
+    }
+    if !is_alive {
         let text = format!("failed to query the controller on {node}: the node is unreachable");
         return Err(Failure::new(CrmExit::UNAVAILABLE, text).with_hint("run `crm cluster status`"));
     }
