@@ -61,7 +61,11 @@ async fn inspect(cib: &Cib, node: &str, agent_path: &str) -> Problems {
         let id = rsc.xml_id.to_string();
         let Some(program) = programs.iter().find_map(|it| find_program(it, agent_path)) else {
             let program = programs[0].clone();
-            problems.push((id, Problem::ProgramMissing { program }));
+            let problem = match may_be_banned(cib, &facts, index, node) {
+                true => Problem::ProgramPossiblyNeeded { program },
+                false => Problem::ProgramMissing { program },
+            };
+            problems.push((id, problem));
             continue;
         };
         let (("linbit", "drbd"), Some(name)) = (agent, param("drbd_resource")) else {
@@ -151,6 +155,38 @@ fn is_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
         true => scores.all(|score| score < Score::ZERO),
         false => scores.any(Score::is_minus_infinite),
     }
+}
+
+/// Whether a constraint that [`is_banned`] does not evaluate may keep the resource off `node`: a
+/// rule, a pattern, a set, or a ban on a resource with which it is grouped or colocated.
+fn may_be_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
+    let Some(constraints) = cib.section("constraints") else {
+        return false;
+    };
+    let top = facts.top_of(rsc);
+    let is_related = |id: &str| {
+        let mut all = facts.rscs.indexes();
+        all.any(|it| facts.rscs[it].xml_id.as_str() == id && facts.top_of(it) == top)
+    };
+    let applies = |constraint: &Element| {
+        let mut references = constraint.descendants().filter(|it| it.is("resource_ref"));
+        constraint.has("rsc-pattern")
+            || constraint.get("rsc").is_some_and(&is_related)
+            || references.any(|it| it.id().is_some_and(&is_related))
+    };
+    let is_colocated = constraints.children_named("rsc_colocation").any(&applies);
+    let may_exclude_node = |location: &Element| match location.get("node") {
+        Some(name) if facts.options.symmetric_cluster => {
+            let score = location.get("score").and_then(|it| Score::parse(it));
+            name == node && score.is_some_and(Score::is_minus_infinite)
+        }
+        _ => true,
+    };
+    constraints
+        .children_named("rsc_location")
+        .filter(|it| matches!(it.get("role"), None | Some("Started")))
+        .filter(|it| !it.id().is_some_and(|id| id.starts_with("cli-")))
+        .any(|it| may_exclude_node(it) && (is_colocated || applies(it)))
 }
 
 /// Returns the executable file that a shell with this `PATH` would run for `program`.

@@ -69,7 +69,11 @@ impl fmt::Display for Package {
         match debian == rpm {
             true => write!(f, "Debian and RPM package {debian}"),
             false => write!(f, "Debian package {debian}, RPM package {rpm}"),
+        }?;
+        if *rpm == "pacemaker-cli" {
+            f.write_str(", which conflicts with systole-pacemaker-tools")?;
         }
+        Ok(())
     }
 }
 

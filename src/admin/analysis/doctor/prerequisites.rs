@@ -20,6 +20,8 @@ pub const REPORT_KEY: &str = "prerequisites";
 pub(super) enum Problem {
     /// A program that the agent runs is not installed.
     ProgramMissing { program: String },
+    /// A program is not installed, but constraints may keep the resource off the node.
+    ProgramPossiblyNeeded { program: String },
     /// `drbdadm` rejects the configuration, or the configuration lacks the resource.
     DrbdConfiguration { cause: String },
     /// DRBD has neither a fencing policy nor quorum.
@@ -69,6 +71,14 @@ fn finding(resource: String, problem: Problem, nodes: &str) -> Option<Finding> {
             "program-missing",
             format!("{resource} needs {program}, which is not installed on {nodes}"),
             "The resource cannot start or fail over there.",
+            install_advice(Package::of_program(&program), nodes),
+        ),
+        Problem::ProgramPossiblyNeeded { program } => (
+            Severity::Warning,
+            "program-missing",
+            format!("{resource} needs {program}, which is not installed on {nodes}"),
+            "The resource cannot start or fail over there. This is harmless if constraints always \
+             keep it on other nodes.",
             install_advice(Package::of_program(&program), nodes),
         ),
         Problem::DrbdConfiguration { cause } => (
