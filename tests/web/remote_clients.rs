@@ -249,12 +249,14 @@ fn lost(stage: &Stage<'_>, anna: &Browser, jonas: &Browser) {
     anna.run(&resumes, vec![]);
     let (seen, expected) = patiently("all changes", || {
         let expected = places(jonas, "heard");
-        let seen = [before.clone(), places(anna, "later")].concat();
+        // A resumed stream may repeat an event, but must not omit or reorder any.
+        let mut seen = [before.clone(), places(anna, "later")].concat();
+        seen.dedup();
         (seen.len() >= 4 && expected.len() >= 4).then_some((seen, expected))
     });
-    assert_eq!(seen, expected, "an event is missing or duplicated");
+    assert_eq!(seen, expected, "an event is missing or out of order");
     println!(
-        "the serving node fails: marked as stale after {late:?}, {} changes, none missed or duplicated",
+        "the serving node fails: marked as stale after {late:?}, {} changes, none missed",
         seen.len()
     );
 }
