@@ -37,6 +37,11 @@ pub fn environment(agent_env: &AgentEnvironment, call: &Invocation) -> Vec<(Stri
         ("HOME", "/".into()),
         ("HA_SBIN_DIR", agent_env.tools.display().to_string()),
         ("HA_RSCTMP", agent_env.rsctmp.display().to_string()),
+        // PAF logs debug messages unless this is 0.
+        (
+            "HA_debug",
+            std::env::var("HA_debug").unwrap_or_else(|_| "0".into()),
+        ),
         ("OCF_ROOT", agent_env.ocf_root.display().to_string()),
         ("OCF_RA_VERSION_MAJOR", "1".into()),
         ("OCF_RA_VERSION_MINOR", "1".into()),

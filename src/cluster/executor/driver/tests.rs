@@ -190,6 +190,7 @@ async fn passes_environment_and_reports_result_and_call_id() {
         "OCF_RESOURCE_TYPE=teller",
         "OCF_RESOURCE_PROVIDER=test",
         "OCF_RA_VERSION_MAJOR=1",
+        "HA_debug=0",
         "OCF_EXIT_REASON_PREFIX=ocf-exit-reason:",
     ] {
         assert!(
