@@ -9,14 +9,14 @@ use crate::one_node::SYSTOLE;
 /// Runs a shell command with 2 GiB of data and 30 s of CPU time, in a directory with an empty CIB.
 /// Returns its exit status and output.
 fn run(command: &str) -> (Option<i32>, String) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let script = format!(
         "ulimit -d 2097152; ulimit -t 30; systole() {{ \"$0\" \"$@\"; }}\n\
          systole cibadmin --empty > cib.xml; export CIB_file=cib.xml\n{command} 2>&1"
     );
     let mut shell = Command::new("sh");
     let shell = shell.args(["-c", &script, SYSTOLE]).current_dir(&dir);
-    let output = shell.output().unwrap();
+    let output = shell.output().expect("the shell runs");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     (output.status.code(), text)
 }

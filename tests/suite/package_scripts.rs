@@ -10,7 +10,7 @@ use std::process::Command;
 /// Runs a function of the scripts, which must succeed. Returns the `systemctl` commands that change
 /// a unit's state, and the error output. `systemctl` fails for the command `failing`.
 fn run(function: &str, policy_status: Option<u8>, failing: &str) -> (Vec<String>, String) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let script = format!(
         "set -e\n. src/packages/steps\nbooted=/ policy={dir}/policy\n\
          drop_old_unit() {{ :; }}\n\
@@ -24,16 +24,16 @@ fn run(function: &str, policy_status: Option<u8>, failing: &str) -> (Vec<String>
         let write = format!("printf '#!/bin/sh\\nexit {status}\\n' > \"$0\"");
         let mut shell = Command::new("sh");
         let written = shell.args(["-c", &write]).arg(&policy).status();
-        assert!(written.unwrap().success());
-        fs::set_permissions(policy, PermissionsExt::from_mode(0o755)).unwrap();
+        assert!(written.expect("the shell runs").success());
+        fs::set_permissions(policy, PermissionsExt::from_mode(0o755)).expect("the mode is set");
     }
     let output = Command::new("sh")
         .args(["-c", &script])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
-        .unwrap();
+        .expect("the shell runs");
     assert!(output.status.success(), "{output:?}");
-    let text = |bytes| String::from_utf8(bytes).unwrap();
+    let text = |bytes| String::from_utf8(bytes).expect("UTF-8 output");
     let commands = text(output.stdout).lines().map(str::to_owned).collect();
     (commands, text(output.stderr))
 }
