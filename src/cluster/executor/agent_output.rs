@@ -202,8 +202,8 @@ pub(super) fn secret_values(
     resolved: &[(String, String)],
 ) -> Vec<String> {
     let is_from_secret_file = |name: &str, value: &str| {
-        let mut given = configured.iter();
-        given.any(|(given_name, given_value)| given_name == name && given_value != value)
+        let named = || configured.iter().filter(|(given, _)| given == name);
+        named().next().is_some() && named().all(|(_, given)| given != value)
     };
     let secrets = resolved
         .iter()
