@@ -85,6 +85,8 @@ struct QuorumLoss {
     until: Option<Mono>,
     /// When the other nodes had last been heard at `first_from`.
     last_heard: LastHeard,
+    /// When the other nodes had last been heard at `from`.
+    latest_heard: LastHeard,
 }
 
 #[derive(Debug)]
@@ -271,6 +273,10 @@ impl TrackedService {
             ServiceState::Stopping | ServiceState::Failed
         );
         let since = match update.quorum_loss {
+            // The service recovered between two losses, so only the latest one can have stopped it.
+            Some(loss) if (loss.first_from.plus(1)..loss.from).contains(&self.available_since) => {
+                silent_since(&self.on, &loss.latest_heard, loss.from).or(Some(loss.from))
+            }
             Some(loss) => {
                 silent_since(&self.on, &loss.last_heard, loss.first_from).or(Some(loss.first_from))
             }
@@ -393,6 +399,7 @@ impl OutageTracker {
         self.quorum_losses += 1;
         let earlier = self.quorum_loss.take().filter(|it| it.is_unreported(now));
         let was_exported_in_full = earlier.is_none();
+        let latest_heard = last_heard.clone();
         let (first_from, last_heard) = earlier.map_or_else(
             || (now, last_heard.clone()),
             |it| (it.first_from, it.last_heard),
@@ -402,6 +409,7 @@ impl OutageTracker {
             first_from,
             until: None,
             last_heard,
+            latest_heard,
         });
         for tracked in self.services.iter_mut().flat_map(BTreeMap::values_mut) {
             if let Availability::Interrupted(outage) = &mut tracked.availability {

@@ -190,6 +190,20 @@ fn a_takeover_is_counted_even_if_the_partitioned_node_receives_only_its_result()
 }
 
 #[test]
+fn the_time_between_two_losses_of_quorum_is_not_an_outage() {
+    let mut script = Script::running();
+    for lost in [10_000, 30_000] {
+        script.lose_quorum(lost);
+        script.tracker.regain_quorum(Mono(lost + 6_000));
+        script.is(lost + 7_000, Down);
+        script.record("h1", true, lost + 8_500);
+        script.runs(lost + 9_000, "h1");
+        script.history.clear();
+        assert_eq!(script.ended(), [(lost, lost + 9_000)]);
+    }
+}
+
+#[test]
 fn the_total_does_not_decrease_when_quorum_is_lost_again() {
     let mut script = Script::running();
     script.is(2_000, Down);
