@@ -167,7 +167,16 @@ fn measure(
 /// Like [`measure`], with two more attempts: a busy machine can delay any one observation, whereas
 /// wrong counting fails every time.
 fn assert_measured(stage: &Stage<'_>, name: &str, cause: &dyn Fn()) {
-    let attempt = || measure(stage, name, &stage.lab.names(), cause);
+    assert_measured_by(stage, name, &|| stage.lab.names(), cause);
+}
+
+fn assert_measured_by(
+    stage: &Stage<'_>,
+    name: &str,
+    observers: &dyn Fn() -> Vec<String>,
+    cause: &dyn Fn(),
+) {
+    let attempt = || measure(stage, name, &observers(), cause);
     attempt()
         .or_else(|_| attempt())
         .or_else(|_| attempt())
@@ -240,7 +249,9 @@ fn quorum_loss_and_crash() {
                 .unwrap();
         };
         fencing("false");
-        assert_measured(stage, "quorum loss", &|| {
+        // Only the node that ran the service knows when it stopped. The others report more
+        // (docs/metrics.md).
+        assert_measured_by(stage, "quorum loss", &|| vec![stage.active()], &|| {
             let (active, hosts) = (stage.active(), lab.names());
             hosts
                 .iter()
@@ -260,7 +271,9 @@ fn quorum_loss_and_crash() {
             hosts.iter().for_each(|host| lab.heal(host).unwrap());
         });
         for host in lab.names() {
-            let metrics = page(stage, &host, 9664);
+            let hosts = std::slice::from_ref(&host);
+            let is_counted = |_, text: &str| is_running(text) && value(text, TOTAL) >= 5.0;
+            let metrics = await_metrics(stage, hosts, "the outage", is_counted).remove(0);
             assert!(value(&metrics, "systole_quorum_losses_total") >= 1.0);
             assert!(value(&metrics, "systole_no_quorum_seconds_total") >= 5.0);
             let timeline = get(stage, &host, "/timeline");
