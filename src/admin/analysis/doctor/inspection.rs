@@ -177,7 +177,7 @@ fn may_be_banned(cib: &Cib, facts: &Facts, rsc: RscIdx, node: &str) -> bool {
     let is_colocated = constraints.children_named("rsc_colocation").any(&applies);
     let may_exclude_node = |location: &Element| match location.get("node") {
         Some(name) if facts.options.symmetric_cluster => {
-            let score = location.get("score").and_then(|it| Score::parse(it));
+            let score = location.get("score").and_then(Score::parse);
             name == node && score.is_some_and(Score::is_minus_infinite)
         }
         _ => true,
