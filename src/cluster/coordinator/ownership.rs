@@ -54,9 +54,9 @@ pub struct ExpiryCommitment {
     /// The stop budget: the node completes the lease-expiry action within this many milliseconds
     /// after lease expiry.
     pub budget_ms: u64,
-    /// The length of the short lease, in milliseconds from the last renewal. Set only for an IP
-    /// address that depends on no other kind of resource. The address then uses the short lease
-    /// instead of the run lease.
+    /// The length of the short lease, in milliseconds from the last renewal. Set only for an
+    /// independent IP address: one that is not grouped, colocated or ordered with a resource that
+    /// must wait for the run lease. The address then uses the short lease instead of the run lease.
     pub short_lease_ms: Option<u64>,
 }
 

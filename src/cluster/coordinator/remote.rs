@@ -3,8 +3,8 @@
 //! A lost member stops its resources when its lease expires. A remote node has no lease and keeps
 //! running them; only fencing or a manual confirmation proves that they have stopped. With fencing
 //! disabled, the policy engine ignores the history of a disconnected node and would start its
-//! resources elsewhere. The coordinator therefore checks that history itself. // ARCHITECTURE.md,
-//! promise 2
+//! resources elsewhere. The coordinator therefore checks that history itself.
+//! // ARCHITECTURE.md, promise 2
 
 use crate::cib::Cib;
 use crate::cib::status::history::{self, Entry};

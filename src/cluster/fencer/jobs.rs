@@ -771,7 +771,7 @@ impl Jobs {
         self.fail_orphaned_jobs(out);
     }
 
-    /// Fails fencing jobs that waited too long for their device. The requester has already tried
+    /// Fails fencing jobs that waited too long for their device. The requester may have moved on to
     /// another peer, and the target may have rejoined.
     fn fail_expired_jobs(&mut self, now: Now, out: &mut StepOutput) {
         let is_late = |job: &mut Job| {

@@ -377,9 +377,9 @@ impl Machine {
         effects.push(Effect::Fencer(event));
     }
 
-    /// Tells the fencer which peers are reachable. A peer counts as reachable if it renews its
-    /// lease. Only the leader sees the renewals, so the other nodes report all members as
-    /// reachable.
+    /// Tells the fencer which peers are reachable. A peer counts as reachable if the failure
+    /// detector reports it as alive. Only the leader has those reports, so the other nodes list all
+    /// members as reachable.
     fn update_fencer_peers(&self, now: &Now, effects: &mut Vec<Effect>) {
         let alive = |id: NodeId| {
             let is_alive = |(peer, state, _): &(NodeId, PeerState, u64)| {

@@ -653,10 +653,10 @@ impl Machine {
     }
 
     /// Ends an incarnation that has not obtained its first lease in time. A leader may have sent
-    /// commands to the incarnation, stopped hearing from it, and declared it lost. The incarnation
-    /// must not obtain a lease later and then execute one of those commands. The incarnation ends
-    /// before it can be declared lost, because every leader waits at least the same timeout after
-    /// the last heartbeat.
+    /// commands to the incarnation, stopped hearing from it, and recovered its resources, while
+    /// those commands are still in transit. The incarnation must not obtain a lease later and then
+    /// execute one of them. It ends first, because no leader reports a node as `Expired` sooner
+    /// than this timeout after the last heartbeat that it received from the node.
     fn expire_unleased_incarnation(&mut self, now: Mono) {
         let timeout_ms = self.first_lease_timeout_ms();
         let long = |since: Mono| now.since(since) >= timeout_ms;

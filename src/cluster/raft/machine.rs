@@ -134,8 +134,9 @@ impl Shared {
     }
 }
 
-/// Runs slow work, such as processing a large CIB. Tokio first moves this thread's other tasks
-/// (including lease renewal) to another worker thread.
+/// Runs slow work, such as processing a large CIB. Tokio first moves this thread's other tasks to
+/// another worker thread. They include the daemon's handling of renewed leases; the renewals
+/// themselves run on a dedicated thread.
 fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::current().runtime_flavor() {
         tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),

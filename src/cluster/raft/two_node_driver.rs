@@ -247,7 +247,8 @@ impl Raft {
     /// Handles an operator's confirmation that the peer is off and has not run as the sole voter
     /// since the last contact.
     ///
-    /// # Errors Explains why the confirmation does not apply and what to do instead.
+    /// # Errors
+    /// Explains why the confirmation does not apply and what to do instead.
     pub fn confirm_peer_down(&self, peer: NodeId, user: &str) -> Result<(), String> {
         let two_node = &self.inner.two_node;
         let mut protocol = two_node.lock_state();

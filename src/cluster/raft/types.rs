@@ -356,8 +356,8 @@ pub enum KeyChange {
 pub struct Level(pub u32);
 
 impl Level {
-    /// The initial level. Releases that predate cluster levels support only this level. A cluster
-    /// with members on those releases stays at this level until the leader raises the level.
+    /// The initial level. Releases that predate cluster levels support only this level, so the
+    /// leader cannot raise the level while any member runs such a release.
     pub const FIRST: Self = Self(1);
     /// Entries, votes and snapshots are encoded as protobuf, on disk and between nodes.
     pub const PROTOBUF: Self = Self(2);
@@ -453,8 +453,8 @@ pub struct Timing {
     pub lease_ms: u64,
     /// Election timeout: a voter that hears no leader for this long starts a pre-vote.
     pub election_ms: u64,
-    /// Delay added to a voter's election timeout for each voter with a lower id, so that the voters
-    /// do not all campaign at once.
+    /// Delay added to a voter's election timeout for each voter with a lower id, not counting the
+    /// leader, so that the voters do not all campaign at once.
     pub stagger_ms: u64,
     /// Time after which a write without a response is reported as having an unknown outcome.
     pub write_deadline_ms: u64,

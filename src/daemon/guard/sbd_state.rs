@@ -154,8 +154,9 @@ pub(super) struct SbdState {
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
     /// The watchdog timeout, in milliseconds.
     timeout_ms: u64,
-    /// `Some` once peers may rely on this node to honour poison pills. The value is the latest time
-    /// at which an earlier guard process knew that no pill had been sent.
+    /// `Some` once peers may rely on this node to honour poison pills. The value is a time up to
+    /// which no pill is assumed to have been missed: this guard's start time if it took over from
+    /// an earlier guard that read a slot, and 0 otherwise.
     relied_on: Option<Mono>,
     action: Option<SelfFenceAction>,
 }

@@ -25,8 +25,8 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
 pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let action_ms = match action.kind {
         ActionKind::Pseudo => 0,
-        // Allow a 20% margin, because fencing delays and further topology levels take additional
-        // time. The fencer also enforces its own timeout.
+        // Allow a 20% margin. Fencing delays and further topology levels may take longer than that;
+        // the fencer enforces its own timeout.
         ActionKind::Cluster if action.task == Task::Fence => fencing_ms * 12 / 10,
         ActionKind::Cluster => 0,
         ActionKind::Resource => timeout_ms(action) + parse_duration_ms(action.meta("start_delay")),
@@ -134,8 +134,9 @@ impl CoordinatorMachine {
     }
 
     /// Returns the additional writes that follow the successful fencing of a member. The writes
-    /// release the member's ownership entries. After fabric fencing they also record the member's
-    /// boot id, which keeps the member out of the cluster until it reboots.
+    /// release the member's ownership entries; watchdog fencing releases only those that the
+    /// watchdog covers. After fabric fencing they also record the member's boot id, which keeps the
+    /// member out of the cluster until it reboots. A manual confirmation clears that boot id.
     fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
         let node_id = id.to_string();
         if delegate == join::WATCHDOG_DELEGATE {

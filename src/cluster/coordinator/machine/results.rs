@@ -83,8 +83,8 @@ impl CoordinatorMachine {
                 return;
             }
         }
-        // The removal of a last_failure entry together with its fail count is a cleanup, and is
-        // handled as an attribute change. Any other removal is unexpected.
+        // Any other removal, including a cleanup, aborts the transition, unless an action of this
+        // graph takes the node down.
         if !self.takes_node_down(node) {
             let name = self.name_of_uuid(node);
             self.abort(Abort::restart("Resource operation removal"), &name, effects);

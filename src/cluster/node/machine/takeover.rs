@@ -397,8 +397,9 @@ impl Machine {
     }
 
     /// Tells the fencer which nodes may still be renewing their lease. These are the nodes that the
-    /// CIB shows as online. A node is marked lost only after a majority has refused it a lease.
-    /// Until then, the node may be feeding its watchdog.
+    /// CIB shows as online, except for fencing targets that have rebooted since the operation
+    /// began. A node is marked lost only after a majority has refused it a lease. Until then, the
+    /// node may be feeding its watchdog.
     pub(super) fn report_renewing_nodes(&mut self, effects: &mut Vec<Effect>) {
         let mut renewing = BTreeSet::new();
         if !self.watchdogs.is_empty() {

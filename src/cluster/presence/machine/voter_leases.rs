@@ -26,7 +26,7 @@ pub(super) struct QuorumLeaseState {
     pub(super) answered: BTreeMap<NodeId, u64>,
     pub(super) peers: BTreeMap<NodeId, PeerTracker>,
     /// The last time at which this node had no contact with a majority. A peer's silence before
-    /// that time does not cause suspicion.
+    /// that time counts toward neither the suspicion timeout nor the loss timeout.
     pub(super) isolated_until: Mono,
     /// End of this thread's last pause. Heartbeats may have been waiting in its sockets.
     pub(super) paused_until: Mono,

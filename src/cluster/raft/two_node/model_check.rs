@@ -8,7 +8,8 @@
 //! - the two nodes are never both sole voters on disk;
 //! - the leader has every acknowledged write;
 //! - once faults stop, both nodes become voters with equal logs, and writes are acknowledged;
-//! - a node can lead as the sole voter after it has fenced its peer, and again after a restart.
+//! - a node that may fence its peer, and succeeds, goes on to lead as the sole voter;
+//! - a sole voter leads again after a restart, without its peer.
 
 use std::collections::BTreeSet;
 
