@@ -272,7 +272,21 @@ impl TrackedService {
             update.service.state,
             ServiceState::Stopping | ServiceState::Failed
         );
-        let since = match update.quorum_loss {
+        let node_lost_at = if self.on.iter().any(is_offline) {
+            let lost = self.on.iter().filter(|node| is_offline(node));
+            lost.filter_map(|node| update.last_heard.get(node).copied())
+                .max()
+        } else if is_reported {
+            None
+        } else {
+            silent_since(&self.on, update.last_heard, now)
+        };
+        // If the service's node was lost after quorum had returned, that is the cause.
+        let quorum_loss = update.quorum_loss.filter(|loss| {
+            let times = loss.until.zip(node_lost_at);
+            times.is_none_or(|(regained, lost)| lost <= regained)
+        });
+        let since = match quorum_loss {
             // The service recovered between two losses, so only the latest one can have stopped it.
             Some(loss) if (loss.first_from.plus(1)..loss.from).contains(&self.available_since) => {
                 silent_since(&self.on, &loss.latest_heard, loss.from).or(Some(loss.from))
@@ -280,18 +294,12 @@ impl TrackedService {
             Some(loss) => {
                 silent_since(&self.on, &loss.last_heard, loss.first_from).or(Some(loss.first_from))
             }
-            None if self.on.iter().any(is_offline) => {
-                let lost = self.on.iter().filter(|node| is_offline(node));
-                lost.filter_map(|node| update.last_heard.get(node).copied())
-                    .max()
-            }
-            None if is_reported => None,
-            None => silent_since(&self.on, update.last_heard, now),
+            None => node_lost_at,
         };
         let outage = Interruption {
             since: since.unwrap_or(now).max(self.available_since).min(now),
             noticed: now,
-            counted_ms: update.quorum_loss.map(|_| 0),
+            counted_ms: quorum_loss.map(|_| 0),
         };
         self.refined(outage, update)
     }

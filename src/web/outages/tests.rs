@@ -204,6 +204,20 @@ fn the_time_between_two_losses_of_quorum_is_not_an_outage() {
 }
 
 #[test]
+fn a_crash_soon_after_a_loss_of_quorum_is_not_backdated() {
+    let mut script = Script::running();
+    script.lose_quorum(10_000);
+    script.tracker.regain_quorum(Mono(20_000));
+    script.runs(20_010, "h1");
+    script.last_heard.insert("h1".to_owned(), Mono(25_000));
+    script.offline.insert("h1".to_owned());
+    script.is(25_400, Down);
+    script.record("h2", true, 27_500);
+    script.runs(28_000, "h2");
+    assert_eq!(script.ended(), [(25_000, 28_000)]);
+}
+
+#[test]
 fn the_total_does_not_decrease_when_quorum_is_lost_again() {
     let mut script = Script::running();
     script.is(2_000, Down);
