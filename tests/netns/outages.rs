@@ -287,17 +287,24 @@ fn quorum_loss_and_crash() {
         fencing("true");
         // The node that crashes is a follower, and so is one of the two observers.
         let victim = hosts_except(stage, &[&stage.leader()]).remove(0);
-        if stage.active() != victim {
-            stage.settle_on(&victim);
-        }
         let observers = hosts_except(stage, &[&victim]);
-        let since_us = boot_us();
-        // Scrapes are cached for a second, and must not predate the move.
-        cluster
-            .wait("fresh metrics", LIMIT_MS, || {
-                boot_us() > since_us + 1_500_000
-            })
-            .unwrap();
-        measure(stage, "crash", &observers, &|| lab.crash(&victim).unwrap()).unwrap();
+        let crash = || {
+            if stage.active() != victim {
+                stage.settle_on(&victim);
+            }
+            let since_us = boot_us();
+            // Scrapes are cached for a second, and must not predate the move.
+            let is_fresh = || boot_us() > since_us + 1_500_000;
+            cluster.wait("fresh metrics", LIMIT_MS, is_fresh).unwrap();
+            measure(stage, "crash", &observers, &|| lab.crash(&victim).unwrap())
+        };
+        // Like the other measurements, this one gets three attempts.
+        let crash_again = |_: String| {
+            lab.boot(&victim).unwrap();
+            cluster.start_daemon(&victim).unwrap();
+            cluster.await_all_online(LIMIT_MS).unwrap();
+            crash()
+        };
+        crash().or_else(crash_again).or_else(crash_again).unwrap();
     });
 }
