@@ -2,22 +2,14 @@
 
 use crate::{
     cib::{Cib, Command, Op, Origin, Target, apply, query},
+    fixtures::tool_cases,
     xml::{Element, Limits, digest, parse},
 };
 
-const FOLDER: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../../shared/conformance/tools/cases"
-);
-
 /// Returns the recorded cases. They are not part of the repository, but CI must have them.
 fn cases() -> Option<Vec<serde_json::Value>> {
-    let Ok(cases) = std::fs::read_to_string(format!("{FOLDER}/cibadmin.json")) else {
-        let in_ci = std::env::var("CI").as_deref() == Ok("true");
-        assert!(!in_ci, "CI=true, and {FOLDER} is missing");
-        eprintln!("skipped: {FOLDER} does not exist");
-        return None;
-    };
+    let file = tool_cases()?.join("cases/cibadmin.json");
+    let cases = std::fs::read_to_string(file).expect("the recorded cases are readable");
     Some(serde_json::from_str(&cases).unwrap())
 }
 
@@ -26,7 +18,7 @@ fn text(value: &serde_json::Value) -> Option<String> {
         serde_json::Value::String(text) => Some(text.clone()),
         serde_json::Value::Object(object) => {
             let name = object.get("data")?.as_str()?;
-            std::fs::read_to_string(format!("{FOLDER}/data/{name}")).ok()
+            std::fs::read_to_string(tool_cases()?.join("cases/data").join(name)).ok()
         }
         _ => None,
     }
