@@ -68,7 +68,8 @@ fn way(lab: &Lab) -> String {
 /// Starts a process in the host for `nsenter` to target.
 fn start_nsenter_target(lab: &Lab, host: &str) {
     let mark = format!("86400.{}", host.trim_start_matches("host"));
-    lab.start(host, "door", &["sleep", &mark], &[]).unwrap();
+    lab.start(host, "shell-target", &["sleep", &mark], &[])
+        .unwrap();
     // Poll, because the new process may not have called exec yet.
     let until = Instant::now() + Duration::from_secs(10);
     let pid = loop {

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use crate::one_node::{Node, SYSTOLE};
 
-/// Returns a CIB in an old schema. Its `admin_epoch` grows with `door`, the number of the entry
+/// Returns a CIB in an old schema. Its `admin_epoch` grows with `number`, the index of the entry
 /// point, so that it replaces earlier CIBs. `operation` holds the monitor's attributes.
-fn old(door: usize, operation: &str) -> String {
-    let epoch = 9 + door;
+fn old(number: usize, operation: &str) -> String {
+    let epoch = 9 + number;
     format!(
         r#"<cib validate-with="pacemaker-2.10" admin_epoch="{epoch}" epoch="1" num_updates="0"><configuration>
           <crm_config><cluster_property_set id="o"><nvpair id="o-s" name="stonith_enabled" value="false"/></cluster_property_set></crm_config>
@@ -75,36 +75,36 @@ fn every_entry_point_upgrades_and_validates() {
         std::fs::create_dir_all(file.parent().expect("a folder")).expect("writable");
         std::fs::write(file, text).expect("writable");
     };
-    let doors = [
+    let entry_points = [
         "cibadmin --replace --xml-file old.xml",
         "cibadmin --replace --scope resources --xml-file old.xml",
         "crm configure load replace old.xml",
         "crm_shadow --force --batch --commit old",
         "crm_shadow --force --batch --all --commit old",
     ];
-    for (number, door) in doors.into_iter().enumerate() {
+    for (number, entry_point) in entry_points.into_iter().enumerate() {
         cluster.empty();
         write("old.xml", &old(number, WRONG));
         write("shadows/shadow.old", &old(number, WRONG));
-        let refused = cluster.run(door);
-        assert!(!refused.status.success(), "{door}");
+        let refused = cluster.run(entry_point);
+        assert!(!refused.status.success(), "{entry_point}");
         let why = String::from_utf8_lossy(&refused.stderr).into_owned();
-        assert!(why.contains("on-fail"), "{door}: {why}");
+        assert!(why.contains("on-fail"), "{entry_point}: {why}");
         assert!(
             !cluster.ok("cibadmin -Q").contains(r#"id="watch""#),
-            "{door}"
+            "{entry_point}"
         );
 
         write("old.xml", &old(number, ODD));
         write("shadows/shadow.old", &old(number, ODD));
-        cluster.ok(door);
+        cluster.ok(entry_point);
         let now = cluster.ok("cibadmin -Q");
         for part in [
             r#"<clone id="m">"#,
             r#"timeout="bad""#,
             r#"validate-with="pacemaker-4.0""#,
         ] {
-            assert!(now.contains(part), "{door}: {part} is not in {now}");
+            assert!(now.contains(part), "{entry_point}: {part} is not in {now}");
         }
     }
     // A configuration that was accepted once can be restored by a rollback.

@@ -40,22 +40,28 @@ fn imported_configuration_keeps_all_members() {
         // Raise `admin_epoch`, because an older CIB does not replace a newer one.
         let text = old(nodes, 100 * (round + 1));
         std::fs::write(node.dir.path().join("old.xml"), text).expect("a file");
-        let doors = [
+        let entry_points = [
             format!("cibadmin --replace --xml-file {file}"),
             format!("crm -w configure load xml update {file}"),
             format!("crm -w configure load xml replace {file}"),
             format!("crm -w apply -f {file}"),
         ];
-        for door in doors {
+        for entry_point in entry_points {
             node.ok("crm -F -w configure erase");
-            node.ok(&door);
+            node.ok(&entry_point);
             let end = Instant::now() + Duration::from_secs(20);
             while node.ok("crm_resource -W -r app -Q") != "n1\n" {
-                assert!(Instant::now() < end, "nothing runs: {door} with {nodes:?}");
+                assert!(
+                    Instant::now() < end,
+                    "nothing runs: {entry_point} with {nodes:?}"
+                );
                 std::thread::sleep(Duration::from_millis(100));
             }
             while node.ok("crm_node -l") != "1 n1 member\n" {
-                assert!(Instant::now() < end, "n1 is lost: {door} with {nodes:?}");
+                assert!(
+                    Instant::now() < end,
+                    "n1 is lost: {entry_point} with {nodes:?}"
+                );
                 std::thread::sleep(Duration::from_millis(100));
             }
         }
@@ -70,18 +76,18 @@ fn imported_configuration_keeps_all_members() {
         }
     }
 
-    for door in [
+    for entry_point in [
         "cibadmin --delete --scope nodes --xml-text <node/>",
         "cibadmin --delete --xpath //node[@id='1']",
         "cibadmin --modify --scope nodes --xml-text <node\u{a0}id='1'\u{a0}type='normal'/>",
     ] {
-        let words: Vec<String> = door
+        let words: Vec<String> = entry_point
             .split(' ')
             .map(|word| word.replace('\u{a0}', " "))
             .collect();
         let refused = node.run(&words.iter().map(String::as_str).collect::<Vec<_>>());
         let told = String::from_utf8_lossy(&refused.stderr);
-        assert_eq!(refused.status.code(), Some(78), "{door}: {told}");
+        assert_eq!(refused.status.code(), Some(78), "{entry_point}: {told}");
         assert!(told.contains("`n1` is a member of this cluster"), "{told}");
         assert!(told.contains("crm cluster remove n1"), "{told}");
     }
