@@ -160,7 +160,7 @@ fn replace_cluster(paths: &Paths) -> Result<PathBuf, Failure> {
 
     for (rsc, node) in &held.unmanaged {
         warn(&format!(
-            "{rsc} may still run on {node}, where it was unmanaged, so it stays unmanaged; run \
+            "{rsc} may still run on {node}, so it stays unmanaged; run \
              `crm resource manage {rsc}` once {node} has rejoined or is powered off"
         ));
     }

@@ -18,8 +18,9 @@ pub(super) struct HeldConfiguration {
 ///
 /// Such a resource keeps running when its node's daemon stops. Only the status section says that it
 /// is there, so the new cluster would otherwise start it a second time. The same applies to a
-/// resource that was unmanaged until an unconfirmed change was rolled back. A bundle is held as a
-/// whole, because its containers and IP addresses have no elements of their own.
+/// resource that is blocked or awaits fencing after a failure, and to one that was unmanaged until
+/// an unconfirmed change was rolled back. A bundle is held as a whole, because its containers and IP
+/// addresses have no elements of their own.
 pub(super) fn hold_resources(
     cib: &Cib,
     facts: &Facts,
@@ -35,7 +36,8 @@ pub(super) fn hold_resources(
     for node in nodes.filter(|node| node.name != *survivor) {
         for rsc in node.running.iter().map(|at| &before_rollback.rscs[*at]) {
             let id = rsc.id.base();
-            if node.maintenance || (!rsc.flags.managed && is_managed_now(id)) {
+            let is_stuck = rsc.flags.blocked || (rsc.flags.failed && node.unclean);
+            if node.maintenance || is_stuck || (!rsc.flags.managed && is_managed_now(id)) {
                 candidates.insert(id.to_owned(), node.name.clone());
                 let ancestors = std::iter::successors(Some(rsc), |it| {
                     it.parent.map(|at| &before_rollback.rscs[at])
@@ -164,6 +166,27 @@ mod tests {
         assert_holds_only(&hold(&frozen, &frozen, "n1"), "db");
         assert!(hold(&frozen, &frozen, "n2").unmanaged.is_empty());
         assert!(hold(&ready, &ready, "n1").unmanaged.is_empty());
+    }
+
+    #[test]
+    fn resource_whose_stop_failed_is_held_with_and_without_fencing() {
+        let running = cib_with(&format!(r#"<primitive id="db" {AGENT}/>"#), "db", false);
+        for fencing in [false, true] {
+            let options = format!(
+                r#"<crm_config><cluster_property_set id="options">
+                  <nvpair id="fencing" name="stonith-enabled" value="{fencing}"/>
+                </cluster_property_set></crm_config>"#
+            );
+            let text = crate::xml::write::compact(running.root())
+                .replace("<crm_config/>", &options)
+                .replace("db_start_0", "db_stop_0")
+                .replace(r#"operation="start""#, r#"operation="stop""#)
+                .replace(r#"rc-code="0""#, r#"rc-code="1""#)
+                .replace("0:0;", "0:1;");
+            assert!(text.contains("stonith-enabled"));
+            let cib = Cib::parse(text, &Limits::STORED).unwrap();
+            assert_holds_only(&hold(&cib, &cib, "n1"), "db");
+        }
     }
 
     #[test]
