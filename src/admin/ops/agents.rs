@@ -162,8 +162,10 @@ pub fn fence_agents() -> BTreeSet<String> {
 }
 
 /// Validates parameters with a fence agent. Returns the agent's exit status, or the reason why
-/// there is no exit status, together with the agent's output.
+/// there is no exit status, together with the agent's output. References to secrets are resolved
+/// with the secrets of the resource `device_id`.
 pub fn validate_fence_agent(
+    device_id: &str,
     agent: &str,
     params: &BTreeMap<String, String>,
     timeout_ms: u64,
@@ -176,7 +178,7 @@ pub fn validate_fence_agent(
         extra_env: search_paths.extra_env.clone(),
     };
     let device = fencer::Device {
-        id: "validate".into(),
+        id: device_id.into(),
         agent: agent.to_owned(),
         params: params.clone(),
         provides_unfencing: false,

@@ -15,6 +15,7 @@ use crate::{
     },
     terms::{CrmExit, NodeName, span},
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -58,6 +59,21 @@ enum AttrdAction {
     Delete,
     Lines,
     Refresh,
+}
+
+impl AttrdAction {
+    /// Returns the long name of the option that selects this action.
+    fn option_name(self) -> &'static str {
+        match self {
+            AttrdAction::Update => "update",
+            AttrdAction::Both => "update-both",
+            AttrdAction::Delay => "update-delay",
+            AttrdAction::Query => "query",
+            AttrdAction::Delete => "delete",
+            AttrdAction::Lines => "lines",
+            AttrdAction::Refresh => "refresh",
+        }
+    }
 }
 
 #[derive(Default)]
@@ -111,6 +127,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     // Default to a query, as old agents expect.
     let command = options.command.unwrap_or(AttrdAction::Query);
+    warn_about_unused(tool, "attrd_updater", &[command.option_name()], &parser);
     if command == AttrdAction::Refresh {
         return match tool.access.live() {
             true => attribute_manager::check_response(attribute_manager::send_attribute_request(
@@ -284,6 +301,9 @@ fn escape_for_shell(text: &str) -> String {
 }
 
 fn run_on_file(tool: &mut Tool, command: AttrdAction, options: AttrdArgs) -> Result<(), Failure> {
+    if options.private || options.delay.is_some() || options.set.is_some() {
+        tool.warn("--private, --delay and --set have no effect on a CIB file".to_owned());
+    }
     if command == AttrdAction::Delay {
         return Ok(());
     }

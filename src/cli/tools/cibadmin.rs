@@ -8,7 +8,7 @@ use crate::{
     failure::Failure,
     show::xml::text_element,
     terms::CrmExit,
-    tools::{options::OptionParser, tool::Tool},
+    tools::{option_scope::warn_about_unused, options::OptionParser, tool::Tool},
     xml::{Element, Limits, XPath, digest, parse, write},
 };
 
@@ -134,6 +134,12 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         )
         .with_hint("use --force to proceed"));
     }
+    if options.command == "erase" && (options.section.is_some() || options.xpath.is_some()) {
+        return Err(Failure::usage(
+            "--erase cannot be limited with --scope or --xpath: it erases the whole configuration",
+        )
+        .with_hint("nothing was changed; to empty a part, use --delete-all --force --xpath=PATH"));
+    }
     let input = read_input(&options)?;
     match options.command {
         "empty" => {
@@ -212,7 +218,13 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         return show_access(tool, &cib, &command, style);
     }
     if let (true, Target::XPath(xpath)) = (options.paths, &command.target) {
-        return print_match_paths(tool, cib.root(), xpath);
+        // Search only the part of the CIB that the user may read.
+        let whole = Command {
+            origin: command.origin.clone(),
+            ..Command::new(Op::Query, Target::Whole, None)
+        };
+        let readable = crate::cib::query(&cib, &whole).map_err(cib_call_failure)?;
+        return print_match_paths(tool, readable.as_ref().unwrap_or(cib.root()), xpath);
     }
     match crate::cib::query(&cib, &command).map_err(cib_call_failure)? {
         Some(mut result) => {
@@ -405,12 +417,17 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<CibadminArgs>, 
             _ => {}
         }
     }
-    match parser.free.first() {
-        Some(word) => {
-            Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"))
-        }
-        None => Ok(Some(options)),
+    if let Some(word) = parser.free.first() {
+        return Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"));
     }
+    warn_about_unused(tool, "cibadmin", &[options.command], &parser);
+    if options.access.is_some() && options.user.is_empty() {
+        tool.warn("--show-access has no effect without --user".to_owned());
+    }
+    if options.paths && options.xpath.is_none() {
+        tool.warn("--node-path has no effect without --xpath".to_owned());
+    }
+    Ok(Some(options))
 }
 
 fn parse_style(word: Option<String>) -> Result<AccessStyle, Failure> {

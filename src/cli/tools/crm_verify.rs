@@ -12,6 +12,7 @@ use crate::{
     failure::Failure,
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_arguments,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -64,6 +65,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
+    warn_about_arguments(tool, &parser);
     let Some(source) = source else {
         return Err(Failure::usage("no configuration source specified")
             .with_hint("use --live-check, --xml-file, --xml-text or --xml-pipe"));

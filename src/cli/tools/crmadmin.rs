@@ -8,6 +8,7 @@ use crate::{
     rpc::{AdminRequest, AdminResponse, ClusterStatus, PathState},
     terms::{CrmExit, DateTime},
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -55,6 +56,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"));
+    }
+    if let Some((name, _)) = command {
+        warn_about_unused(tool, "crmadmin", &[name], &parser);
     }
     match command {
         Some(("nodes", kinds)) => print_nodes(tool, &kinds, quiet, export),

@@ -9,6 +9,7 @@ use crate::{
     show::xml::text_element,
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_arguments,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -75,12 +76,16 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
+    warn_about_arguments(tool, &parser);
     if options.as_cib && options.no_version {
         let message = "-u/--no-version incompatible with -c/--cib";
         return Err(Failure::usage(message));
     }
     if options.no_version && options.patch.is_some() {
         tool.error("Warning: -u/--no-version ignored with -p/--patch");
+    }
+    if options.patch.is_some() && options.new.is_some() {
+        tool.warn("--new and --new-string have no effect with --patch".to_owned());
     }
     let old = options.old.as_ref().ok_or_else(|| {
         Failure::usage("no original document specified").with_hint("use -o FILE or -O TEXT")

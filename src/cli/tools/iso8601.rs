@@ -7,6 +7,7 @@ use crate::{
     show::xml::text_element,
     terms::{CrmExit, DateTime, Duration},
     tools::{
+        option_scope::warn_about_arguments,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -96,6 +97,10 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             "output-to" => tool.redirect_output(&value)?,
             _ => {}
         }
+    }
+    warn_about_arguments(tool, &parser);
+    if options.expected.is_some() && options.date.is_none() {
+        tool.warn("--expected has no effect without --now or --date".to_owned());
     }
     let now_s = clock::wall_s();
     let now = DateTime::from_epoch(now_s).at_offset(clock::utc_offset_s(now_s));

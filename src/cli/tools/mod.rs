@@ -18,6 +18,7 @@ mod drbd_handler;
 pub mod iso8601;
 pub mod node;
 mod option_help;
+pub(crate) mod option_scope;
 pub(crate) mod options;
 pub mod report;
 pub mod resource;

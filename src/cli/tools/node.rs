@@ -9,6 +9,7 @@ use crate::{
     rpc::{AdminRequest, AdminResponse},
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -60,6 +61,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let Some((name, value)) = command else {
         return Err(Failure::usage("no command specified").with_hint("one of -n, -i, -l, -p, -q"));
     };
+    warn_about_unused(tool, "crm_node", &[name], &parser);
     // Check before contacting the cluster, so that a usage error does not depend on the cluster's
     // state.
     if name == "remove" && !force {

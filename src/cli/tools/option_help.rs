@@ -14,6 +14,12 @@ pub(crate) fn option_description(tool: &str, option: &str) -> &'static str {
     own.or_else(common).map_or("", |(.., text)| text)
 }
 
+/// Returns the option of which `option` is an alias, or else `option` itself.
+pub(super) fn canonical_name<'a>(tool: &str, option: &'a str) -> &'a str {
+    let description = option_description(tool, option);
+    description.strip_prefix("Same as --").unwrap_or(option)
+}
+
 /// Tool (empty for all tools), option and description.
 #[rustfmt::skip]
 const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
@@ -131,7 +137,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_error", "rc", "Interpret codes as function return codes"),
     // crm_failcount, crm_standby
     ("crm_failcount", "query", "Show the fail count"),
-    ("crm_failcount", "update", "Not supported: fail counts cannot be set"),
+    ("crm_failcount", "update", "With the value 0: same as --delete. Other values are rejected"),
     ("crm_failcount", "delete", "Clear the fail count"),
     ("crm_failcount", "id", "Ignored"),
     ("crm_failcount", "lifetime", "Ignored; fail counts last until the node leaves"),
@@ -210,6 +216,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("crm_report", "cts", "Not supported: for Pacemaker's test suite"),
     ("crm_report", "cts-log", "Not supported: for Pacemaker's test suite"),
     // crm_resource
+    ("crm_resource", "quiet", "Print only values, and no progress messages"),
     ("crm_resource", "list", "Show all resources and their state"),
     ("crm_resource", "list-raw", "Show the ids of all primitives"),
     ("crm_resource", "list-operations", "Show operations of running resources"),
@@ -307,8 +314,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     // crmadmin
     ("crmadmin", "status", "Show the state of this node"),
     ("crmadmin", "pacemakerd", "Show the state of the daemon"),
-    ("crmadmin", "dc", "Show the DC"),
-    ("crmadmin", "dc-lookup", "Show the DC"),
+    ("crmadmin", "dc-lookup", "Same as --dc_lookup"),
     ("crmadmin", "dc_lookup", "Show the DC"),
     ("crmadmin", "nodes", "Show all nodes"),
     ("crmadmin", "election", "Make the DC step down, which triggers an election"),
@@ -350,7 +356,7 @@ const OPTION_DESCRIPTIONS: &[(&str, &str, &str)] = &[
     ("stonith_admin", "option", "NAME=VALUE of a parameter"),
     ("stonith_admin", "env-option", "NAME of a parameter whose value is in the environment"),
     ("stonith_admin", "tag", "Client name to record in the history"),
-    ("stonith_admin", "device", "A device for the topology level"),
+    ("stonith_admin", "device", "A device for the topology level; with --validate, the resource whose secrets to use"),
     ("stonith_admin", "index", "Topology level, 1 to 9"),
     ("stonith_admin", "as-node-id", "Interpret node arguments as ids"),
     ("stonith_admin", "delay", "Delay before fencing"),

@@ -69,6 +69,8 @@ pub(crate) struct OptionParser<'a> {
     /// The value attached to an option whose value is optional.
     attached: Option<String>,
     may_have_value: &'a [&'a str],
+    /// The long names of the options that `next` has returned.
+    given: Vec<&'a str>,
     /// Positional arguments.
     pub(crate) free: Vec<String>,
 }
@@ -83,6 +85,7 @@ impl<'a> OptionParser<'a> {
             at: 0,
             attached: None,
             may_have_value: &[],
+            given: Vec::new(),
             free: Vec::new(),
         }
     }
@@ -100,9 +103,17 @@ impl<'a> OptionParser<'a> {
             match self.next_option()? {
                 // There is only one text layout.
                 Some(("text-fancy", _)) => {}
-                option => return Ok(option),
+                option => {
+                    self.given.extend(option.as_ref().map(|(name, _)| *name));
+                    return Ok(option);
+                }
             }
         }
+    }
+
+    /// Returns the long names of the options parsed so far, in command-line order.
+    pub(crate) fn given(&self) -> &[&'a str] {
+        &self.given
     }
 
     fn next_option(&mut self) -> Result<Option<(&'a str, String)>, Failure> {

@@ -7,6 +7,7 @@ use crate::{
     policy::{DateVerdict, evaluate_date},
     terms::{CrmExit, DateTime},
     tools::{
+        option_scope::warn_about_arguments,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -44,6 +45,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             _ => {}
         }
     }
+    warn_about_arguments(tool, &parser);
     if !check {
         return Err(Failure::usage("No mode operation given").with_hint("specify --check"));
     }

@@ -18,6 +18,7 @@ use crate::{
     show::xml::text_element,
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -83,6 +84,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         Failure::usage("no query or command was given")
             .with_hint("one of --which, --display, --diff, --file, --edit, --create, --create-empty, --commit, --delete, --reset, --switch; see --help")
     })?;
+    warn_about_unused(tool, "crm_shadow", &[command], &parser);
     if matches!(command, "which" | "display" | "edit" | "diff" | "file") {
         return query(tool, command);
     }

@@ -5,7 +5,8 @@ use crate::{
     ops::{fail_count::FailCountSelector, node::local_node, object},
     terms::span,
     tools::{
-        attribute,
+        attribute::{self, AttributeAction},
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -30,8 +31,8 @@ const STANDBY_OPTIONS: &[(char, &str, bool)] = &[
 /// `crm_standby`.
 pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut parser = OptionParser::new(STANDBY_OPTIONS, args);
-    let (mut node, mut lifetime, mut value, mut id) = (None, None, None, None);
-    let (mut delete, mut quiet) = (false, false);
+    let (mut node, mut lifetime, mut id) = (None, None, None);
+    let (mut action, mut quiet) = (AttributeAction::Query, false);
     while let Some((option, given)) = parser.next()? {
         match option {
             "help" => {
@@ -40,19 +41,26 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
             "version" => return version(tool),
             "quiet" => quiet = true,
-            "update" => value = Some(given),
-            "delete" => delete = true,
+            "query" => action = AttributeAction::Query,
+            "update" => action = AttributeAction::Update(given),
+            "delete" => action = AttributeAction::Delete,
             "node" | "uname" => node = Some(given),
             "lifetime" => lifetime = Some(given),
             "id" => id = Some(given),
             _ => {}
         }
     }
+    let query = action == AttributeAction::Query;
+    // The argument is probably a node name, and ignoring it would change the local node instead.
+    if let Some(word) = parser.free.first().filter(|_| node.is_none() && !query) {
+        return Err(Failure::usage(format!("unexpected argument {word:?}"))
+            .with_hint("nothing was changed; name the node with --node"));
+    }
+    warn_about_unused(tool, "crm_standby", &[action.option_name()], &parser);
     let node = match node {
         Some(node) => node,
         None => local_node(&mut *tool.access)?,
     };
-    let query = value.is_none() && !delete;
     let any_lifetime = lifetime.is_none();
     let lifetime = match lifetime {
         Some(lifetime) => lifetime,
@@ -60,23 +68,17 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         None if query && !has_permanent_standby(tool, &node)? => "reboot".to_owned(),
         None => "forever".to_owned(),
     };
-    let mut options = attribute::AttributeArgs {
+    let options = attribute::AttributeArgs {
         name: Some("standby".to_owned()),
         node: Some(node),
         lifetime: Some(lifetime),
         id,
         quiet,
+        action,
+        // Quirk: with an explicit lifetime, an unset attribute is an error.
+        default: any_lifetime.then(|| "off".to_owned()),
         ..attribute::AttributeArgs::default()
     };
-    match value {
-        Some(value) => options.value = Some(value),
-        None if delete => options.delete = true,
-        None => {
-            options.query = true;
-            // Quirk: with an explicit lifetime, an unset attribute is an error.
-            options.default = any_lifetime.then(|| "off".to_owned());
-        }
-    }
     attribute::execute_request(tool, &options)
 }
 
@@ -112,7 +114,7 @@ const FAILCOUNT_OPTIONS: &[(char, &str, bool)] = &[
 pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     let mut parser = OptionParser::new(FAILCOUNT_OPTIONS, args);
     let (mut rsc, mut operation, mut interval, mut node) = (None, None, None, None);
-    let (mut query, mut delete, mut quiet, mut value) = (false, false, false, None);
+    let (mut action, mut quiet) = (None, false);
     while let Some((option, given)) = parser.next()? {
         match option {
             "help" => {
@@ -121,9 +123,9 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             }
             "version" => return version(tool),
             "quiet" => quiet = true,
-            "query" => query = true,
-            "delete" => delete = true,
-            "update" => value = Some(given),
+            "query" => action = Some(AttributeAction::Query),
+            "delete" => action = Some(AttributeAction::Delete),
+            "update" => action = Some(AttributeAction::Update(given)),
             "resource" => rsc = Some(given),
             "operation" => operation = Some(given),
             "interval" => interval = Some(given),
@@ -138,11 +140,12 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
             Failure::usage("--interval requires --operation").with_hint("specify -n OPERATION")
         );
     }
-    if !query && !delete && value.is_none() {
+    let Some(action) = action else {
         return Err(Failure::usage("no command specified")
             .with_hint("--query shows the fail count, --delete clears it"));
-    }
-    if value.as_ref().is_some_and(|value| value != "0") {
+    };
+    warn_about_unused(tool, "crm_failcount", &[action.option_name()], &parser);
+    if matches!(&action, AttributeAction::Update(value) if value != "0") {
         // Fail counts are incremented only by real failures; operators can only clear them.
         return Err(Failure::usage("a fail count can only be set to 0"));
     }
@@ -155,7 +158,7 @@ pub fn failcount(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         operation: operation.map(|name| (name, interval_ms(interval.as_deref()))),
         node,
     };
-    if delete || value.is_some() {
+    if action != AttributeAction::Query {
         return failures.clear(&mut *tool.access);
     }
     let total = failures.format_total(&mut *tool.access, quiet)?;

@@ -1,7 +1,7 @@
 //! `stonith_admin`: fences nodes, confirms fencing manually, queries fence devices and shows the
 //! fencing history. // rules/cluster §16.11
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
     access::{send_request, unexpected_response},
@@ -15,6 +15,7 @@ use crate::{
     show::{DisplayOptions, FencingHistoryView, xml::text_element},
     terms::{CrmExit, DateTime, NodeName, span},
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -117,6 +118,16 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     let (command, given) =
         command.ok_or_else(|| Failure::usage("no command specified").with_hint("see --help"))?;
+    warn_about_unused(tool, "stonith_admin", &[command], &parser);
+    // The other commands pass the timeout to the fence device.
+    let is_answered_by_daemon = matches!(
+        command,
+        "history" | "last" | "list-registered" | "confirm" | "register" | "deregister"
+    ) || command.ends_with("-level");
+    if is_answered_by_daemon && parser.given().contains(&"timeout") && options.timeout_ms > 0 {
+        let timeout = Duration::from_millis(options.timeout_ms);
+        tool.access.set_timeout(timeout);
+    }
     match command {
         "fence" => fence(tool, &options, given, Action::Off),
         "reboot" => fence(tool, &options, given, Action::Reboot),
@@ -435,19 +446,22 @@ fn validate(tool: &mut Tool, options: &StonithAdminArgs) -> Result<(), Failure> 
     let agent = options.agent("--validate")?;
     let installed = agents::fence_agents().contains(&agent);
     let result = if installed {
-        agents::validate_fence_agent(&agent, &options.params, options.timeout_ms)?
+        let device = options.devices.first().map_or("validate", String::as_str);
+        agents::validate_fence_agent(device, &agent, &options.params, options.timeout_ms)?
     } else {
         (Err(format!("Agent {agent} not found")), String::new())
     };
     let (valid, output) = (result.0 == Ok(0), result.1.trim().to_owned());
     let verb = if valid { "succeeded" } else { "failed" };
-    tool.line(&format!("Validation of {agent} {verb}"))?;
     let output = match &result.0 {
         Err(why) => why.clone(),
         Ok(_) => output,
     };
-    if !output.is_empty() {
-        tool.line(&output)?;
+    if !options.quiet {
+        tool.line(&format!("Validation of {agent} {verb}"))?;
+        if !output.is_empty() {
+            tool.line(&output)?;
+        }
     }
     let code = if valid { "0" } else { "1" };
     let mut command = Element::new("command").with("code", code);

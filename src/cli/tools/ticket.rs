@@ -12,6 +12,7 @@ use crate::{
     show::xml::ticket_element,
     terms::{CrmExit, DateTime, text},
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -128,6 +129,24 @@ fn parse_args(tool: &mut Tool, args: &[String]) -> Result<Option<TicketArgs>, Fa
         {
             options.changes.push((name, pending_value.take()));
         }
+    }
+    // A query or a cleanup takes precedence over changes. Several changes can be combined.
+    let changes = [
+        "grant",
+        "revoke",
+        "standby",
+        "activate",
+        "set-attr",
+        "delete-attr",
+    ];
+    let mut commands = parser.given().to_vec();
+    commands.retain(|name| {
+        options
+            .command
+            .map_or(changes.contains(name), |it| it == *name)
+    });
+    if !commands.is_empty() {
+        warn_about_unused(tool, "crm_ticket", &commands, &parser);
     }
     match pending_name {
         Some(name) => Err(missing_value_error(&name)),

@@ -47,6 +47,8 @@ pub(crate) struct ToolOutput {
     pub(crate) request: String,
     elements: Vec<Element>,
     errors: Vec<String>,
+    /// Warnings about options and arguments that had no effect.
+    pub(crate) warnings: Vec<String>,
     /// The tag of an empty element, and the text to write into it as a CDATA section.
     cdata: Option<(&'static str, String)>,
 }
@@ -144,8 +146,21 @@ impl Tool {
         }
     }
 
+    /// Records a warning about the command line. It is printed only if standard error is a
+    /// terminal, because agents and other clients often parse both output streams together.
+    pub(crate) fn warn(&mut self, text: String) {
+        self.output.warnings.push(text);
+    }
+
     /// Reports the result, writes the XML document if requested, and returns the exit code.
     pub(crate) fn finish(&mut self, name: &str, result: Result<(), Failure>) -> CrmExit {
+        let mut errors = OutputWriter::from_stream(std::io::stderr());
+        if errors.is_terminal() {
+            for warning in &self.output.warnings {
+                // Nothing can be reported if standard error is closed.
+                let _ = writeln!(errors, "{name}: warning: {warning}");
+            }
+        }
         let finds_nothing = |failure: &Failure| failure.exit == CrmExit::NO_SUCH;
         if result.as_ref().err().is_none_or(finds_nothing)
             && let Some(warning) = self.access.doubt()

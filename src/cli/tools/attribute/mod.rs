@@ -20,6 +20,7 @@ use crate::{
     },
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -58,14 +59,32 @@ const OPTIONS: &[(char, &str, bool)] = &[
     ('\0', "output-as", true),
 ];
 
+/// What to do with the selected attributes. The last one on the command line applies.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) enum AttributeAction {
+    #[default]
+    Query,
+    Update(String),
+    Delete,
+}
+
+impl AttributeAction {
+    /// Returns the long name of the option that selects this action.
+    pub(super) fn option_name(&self) -> &'static str {
+        match self {
+            AttributeAction::Query => "query",
+            AttributeAction::Update(_) => "update",
+            AttributeAction::Delete => "delete",
+        }
+    }
+}
+
 /// The parsed request for one or more attributes.
 #[derive(Default)]
 pub(super) struct AttributeArgs {
     pub(super) name: Option<String>,
     pub(super) node: Option<String>,
-    pub(super) value: Option<String>,
-    pub(super) query: bool,
-    pub(super) delete: bool,
+    pub(super) action: AttributeAction,
     pub(super) quiet: bool,
     pub(super) kind: Option<String>,
     pub(super) lifetime: Option<String>,
@@ -106,9 +125,9 @@ fn run_with_presets(
             "quiet" => options.quiet = true,
             "name" | "attr-name" => options.name = Some(value),
             "node" | "uname" => options.node = Some(value),
-            "update" | "attr-value" => options.value = Some(value),
-            "query" | "get-value" => options.query = true,
-            "delete" | "delete-attr" => options.delete = true,
+            "update" | "attr-value" => options.action = AttributeAction::Update(value),
+            "query" | "get-value" => options.action = AttributeAction::Query,
+            "delete" | "delete-attr" => options.action = AttributeAction::Delete,
             "type" => options.kind = Some(value),
             "lifetime" => options.lifetime = Some(value),
             "default" => options.default = Some(value),
@@ -131,6 +150,11 @@ fn run_with_presets(
     if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("unexpected argument {word:?}")).with_hint("see --help"));
     }
+    let command = match options.list {
+        Some(_) => "list-options",
+        None => options.action.option_name(),
+    };
+    warn_about_unused(tool, "crm_attribute", &[command], &parser);
     match options.list.take() {
         Some(kind) => list::list_options(tool, &kind, options.all),
         None => execute_request(tool, &options),
@@ -179,9 +203,9 @@ impl NameSelector {
                 }),
             (None, Some(name)) => Ok(NameSelector::Exact(name.clone())),
             // A query without a name lists all attributes.
-            (None, None) if options.query || (options.value.is_none() && !options.delete) => Ok(
-                NameSelector::Pattern(Regex::new("").expect("the empty regex is valid")),
-            ),
+            (None, None) if options.action == AttributeAction::Query => Ok(NameSelector::Pattern(
+                Regex::new("").expect("the empty regex is valid"),
+            )),
             (None, None) => {
                 Err(Failure::usage("no attribute specified").with_hint("specify -n NAME"))
             }
@@ -202,11 +226,16 @@ fn section(options: &AttributeArgs) -> &str {
         None if options.promotion => Some("reboot"),
         other => other,
     };
-    match (lifetime, options.kind.as_deref()) {
+    let lowercase = lifetime.map(str::to_ascii_lowercase);
+    match (lowercase.as_deref(), options.kind.as_deref()) {
         (Some("reboot" | "status" | "transient"), _) | (_, Some("reboot" | "status")) => "status",
         (Some("forever" | "nodes" | "permanent"), _) | (_, Some("forever")) => "nodes",
+        // Only nodes have utilization attributes.
+        _ if options.utilization => "nodes",
         (_, Some(kind)) => kind,
-        (_, None) if options.node.is_some() || options.utilization => "nodes",
+        // An unknown lifetime is rejected like an unknown section.
+        (Some(word), None) if !word.is_empty() => lifetime.unwrap_or_default(),
+        (_, None) if options.node.is_some() => "nodes",
         _ => "crm_config",
     }
 }
@@ -226,14 +255,18 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
         }
         _ => None,
     };
+    if owner.is_none() && options.node.is_some() {
+        tool.warn(format!("--node has no effect in the section {section}"));
+    }
     let set = if options.utilization {
         AttributeSetKind::Utilization
     } else {
         AttributeSetKind::Params
     };
+    // The attribute manager holds no utilization attributes.
     let transient_node = owner
         .as_ref()
-        .filter(|_| section == "status")
+        .filter(|_| section == "status" && !options.utilization)
         .map(|(uname, _)| uname.clone());
     // Only remote nodes can lack a `<node>` entry.
     let has_entry =
@@ -250,9 +283,9 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
     {
         return Ok(());
     }
-    match (&options.value, options.delete) {
-        (_, true) => delete(tool, options.quiet, &location, &names, &found),
-        (Some(value), false) if !options.query => update(
+    match &options.action {
+        AttributeAction::Delete => delete(tool, options.quiet, &location, &names, &found),
+        AttributeAction::Update(value) => update(
             tool,
             &location,
             &names,
@@ -260,7 +293,7 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
             options.id.as_deref(),
             value,
         ),
-        _ => query(tool, section, &names, &found, options),
+        AttributeAction::Query => query(tool, section, &names, &found, options),
     }
 }
 
@@ -275,19 +308,23 @@ fn try_attribute_manager(
     found: &[AttributeMatch],
 ) -> Result<bool, Failure> {
     let set = options.set.as_deref();
-    match (&options.value, options.delete) {
-        (_, true) => attribute_manager::set(&mut *tool.access, uname, name, None, set),
-        (Some(value), false) if !options.query => {
+    match &options.action {
+        AttributeAction::Delete => {
+            attribute_manager::set(&mut *tool.access, uname, name, None, set)
+        }
+        AttributeAction::Update(value) => {
             attribute_manager::set(&mut *tool.access, uname, name, Some(value), set)
         }
-        _ if found.is_empty() => match attribute_manager::get(&mut *tool.access, uname, name) {
-            Some(value) => {
-                print_value(tool, "status", name, &value, options)?;
-                Ok(true)
+        AttributeAction::Query if found.is_empty() => {
+            match attribute_manager::get(&mut *tool.access, uname, name) {
+                Some(value) => {
+                    print_value(tool, "status", name, &value, options)?;
+                    Ok(true)
+                }
+                None => Ok(false),
             }
-            None => Ok(false),
-        },
-        _ => Ok(false),
+        }
+        AttributeAction::Query => Ok(false),
     }
 }
 

@@ -29,6 +29,7 @@ use crate::{
     terminal::{self, keyboard::Keyboard},
     terms::{CrmExit, span},
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::Tool,
     },
@@ -124,6 +125,15 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     if let Some(word) = parser.free.first() {
         return Err(Failure::usage(format!("unexpected argument `{word}`")).with_hint("see --help"));
     }
+    if options.view.form != MonitorFormat::Html {
+        for name in parser
+            .given()
+            .iter()
+            .filter(|name| name.starts_with("html-"))
+        {
+            tool.warn(format!("--{name} has no effect without --output-as=html"));
+        }
+    }
     match options.view.form {
         MonitorFormat::Xml => tool.set_output_format("xml")?,
         MonitorFormat::Nothing => tool.set_output_format("none")?,
@@ -149,6 +159,7 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
         })?);
     }
     if once {
+        warn_about_unused(tool, "crm_mon", &["one-shot"], &parser);
         return print_once(tool, &options);
     }
     refresh_loop(tool, &mut options)

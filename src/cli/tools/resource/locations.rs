@@ -27,6 +27,7 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
     let node = require_node(&facts, node)?;
     let node = facts.nodes[node].name.to_string();
     let id = options.require_resource()?;
+    let options = &without_inapplicable_role(tool, options, &facts)?;
     let (current, active_count) = vacated_node(&facts, id, options.promoted)?;
     if current.as_deref() == Some(node.as_str()) && !options.force {
         let message = format!("{id} is already active on {node}");
@@ -62,6 +63,25 @@ pub(super) fn relocate(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(),
         }
         _ => Ok(()),
     }
+}
+
+/// Drops `--promoted` for a resource that cannot be promoted. A constraint on that role would not
+/// move it.
+fn without_inapplicable_role(
+    tool: &mut Tool,
+    options: &CrmResourceArgs,
+    facts: &Facts,
+) -> Result<CrmResourceArgs, Failure> {
+    let id = options.require_resource()?;
+    let top = find_resource(facts, id).map(|rsc| &facts.rscs[facts.top_of(rsc)]);
+    let may_be_promoted = top.is_some_and(|top| top.flags.promotable || top.bundle().is_some());
+    let mut options = options.clone();
+    if options.promoted && !may_be_promoted {
+        options.promoted = false;
+        let text = format!("Ignoring --promoted option: {id} is not promotable");
+        options.inform(tool, &text)?;
+    }
+    Ok(options)
 }
 
 /// Returns the node that a move would vacate, and the number of nodes on which the resource is
@@ -137,9 +157,14 @@ pub(super) fn clear(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fa
             || (options.force
                 && is_move_constraint(constraint, id, None)
                 && constraint.id() == Some(&format!("cli-prefer-{id}")));
-        is_selected && (!options.expired || has_expired(constraint, now))
+        let has_role = !options.promoted
+            || constraint.get("role").and_then(Role::parse) == Some(Role::Promoted);
+        is_selected && (!options.expired || has_role && has_expired(constraint, now))
     };
-    remove_each_constraint(tool, cib.into_root(), &should_remove, true).map(|_| ())
+    if options.promoted && !options.expired {
+        tool.warn("--promoted has no effect with --clear, unless --expired is given".to_owned());
+    }
+    remove_each_constraint(tool, cib.into_root(), &should_remove, !options.quiet).map(|_| ())
 }
 
 fn read(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(Cib, Facts), Failure> {
@@ -220,7 +245,7 @@ fn lifetime_end(tool: &mut Tool, options: &CrmResourceArgs) -> Result<Option<Str
     })?;
     let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);
     let end = end.to_string();
-    tool.line(&format!("Migration will take effect until: {end}"))?;
+    options.inform(tool, &format!("Migration will take effect until: {end}"))?;
     Ok(Some(end))
 }
 

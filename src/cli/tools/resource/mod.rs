@@ -5,8 +5,6 @@
 //! Side effects: the same as `cli`; runs local agents through the executor.
 
 pub(super) mod agents;
-use std::io::Write;
-
 mod constraints;
 mod digests;
 mod force;
@@ -29,6 +27,7 @@ use crate::{
     show,
     terms::CrmExit,
     tools::{
+        option_scope::warn_about_unused,
         options::{OptionParser, help, version},
         tool::{Format, Tool},
     },
@@ -107,7 +106,7 @@ const OPTIONS: &[(char, &str, bool)] = &[
 ];
 
 /// The parsed command line.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "independent switches of a command line"
@@ -212,6 +211,10 @@ fn parse(tool: &mut Tool, args: &[String]) -> Result<Option<CrmResourceArgs>, Fa
             }
         }
     }
+    warn_about_unused(tool, "crm_resource", &[options.command], &parser);
+    if options.command == "cleanup" && options.interval.is_some() && options.operation.is_none() {
+        tool.warn("--interval has no effect without --operation".to_owned());
+    }
     Ok(Some(options))
 }
 
@@ -271,7 +274,7 @@ fn apply_option(
             options.argument = argument;
         }
         "stack" => {
-            options.command = "constraints";
+            options.command = name;
             options.recursive = true;
         }
         command => {
@@ -321,7 +324,7 @@ fn dispatch(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
         "set-parameter" => params::set(tool, options),
         "delete-parameter" => params::delete(tool, options),
         "locate" => query::locate(tool, options),
-        "constraints" => constraints::show(tool, options),
+        "constraints" | "stack" => constraints::show(tool, options),
         "why" => why::show(tool, options),
         "move" => locations::relocate(tool, options),
         "ban" => locations::ban(tool, options),
@@ -392,9 +395,8 @@ fn run_cleanup(tool: &mut Tool, options: &CrmResourceArgs, refresh: bool) -> Res
         None => resource::clean_up(&mut *tool.access, rsc, node, refresh)?,
     };
     match cleanup.text {
-        // Plain text would corrupt the XML document.
-        Some(text) if !tool.is_xml() => Ok(writeln!(tool.out, "{}", text.trim_end_matches('\n'))?),
-        _ => Ok(()),
+        Some(text) => options.inform(tool, text.trim_end_matches('\n')),
+        None => Ok(()),
     }
 }
 
@@ -431,6 +433,14 @@ fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
 }
 
 impl CrmResourceArgs {
+    /// Prints a progress message, unless `--quiet` was given.
+    fn inform(&self, tool: &mut Tool, text: &str) -> Result<(), Failure> {
+        match self.quiet {
+            true => Ok(()),
+            false => tool.line(text),
+        }
+    }
+
     fn require_resource(&self) -> Result<&str, Failure> {
         let id = self.rsc.as_deref();
         id.ok_or_else(|| Failure::usage("Must supply a resource id with -r"))

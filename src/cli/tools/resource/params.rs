@@ -68,13 +68,15 @@ pub(super) fn set(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fail
     let xml_id = xml_id(&cib, id)?;
     let kind = match options.kind {
         ResourceAttributeKind::Element => {
-            return set_on_element(tool, &cib, &xml_id, &options.argument, Some(value));
+            return set_on_element(tool, &cib, options, &xml_id, Some(value));
         }
         ResourceAttributeKind::Pairs(kind) => kind,
     };
     let owner = resource_to_modify(tool, &cib, options, kind, &xml_id, "update")?;
     let mut owners = vec![owner];
-    if options.recursive && kind == AttributeSetKind::Meta {
+    if options.recursive && kind != AttributeSetKind::Meta {
+        tool.warn("--recursive has no effect without --meta".to_owned());
+    } else if options.recursive {
         let facts = facts_of(&cib);
         let constraints = constraints::read(&facts, cib.root());
         if let Some(rsc) = find_resource(&facts, &owners[0]) {
@@ -102,7 +104,9 @@ pub(super) fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), F
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
     let kind = match options.kind {
-        ResourceAttributeKind::Element => return set_on_element(tool, &cib, &xml_id, name, None),
+        ResourceAttributeKind::Element => {
+            return set_on_element(tool, &cib, options, &xml_id, None);
+        }
         ResourceAttributeKind::Pairs(kind) => kind,
     };
     let owner = resource_to_modify(tool, &cib, options, kind, &xml_id, "delete")?;
@@ -120,7 +124,10 @@ pub(super) fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), F
         }
     });
     tool.access.apply_patch(root, &new)?;
-    tool.line(&format!("Deleted '{owner}' option: id={pair} name={name}"))
+    options.inform(
+        tool,
+        &format!("Deleted '{owner}' option: id={pair} name={name}"),
+    )
 }
 
 /// Returns the configured id of a resource or clone instance.
@@ -187,7 +194,7 @@ fn resource_to_modify(
             .filter(|child| object::is_resource(child.tag()));
         if let Some(member) = members.find(|member| find_nvpair(member, options, kind).is_some()) {
             let member = member.id().unwrap_or_default().to_owned();
-            tool.line(&format!(
+            options.inform(tool, &format!(
                 "A value for '{name}' already exists in child '{member}', performing {verb} on that instead of '{id}'"
             ))?;
             return Ok(member);
@@ -197,9 +204,10 @@ fn resource_to_modify(
         && find_nvpair(element, options, kind).is_none()
     {
         let parent = parent.id().unwrap_or_default().to_owned();
-        tool.line(&format!(
-            "Performing {verb} of '{name}' on '{parent}', the parent of '{id}'"
-        ))?;
+        options.inform(
+            tool,
+            &format!("Performing {verb} of '{name}' on '{parent}', the parent of '{id}'"),
+        )?;
         return Ok(parent);
     }
     Ok(id.to_owned())
@@ -221,13 +229,13 @@ fn print_ambiguous_matches(
     if pairs.len() < 2 {
         return Ok(());
     }
-    tool.line(&format!("Multiple attributes match name={name}"))?;
+    options.inform(tool, &format!("Multiple attributes match name={name}"))?;
     for pair in pairs {
         let (value, id) = (pair.get("value").unwrap_or_default(), pair.id());
         let id = id.unwrap_or_default();
-        tool.line(&format!("  Value: {value} \t(id={id})"))?;
+        options.inform(tool, &format!("  Value: {value} \t(id={id})"))?;
     }
-    tool.line("")
+    options.inform(tool, "")
 }
 
 /// Writes one nvpair. Returns the change as an XML element.
@@ -263,9 +271,10 @@ fn set_pair(
     } else {
         format!(" set={set_id}")
     };
-    tool.line(&format!(
-        "Set '{owner}' option: id={pair_id}{set_suffix} name={name} value={value}"
-    ))?;
+    options.inform(
+        tool,
+        &format!("Set '{owner}' option: id={pair_id}{set_suffix} name={name} value={value}"),
+    )?;
     let pair = Element::new("nvpair")
         .with("id", &pair_id)
         .with("value", value)
@@ -313,11 +322,11 @@ fn upsert_nvpair(
 fn set_on_element(
     tool: &mut Tool,
     cib: &Cib,
+    options: &CrmResourceArgs,
     id: &str,
-    name: &str,
     value: Option<&str>,
 ) -> Result<(), Failure> {
-    let root = cib.root();
+    let (root, name) = (cib.root(), options.argument.as_str());
     object::find_resource_element(root, id).ok_or_else(|| unknown_resource_error(root, id))?;
     let mut new = root.clone();
     object::with_resource(&mut new, id, &mut |element| match value {
@@ -331,8 +340,8 @@ fn set_on_element(
         bump_epoch(tool, root)?;
     }
     match value {
-        Some(value) => tool.line(&format!("Set attribute: name={name} value={value}")),
-        None => tool.line(&format!("Deleted attribute: {name}")),
+        Some(value) => options.inform(tool, &format!("Set attribute: name={name} value={value}")),
+        None => options.inform(tool, &format!("Deleted attribute: {name}")),
     }
 }
 
