@@ -11,6 +11,7 @@ mod cluster;
 mod configure;
 mod crmsh;
 mod crmsh_forms;
+mod extra;
 mod lazy;
 mod migration;
 mod operate;
@@ -21,6 +22,7 @@ pub use crmsh::{
     HistoryArgs, HistoryCommand, MaintenanceCommand, RaCommand, SecretArgs, SiteCommand, TraceArgs,
 };
 pub(crate) use crmsh_forms::rewrite_crmsh_forms;
+pub(crate) use extra::ExtraArgs;
 pub use lazy::LazySubcommand;
 pub use migration::{ImportArgs, WatchArgs};
 pub use operate::{
@@ -57,7 +59,7 @@ pub struct CrmArgs {
     /// if set
     #[arg(short = 'c', long, value_name = "CIB", global = true)]
     pub cib: Option<String>,
-    /// Output style; plain has no colours
+    /// Colours of error messages; uppercase has no effect
     #[arg(short = 'D', long, value_name = "HOW", value_parser = ["plain", "color", "color-always", "uppercase"])]
     pub display: Option<String>,
     /// Answer no to all prompts
@@ -298,7 +300,7 @@ pub enum StatusKeyword {
     Html,
     /// In one line, for monitoring
     Simple,
-    /// Verbose output
+    /// Ignored; the shell writes no debug log
     Verbose,
     /// Default output
     Quiet,
@@ -312,7 +314,8 @@ pub enum ResourceCommand {
         alias = "show",
         alias = "list",
         alias = "locate",
-        after_help = "Examples:\n  crm resource status\n  crm resource status vip"
+        arg = extra::json(),
+        after_help = "Examples:\n  crm resource status\n  crm resource status vip --json"
     )]
     Status {
         /// Resources to show (default: all)
@@ -502,7 +505,11 @@ pub enum ResourceCommand {
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Show nodes with their attributes
-    #[command(alias = "list", after_help = "Example:\n  crm node show")]
+    #[command(
+        alias = "list",
+        arg = extra::json(),
+        after_help = "Examples:\n  crm node show\n  crm node show node1 --json"
+    )]
     Show {
         /// Node (default: all)
         node: Option<String>,
@@ -515,14 +522,19 @@ pub enum NodeCommand {
     },
     /// Put a node in standby: move all resources off it
     #[command(
+        arg = extra::all_nodes(),
         after_help = "Examples:\n  crm -w node standby node1\n  crm node standby node1 reboot"
     )]
     Standby {
-        /// [NODE] [forever|reboot]; without NODE, this node
+        /// [NODE...] [forever|reboot]; without NODE, this node
         words: Vec<String>,
     },
     /// Let a node run resources again
-    #[command(after_help = "Example:\n  crm node online node1")]
+    #[command(
+        arg = extra::all_nodes(),
+        arg = extra::more_words(2, "MORE", "Further nodes"),
+        after_help = "Examples:\n  crm node online node1\n  crm node online --all"
+    )]
     Online {
         /// Node (default: this node)
         node: Option<String>,
@@ -640,8 +652,18 @@ pub struct ExplainArgs {
     pub json: bool,
 }
 
+/// A parsed command.
+#[derive(Debug)]
+pub(crate) struct ParsedLine {
+    pub(crate) line: ShellLine,
+    pub(crate) extra: ExtraArgs,
+}
+
 /// Parses a shell line into a command.
-pub(crate) fn parse_line(words: &[String]) -> Result<ShellLine, clap::Error> {
+pub(crate) fn parse_line(words: &[String]) -> Result<ParsedLine, clap::Error> {
     let matches = ShellLine::command().try_get_matches_from(rewrite_crmsh_forms(words)?)?;
-    ShellLine::from_arg_matches(&matches)
+    Ok(ParsedLine {
+        line: ShellLine::from_arg_matches(&matches)?,
+        extra: ExtraArgs::from_matches(&matches),
+    })
 }

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use clap::{Parser, error::ErrorKind};
+use clap::{CommandFactory, FromArgMatches, error::ErrorKind};
 
 use crate::{
     access::{open_cluster, resolve_shadow_cib},
@@ -15,7 +15,7 @@ use crate::{
 };
 
 use super::{
-    args::{CrmArgs, ShellLine, rewrite_crmsh_forms},
+    args::{CrmArgs, ExtraArgs, ParsedLine, ShellLine, rewrite_crmsh_forms},
     complete,
     failure::Failure,
     prompt,
@@ -84,10 +84,13 @@ fn run_crm(words: &[String]) -> CrmExit {
         };
     }
     let parse = |words: Vec<String>| {
-        CrmArgs::try_parse_from(std::iter::once("crm".to_owned()).chain(words))
+        let words = std::iter::once("crm".to_owned()).chain(words);
+        let matches = CrmArgs::command().try_get_matches_from(words)?;
+        let extra = ExtraArgs::from_matches(&matches);
+        CrmArgs::from_arg_matches(&matches).map(|crm| (crm, extra))
     };
-    let crm = match rewrite_crmsh_forms(words).and_then(parse) {
-        Ok(crm) => crm,
+    let (crm, extra) = match rewrite_crmsh_forms(words).and_then(parse) {
+        Ok(parsed) => parsed,
         Err(error) => return report_usage_error(&error),
     };
     let shadow = crm.cib.as_deref().and_then(resolve_shadow_cib);
@@ -100,7 +103,14 @@ fn run_crm(words: &[String]) -> CrmExit {
     shell.force = crm.force;
     shell.wait = crm.wait;
     shell.declines = crm.no;
-    shell.colour &= crm.display.as_deref() != Some("plain");
+    match crm.display.as_deref() {
+        Some("plain") => shell.colour = false,
+        Some("color-always") => shell.colour = true,
+        Some("uppercase") => {
+            shell.warn("--display uppercase has no effect: keywords are always lowercase")
+        }
+        _ => {}
+    }
     shell.person = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     shell
         .access
@@ -115,15 +125,15 @@ fn run_crm(words: &[String]) -> CrmExit {
         (None, Some(level)) if prompt::is_bare(&level) => {
             prompt::interactive(&mut shell, prompt::name_of(&level))
         }
-        (None, Some(level)) => dispatch::run(
-            &mut shell,
-            ShellLine {
+        (None, Some(level)) => {
+            let line = ShellLine {
                 force: false,
                 wait: false,
                 comment: None,
                 level,
-            },
-        ),
+            };
+            dispatch::run(&mut shell, ParsedLine { line, extra })
+        }
         (None, None) => prompt::interactive(&mut shell, None),
     };
     let flushed = shell.out.flush().map_err(Failure::from);

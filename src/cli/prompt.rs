@@ -12,11 +12,11 @@ use crate::{
     language::{Statement, statements},
     ops::configuration::ConfigSession,
     terms::CrmExit,
-    xml::Limits,
+    xml::{Element, Limits},
 };
 
 use super::{
-    args::{CommitArgs, ShellLevel, ShellLine},
+    args::{CommitArgs, ConfigureCommand, LazySubcommand, ShellLevel, ShellLine},
     cmd::configure,
     complete::{ShellCompleter, configured_names},
     completion::Names,
@@ -90,6 +90,8 @@ struct PromptState {
     done: bool,
     /// Statements that refer to objects which do not exist yet, in input order.
     postponed: Vec<PostponedStatement>,
+    /// The pending configuration at the last `commit --dry-run`.
+    previewed: Option<Element>,
 }
 
 /// A configuration statement that is applied once the objects it refers to exist.
@@ -214,19 +216,28 @@ fn run_script(shell: &mut Shell, source: &str, level: Option<&'static str>) -> R
         }
     }
     state.apply_postponed(shell, true)?;
-    commit_on_leave(shell)
-}
-
-/// Commits pending changes when the level is left non-interactively.
-fn commit_on_leave(shell: &mut Shell) -> Result<(), Failure> {
-    if shell
-        .session
-        .as_ref()
-        .is_some_and(ConfigSession::is_changed)
-    {
-        commit_without_prompt(shell, false)?;
+    commit_on_leave(shell, &state)?;
+    if state.previewed.is_some() && pending_configuration(shell).is_some() {
+        shell.warn("the previewed changes were not committed: no commit follows commit --dry-run");
     }
     Ok(())
+}
+
+/// Returns the edited configuration if there are uncommitted changes.
+fn pending_configuration(shell: &Shell) -> Option<&Element> {
+    let session = shell.session.as_ref().filter(|it| it.is_changed())?;
+    Some(session.document.configuration())
+}
+
+/// Commits pending changes when the level is left non-interactively. Changes that end with a dry
+/// run stay pending.
+fn commit_on_leave(shell: &mut Shell, state: &PromptState) -> Result<(), Failure> {
+    match pending_configuration(shell) {
+        Some(pending) if state.previewed.as_ref() != Some(pending) => {
+            commit_without_prompt(shell, false)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Runs one line. `number` is its line number in a script.
@@ -275,7 +286,7 @@ fn run_command(
             if words.len() == 1 || words.get(1).is_some_and(|word| word == "..") =>
         {
             if state.level == Some("configure") {
-                prompt_on_leave(shell)?;
+                prompt_on_leave(shell, state)?;
             }
             state.level = None;
             return Ok(());
@@ -313,7 +324,17 @@ fn run_command(
         words.insert(0, level.to_owned());
     }
     match parse_line(&words) {
-        Ok(line) => dispatch::run(shell, line),
+        Ok(parsed) => {
+            if let ShellLevel::Configure {
+                command: Some(LazySubcommand(ConfigureCommand::Commit { how, .. })),
+            } = &parsed.line.level
+            {
+                state.previewed = pending_configuration(shell)
+                    .filter(|_| how.dry_run)
+                    .cloned();
+            }
+            dispatch::run(shell, parsed)
+        }
         Err(error) if matches!(error.kind(), clap::error::ErrorKind::DisplayHelp) => {
             shell.print_line(&error.to_string())
         }
@@ -351,16 +372,12 @@ fn usage_failure(error: &clap::Error, line: &Statement, source: &str) -> Failure
     failure
 }
 
-fn prompt_on_leave(shell: &mut Shell) -> Result<(), Failure> {
-    let changed = shell
-        .session
-        .as_ref()
-        .is_some_and(ConfigSession::is_changed);
-    if !changed {
+fn prompt_on_leave(shell: &mut Shell, state: &PromptState) -> Result<(), Failure> {
+    if pending_configuration(shell).is_none() {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return commit_on_leave(shell);
+        return commit_on_leave(shell, state);
     }
     loop {
         let question = "There are uncommitted changes. Commit (y) or discard (n) them?";
@@ -465,7 +482,7 @@ pub(crate) fn interactive(shell: &mut Shell, level: Option<&'static str>) -> Res
     };
     loop {
         if state.done {
-            match prompt_on_leave(shell) {
+            match prompt_on_leave(shell, &state) {
                 Ok(()) => break,
                 Err(failure) => shell.fail(&failure),
             };

@@ -81,6 +81,11 @@ impl Shell {
         Ok(self.session.as_mut().expect("the session was just created"))
     }
 
+    /// Makes the next command read the configuration again, unless there are uncommitted changes.
+    pub(crate) fn reload_unless_changed(&mut self) {
+        self.session.take_if(|session| !session.is_changed());
+    }
+
     /// Reads the CIB from the cluster or file.
     pub fn cib(&mut self) -> Result<Cib, Failure> {
         self.access.cib()

@@ -101,6 +101,22 @@ pub fn online(access: &mut dyn Access, node: &str) -> Result<bool, Failure> {
     )? || changed)
 }
 
+/// Sets the permanent standby attribute of several nodes in one change, so that resources do not
+/// move between them.
+pub fn set_permanent_standby(
+    access: &mut dyn Access,
+    nodes: &[String],
+    on: bool,
+) -> Result<bool, Failure> {
+    let value = if on { "on" } else { "off" };
+    edit(access, |root| {
+        for node in nodes {
+            put_attribute(root, AttributeSetKind::Params, node, "standby", Some(value));
+        }
+        Ok(())
+    })
+}
+
 /// Builds the request that fences a node by rebooting it.
 pub fn fence_request(node: &str) -> AdminRequest {
     AdminRequest::Fence {

@@ -5,6 +5,7 @@
 //! Side effects: queries to the daemon; reads saved scheduler inputs.
 
 pub mod changes;
+pub mod configuration;
 pub mod doctor;
 pub mod drill;
 pub mod events;

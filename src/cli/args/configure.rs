@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::{CibCommand, CommitArgs, ForwardedArgs, UndoArgs};
+use super::{CibCommand, CommitArgs, ForwardedArgs, UndoArgs, extra};
 
 /// An object definition in crm shell syntax.
 #[derive(Debug, Args)]
@@ -17,10 +17,12 @@ pub struct DefinitionArgs {
 pub enum ConfigureCommand {
     /// Show the configuration or selected objects
     #[command(
+        arg = extra::json(),
         after_help = "Examples:\n  crm configure show\n  crm configure show vip web\n  crm configure show type:primitive\n  crm configure show xml vip"
     )]
     Show {
-        /// Ids, type:KIND, tag:TAG or changed (default: everything). Start with xml for XML output
+        /// Ids, patterns, type:KIND, tag:TAG, related:ID, related:AGENT or changed (default:
+        /// everything). Start with xml for XML output
         words: Vec<String>,
     },
     /// Add a resource
@@ -273,8 +275,7 @@ pub enum ConfigureCommand {
         after_help = "Example:\n  crm configure get_property no-quorum-policy"
     )]
     GetProperty {
-        /// Names of the options
-        #[arg(required = true)]
+        /// Names of the options; without any, lists the known names
         names: Vec<String>,
     },
     /// Set one attribute of an object, or of one of its operations

@@ -3,6 +3,8 @@
 
 use clap::{Args, Subcommand};
 
+use super::extra;
+
 /// Agents: list them, and show their descriptions and parameters
 #[derive(Debug, Subcommand)]
 pub enum RaCommand {
@@ -109,7 +111,7 @@ pub struct TraceArgs {
     /// Operation (probe means a one-time monitor); default: start, stop and all configured
     /// operations
     pub op: Option<String>,
-    /// Interval, if the operation has several
+    /// Interval, if the operation has several; may be omitted before an absolute directory
     pub interval: Option<String>,
     /// Directory for the traces (default: /var/lib/heartbeat/trace_ra)
     pub folder: Option<String>,
@@ -163,13 +165,16 @@ pub enum HistoryCommand {
         #[arg(allow_negative_numbers = true)]
         words: Vec<String>,
     },
-    /// Draw a transition (SVG)
-    #[command(after_help = "Example:\n  crm history graph 7 7.svg")]
+    /// Draw a transition (SVG or Graphviz)
+    #[command(
+        arg = extra::more_words(3, "MORE", "After dot: [FILE [svg|dot]]"),
+        after_help = "Examples:\n  crm history graph 7 7.svg\n  crm history graph -1 dot 7.dot"
+    )]
     Graph {
         /// Transition number (default: the latest); -1 is the previous one
         #[arg(allow_negative_numbers = true)]
         input: Option<String>,
-        /// Output file (default: standard output)
+        /// Output file (default: standard output), or dot for Graphviz
         file: Option<String>,
     },
     /// Show the configuration or status at the start of a transition
@@ -198,9 +203,9 @@ pub enum HistoryCommand {
         to: String,
     },
     /// List the scheduler input files
-    #[command(after_help = "Example:\n  crm history peinputs")]
+    #[command(after_help = "Examples:\n  crm history peinputs\n  crm history peinputs 4:7 9 v")]
     Peinputs {
-        /// Transition numbers (default: all)
+        /// Transition numbers or ranges FIRST:LAST (default: all); v adds the times
         #[arg(allow_negative_numbers = true)]
         inputs: Vec<String>,
     },

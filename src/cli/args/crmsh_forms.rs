@@ -14,6 +14,26 @@ const OPTIONS_WITH_VALUE: &[&str] = &[
     "--display",
 ];
 
+/// crmsh's global options that are not supported, each with the reason and what to use instead.
+const UNSUPPORTED_OPTIONS: &[(&[&str], &str, &str)] = &[
+    (
+        &["-H", "--history"],
+        "reports cannot be loaded as history",
+        "unpack the report; `crm history show FILE` reads a scheduler input by its path",
+    ),
+    (
+        &["-o", "--opt"],
+        "the shell has no preferences",
+        "crm options names the alternatives",
+    ),
+    (
+        &["--scriptdir"],
+        "the shell runs no cluster scripts",
+        "`crm -f FILE` runs a file of commands",
+    ),
+    (&["-X"], "the shell has no profiler", "omit the option"),
+];
+
 /// Rewrites a command line, which may start with global options.
 pub(crate) fn rewrite_crmsh_forms(words: &[String]) -> Result<Vec<String>, clap::Error> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -23,7 +43,8 @@ pub(crate) fn rewrite_crmsh_forms(words: &[String]) -> Result<Vec<String>, clap:
     }
     let (options, command) = words.split_at(start.min(words.len()));
     let command = rewrite(command);
-    if let Some((form, reason, hint)) = find_unsupported(&command) {
+    let unsupported = find_unsupported_option(options).or_else(|| find_unsupported(&command));
+    if let Some((form, reason, hint)) = unsupported {
         let text = format!("{form} is not supported: {reason}\n\n  tip: {hint}\n");
         return Err(clap::Error::raw(ErrorKind::InvalidValue, text));
     }
@@ -47,20 +68,25 @@ fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
         ["configure", "commit", "replace", rest @ ..] => join(&command[..2], rest),
         ["configure", "commit", "force", "replace", rest @ ..] => join(&command[..3], rest),
         ["configure", "ptest" | "simulate", rest @ ..] => {
-            let name = match rest.contains(&"scores") {
+            // One output has both the scores and the utilization.
+            let shows_scores = |word: &&str| matches!(*word, "scores" | "utilization");
+            let name = match rest.iter().any(shows_scores) {
                 true => "simulate-scores",
                 false => "simulate",
             };
             let mut rest = rest.to_vec();
-            rest.retain(|word| !is_display_keyword(word) && *word != "scores");
+            rest.retain(|word| !is_display_keyword(word) && !shows_scores(word));
             join(&["configure", name], &rest)
         }
-        [
-            "configure",
-            "get_property" | "get-property",
-            "-t" | "--true",
-            rest @ ..,
-        ] => join(&["configure", "test-property"], rest),
+        ["configure", "get_property" | "get-property", rest @ ..] => {
+            let mut names = rest.to_vec();
+            names.retain(|word| !matches!(*word, "-t" | "--true"));
+            match names.len() < rest.len() && !names.is_empty() {
+                true => join(&["configure", "test-property"], &names),
+                false => join(&command[..2], &names),
+            }
+        }
+        ["corosync", "status", "ring"] => vec!["cluster", "status"],
         ["history", "transition", _, ..] if !command.contains(&"save") => {
             let mut command = command.to_vec();
             command.retain(|word| !is_display_keyword(word));
@@ -80,6 +106,20 @@ fn rewrite<'a>(command: &[&'a str]) -> Vec<&'a str> {
 /// always shown as a text list of its actions.
 fn is_display_keyword(word: &str) -> bool {
     matches!(word, "nograph" | "actions") || (!word.is_empty() && word.chars().all(|c| c == 'v'))
+}
+
+/// Like `find_unsupported`, for the global options.
+fn find_unsupported_option(options: &[&str]) -> Option<(&'static str, &'static str, &'static str)> {
+    UNSUPPORTED_OPTIONS
+        .iter()
+        .find_map(|(names, reason, hint)| {
+            let is_given = |name: &&&str| {
+                options
+                    .iter()
+                    .any(|it| it.split('=').next() == Some(**name))
+            };
+            Some((*names.iter().find(is_given)?, *reason, *hint))
+        })
 }
 
 /// If `command` is an unsupported form, returns its name, the reason why it is unsupported, and
@@ -111,15 +151,16 @@ fn find_unsupported(command: &[&str]) -> Option<(&'static str, &'static str, &'s
             "graph rendering options are not supported",
             "`crm configure graph dot FILE` writes a Graphviz file that you can edit",
         ),
-        ["configure", "simulate" | "simulate-scores", rest @ ..]
-            if rest.contains(&"utilization") =>
-        {
-            (
-                "ptest utilization",
-                "only actions and scores are shown",
-                "crm configure save xml FILE, then crm_simulate -U -x FILE",
-            )
-        }
+        ["cluster", "stop", node, ..] if !node.starts_with('-') => (
+            "cluster stop NODE",
+            "only this node or all nodes can be stopped",
+            "run crm cluster stop on that node",
+        ),
+        ["corosync", "status", "qdevice" | "qnetd"] => (
+            "status qdevice or qnetd",
+            "a witness takes the place of a quorum device",
+            "crm cluster status",
+        ),
         ["history", "transition", .., "scores" | "utilization"] if !command.contains(&"save") => (
             "transition scores or utilization",
             "only the actions and their causes are shown",

@@ -81,7 +81,10 @@ pub(super) fn revert_to(
     }
     restore_configuration(session, previous, reverted);
     shell.access.comment_on(comment);
-    super::commit::commit(shell, options, false)
+    let result = super::commit::commit(shell, options, false);
+    // After a dry run or a rejection, the rollback must not stay pending for the next commit.
+    shell.session = None;
+    result
 }
 
 fn log(shell: &mut Shell, last: usize, json: bool) -> Result<(), Failure> {

@@ -15,6 +15,7 @@ use crate::{
     cib::{Cib, patch, upgrade},
     clock,
     failure::Failure,
+    language::Document,
     ops::{configuration::ConfigSession, safeguards, wait},
     shell::Shell,
     terms::{CrmExit, DateTime, span},
@@ -55,11 +56,25 @@ pub(crate) fn commit(shell: &mut Shell, options: &CommitArgs, force: bool) -> Re
     }
 }
 
-/// Like [`commit`]. If the user gets no preview, returns the changed objects, such as `+vip`.
-pub(super) fn commit_and_list(
+/// Ends a command that edits the configuration and has commit options, such as `load`. If the
+/// change is committed without a preview, returns the changed objects, such as `+vip`.
+///
+/// In a session, the edit normally stays pending. A later commit would not know the options,
+/// though, so any option but `--yes` makes the command commit at once. After a dry run or a
+/// rejected commit, the pending configuration is `before` again.
+pub(super) fn finish_edit(
     shell: &mut Shell,
+    before: Document,
     options: &CommitArgs,
 ) -> Result<Option<Vec<String>>, Failure> {
+    let has_options = options.ask
+        || options.dry_run
+        || options.safe
+        || options.json
+        || options.confirm_within.is_some();
+    if shell.deferred && !has_options {
+        return Ok(None);
+    }
     let mut changes = None;
     if !needs_preview(shell, options) {
         let session = shell.session()?;
@@ -67,8 +82,13 @@ pub(super) fn commit_and_list(
         let new = upgrade::convert_obsolete_syntax(&new).unwrap_or(new);
         changes = Some(forecast::describe_changes(session.base.root(), &new));
     }
-    commit(shell, options, false)?;
-    Ok(changes)
+    let result = commit(shell, options, false);
+    if (options.dry_run || result.is_err())
+        && let Some(session) = &mut shell.session
+    {
+        session.document = before;
+    }
+    result.map(|()| changes)
 }
 
 /// Joins the names of changed objects, shortening a long list.
@@ -245,7 +265,7 @@ fn require_confirmation(shell: &mut Shell) -> Result<(), Failure> {
 /// Confirms or rolls back the unconfirmed change.
 pub(crate) fn resolve_unconfirmed_change(shell: &mut Shell, keep: bool) -> Result<(), Failure> {
     change::resolve_unconfirmed_change(&mut *shell.access, keep, "")?;
-    shell.session = None;
+    shell.reload_unless_changed();
     shell.print_line(if keep {
         "change confirmed"
     } else {

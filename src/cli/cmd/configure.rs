@@ -21,6 +21,7 @@ use crate::{
         membership::MembershipView,
         run_agent::AgentTask,
     },
+    reports::configuration::{self, object_kind, object_name},
     shell::Shell,
     show::changes::mentions,
     terms::CrmExit,
@@ -103,12 +104,15 @@ pub fn run(shell: &mut Shell, command: ConfigureCommand) -> Result<(), Failure> 
             shell.session = None;
             Ok(())
         }
-        ConfigureCommand::Upgrade { .. } => {
+        ConfigureCommand::Upgrade { how } => {
+            if let Some(word) = how.filter(|word| word != "force") {
+                shell.warn(&format!("the argument {word:?} has no effect"));
+            }
             shell
                 .access
                 .write(Command::new(Op::Upgrade, Target::Whole, None))
                 .map(|_| ())?;
-            shell.session = None;
+            shell.reload_unless_changed();
             Ok(())
         }
         ConfigureCommand::Simulate => simulate_pending(shell, SimulationOutput::Transition),
@@ -226,6 +230,7 @@ pub(crate) fn apply_statement(shell: &mut Shell, source: &str) -> Result<(), Fai
 /// Deletes everything except the nodes.
 fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
     let session = shell.session()?;
+    let before = session.document.clone();
     let nodes = session.document.configuration().child("nodes").cloned();
     let mut empty = Cib::empty()
         .configuration()
@@ -235,10 +240,7 @@ fn erase(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
         *empty.child_or_new("nodes") = nodes;
     }
     session.document = Document::new(empty);
-    if shell.deferred {
-        return Ok(());
-    }
-    let erased = super::commit::commit_and_list(shell, options)?;
+    let erased = super::commit::finish_edit(shell, before, options)?;
     if let Some(erased) = erased.filter(|erased| !erased.is_empty()) {
         let erased = super::commit::format_changes(&erased);
         shell.note(&format!("erased: {erased}"));
@@ -258,6 +260,7 @@ fn erase_nodes(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
         let membership = MembershipView::fetch(&mut *shell.access)?;
         members.extend(membership.members().iter().map(|it| it.name.to_string()));
     }
+    let before = shell.session()?.document.clone();
     shell.session()?.edit(|root| {
         let states = root.child("status").into_iter().flat_map(Element::children);
         members.extend(states.filter_map(|it| it.get("uname")).map(str::to_owned));
@@ -266,10 +269,7 @@ fn erase_nodes(shell: &mut Shell, options: &CommitArgs) -> Result<(), Failure> {
         nodes.retain_children(|node| node.get("uname").is_some_and(is_member));
         Ok(())
     })?;
-    if shell.deferred {
-        return Ok(());
-    }
-    super::commit::commit(shell, options, false)
+    super::commit::finish_edit(shell, before, options).map(drop)
 }
 
 /// Resolves the selectors of `edit` and `filter` to ids. No ids means all objects.
@@ -347,32 +347,34 @@ fn match_selector(
         let all = document.objects().into_iter();
         let found = all.filter(|(section, element)| predicate(*section, element));
         found
-            .map(|(section, element)| object_name(section, element))
+            .map(|(section, element)| object_name(section, element).to_owned())
             .collect()
     };
     let found = if let Some(kind) = word.strip_prefix("type:") {
-        let tag = tag_of(kind);
         // It is not an error if no object has this type.
         return Ok(names_where(&|section, element| {
-            element.is(tag) || section == ObjectSection::Property && kind == "property"
+            object_kind(section, element) == kind || element.is(kind)
         }));
     } else if let Some(tag) = word.strip_prefix("tag:") {
         let tag = document.find(tag).map(|(_, element)| element);
         let members = tag.into_iter().flat_map(Element::children);
         members.filter_map(Element::id).map(str::to_owned).collect()
     } else if let Some(id) = word.strip_prefix("related:") {
-        names_where(&|_, element| mentions(element, id))
+        names_where(&|_, element| mentions(element, id) || uses_agent(element, id))
     } else if word == "changed" {
         let old = base.and_then(Cib::configuration).cloned();
         let old = old.map(Document::new);
         return Ok(names_where(&|section, element| {
             let id = object_name(section, element);
-            let previous = old.as_ref().and_then(|old| old.find(&id));
+            let previous = old.as_ref().and_then(|old| old.find(id));
             previous.map(|(_, element)| element) != Some(element)
         }));
+    } else if document.find(word).is_some() {
+        vec![word.to_owned()]
+    } else if let Ok(pattern) = glob::Pattern::new(word) {
+        names_where(&|section, element| pattern.matches(object_name(section, element)))
     } else {
-        let exists = document.find(word).is_some();
-        exists.then(|| word.to_owned()).into_iter().collect()
+        Vec::new()
     };
     if !found.is_empty() {
         return Ok(found);
@@ -387,27 +389,11 @@ fn match_selector(
     )
 }
 
-fn tag_of(kind: &str) -> &str {
-    match kind {
-        "ms" => "master",
-        "rsc_template" => "template",
-        "location" => "rsc_location",
-        "colocation" => "rsc_colocation",
-        "order" => "rsc_order",
-        "fencing_topology" => "fencing-topology",
-        "role" => "acl_role",
-        other => other,
-    }
-}
-
-fn object_name(section: ObjectSection, element: &Element) -> String {
-    match section {
-        ObjectSection::Node => element.get("uname"),
-        ObjectSection::Topology => Some("fencing_topology"),
-        _ => element.id(),
-    }
-    .unwrap_or_default()
-    .to_owned()
+/// Whether a resource uses this agent, given as `TYPE` or in full.
+fn uses_agent(element: &Element, agent: &str) -> bool {
+    let parts = ["class", "provider", "type"].map(|name| element.get(name));
+    let parts: Vec<&str> = parts.into_iter().flatten().collect();
+    element.has("class") && (parts.last() == Some(&agent) || parts.join(":") == agent)
 }
 
 /// Formats the selected objects. Secrets are masked only if `secrets` is given.
@@ -444,14 +430,17 @@ fn format_objects(
                 .map(|(_, element)| write::pretty(element))
                 .collect()
         }
-        (Some(ids), false) => {
-            document.show(|section, element| ids.contains(&object_name(section, element)))
-        }
+        (Some(ids), false) => document
+            .show(|section, element| ids.iter().any(|id| id == object_name(section, element))),
     })
 }
 
-/// Prints the selected objects with secrets masked.
-fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+/// Splits the arguments of `show` into the selectors and a masker that includes the `obscure:`
+/// patterns.
+fn parse_show_arguments(
+    shell: &mut Shell,
+    words: &[String],
+) -> Result<(Vec<String>, SecretMasker), Failure> {
     let (obscure, words): (Vec<String>, Vec<String>) = words
         .iter()
         .cloned()
@@ -465,6 +454,30 @@ fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
                     .with_hint("use a shell pattern that matches names, for example obscure:ip*")
             })?;
     }
+    Ok((words, secrets))
+}
+
+/// Prints the selected objects as a JSON array, with secrets masked.
+pub(crate) fn show_json(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+    let (words, secrets) = parse_show_arguments(shell, words)?;
+    if words.first().is_some_and(|word| word == "xml") {
+        return Err(Failure::usage("xml cannot be combined with --json")
+            .with_hint("omit xml; the JSON includes the XML of each object"));
+    }
+    let session = shell.session()?;
+    let ids = select_objects(&session.document, Some(&session.base), &words)?;
+    let ids: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
+    let is_selected = |id: &str| words.is_empty() || ids.contains(id);
+    let objects = configuration::build(session.document.configuration(), &secrets, is_selected);
+    if !shell.deferred {
+        shell.session = None;
+    }
+    shell.print_json(&objects)
+}
+
+/// Prints the selected objects with secrets masked.
+fn show(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
+    let (words, secrets) = parse_show_arguments(shell, words)?;
     let text = format_objects(shell.session()?, &words, Some(&secrets))?;
     if !shell.deferred {
         shell.session = None;
@@ -560,6 +573,9 @@ fn modgroup(
     member: &str,
     place: &[String],
 ) -> Result<(), Failure> {
+    if !add && !place.is_empty() {
+        shell.warn(&format!("{:?} has no effect with remove", place.join(" ")));
+    }
     apply_change(shell, |session| {
         let Some((_, element)) = session
             .document

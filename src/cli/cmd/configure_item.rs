@@ -17,8 +17,13 @@ use crate::{
 /// Timeout for a filter program.
 const FILTER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Prints the effective values of cluster options, configured or default.
+/// Prints the effective values of cluster options, configured or default. Without names, lists the
+/// known options.
 pub(super) fn get_properties(shell: &mut Shell, names: &[String]) -> Result<(), Failure> {
+    if names.is_empty() {
+        let mut known = options::OPTIONS.iter();
+        return known.try_for_each(|option| shell.print_line(option.name));
+    }
     let cib = Cib::new(shell.session()?.changed());
     for name in names {
         let value = options::value(&cib, name).ok_or_else(|| {
@@ -203,7 +208,8 @@ pub(super) fn add_monitor(shell: &mut Shell, rsc: &str, times: &str) -> Result<(
     })
 }
 
-/// Raises operation timeouts to at least the values that the agents advise.
+/// Raises operation timeouts to at least the values that the agents advise. A missing start, stop,
+/// promote or demote operation is added, unless `op_defaults` already gives it more time.
 pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     let root = shell.session()?.changed();
     let mut advised = Vec::new();
@@ -232,9 +238,20 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
             }
         }
     }
+    let defaults = root.descend(&["configuration", "op_defaults"]).into_iter();
+    let default_ms = defaults
+        .flat_map(Element::descendants)
+        .filter(|pair| pair.is("nvpair") && pair.get("name") == Some("timeout"))
+        .map(|pair| span::ms_or_zero(pair.get("value")))
+        .max();
     edit(shell, |root| {
         for (id, name, role, timeout) in &advised {
+            let may_add = !matches!(name.as_str(), "monitor" | "notify")
+                && default_ms.is_none_or(|ms| ms < span::ms_or_zero(Some(timeout.as_str())));
             object::with_resource(root, id, &mut |element| {
+                if may_add {
+                    add_missing_operation(element, id, name);
+                }
                 let sections = element
                     .children_mut()
                     .filter(|child| child.is("operations"));
@@ -254,6 +271,17 @@ pub(super) fn default_timeouts(shell: &mut Shell, ids: &[String]) -> Result<(), 
     })
 }
 
+/// Adds a one-time operation to the primitive `id`, unless it has one of that name or takes its
+/// operations from another resource.
+fn add_missing_operation(primitive: &mut Element, id: &str, name: &str) {
+    let operations = primitive.child_or_new("operations");
+    let exists = operations.children().any(|op| op.get("name") == Some(name));
+    if !exists && !operations.has("id-ref") {
+        let op = Element::new("op").with("id", format!("{id}-{name}-0"));
+        operations.push(op.with("name", name).with("interval", "0"));
+    }
+}
+
 /// Shows or changes the schema.
 pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Failure> {
     let root = shell.cib()?.into_root();
@@ -264,7 +292,7 @@ pub(super) fn schema(shell: &mut Shell, name: Option<String>) -> Result<(), Fail
     let input = Element::new("cib").with("validate-with", &name);
     let command = Command::new(Op::Modify, Target::Whole, Some(input));
     shell.access.write(command).map(|_| ())?;
-    shell.session = None;
+    shell.reload_unless_changed();
     Ok(())
 }
 

@@ -49,7 +49,8 @@ pub(crate) fn confirm(
     {
         return Ok(());
     }
-    shell.request_and_print(AdminRequest::Confirm { node })
+    shell.request_and_print(AdminRequest::Confirm { node })?;
+    shell.settle(true)
 }
 
 /// Whether a member may be removed now. Removing a lost member allows its resources to be recovered

@@ -15,7 +15,7 @@ use crate::{
     ops::facts::facts_of,
     reports::{explain::load_transition, transitions},
     rpc::Paths,
-    scheduler_inputs,
+    scheduler_inputs::{self, InputName},
     shell::Shell,
     show::{self, changes::masked_diff},
     terms::{CrmExit, DateTime},
@@ -29,16 +29,7 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
         HistoryCommand::Latest => history::list(shell, 1, false),
         HistoryCommand::Info => info(shell),
         HistoryCommand::Transition { words } => transition(shell, &words),
-        HistoryCommand::Graph { input, file } => {
-            let saved = load_input(&named_or_newest_input(input)?)?;
-            output_graph(
-                shell,
-                &saved.root,
-                saved.time_s,
-                GraphFormat::Svg,
-                file.as_deref(),
-            )
-        }
+        HistoryCommand::Graph { input, file } => draw_transition(shell, input, file.as_slice()),
         HistoryCommand::Show { input, what } => {
             let cib = cib_of(shell, &input)?;
             if what == "status" {
@@ -97,6 +88,17 @@ pub(crate) fn run(shell: &mut Shell, command: HistoryCommand) -> Result<(), Fail
     }
 }
 
+/// Runs `crm history graph`. `words` are the renderer, the output file and the format.
+pub(crate) fn draw_transition(
+    shell: &mut Shell,
+    input: Option<String>,
+    words: &[String],
+) -> Result<(), Failure> {
+    let (format, file) = GraphFormat::parse(words)?;
+    let saved = load_input(&named_or_newest_input(input)?)?;
+    output_graph(shell, &saved.root, saved.time_s, format, file)
+}
+
 /// Runs `crm history transition` with crmsh's arguments.
 fn transition(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -146,8 +148,13 @@ fn next_transition_time(input: &str) -> Option<i64> {
     let name = scheduler_inputs::resolve_name(data, input)?;
     let names = history::saved_input_names().ok()?;
     let at = names.iter().position(|saved| *saved == name)?;
-    let next = scheduler_inputs::read(data, *names.get(at + 1)?).ok()?;
-    next.cib.get("execution-date")?.parse().ok()
+    start_time_s(*names.get(at + 1)?)
+}
+
+/// Returns the start time of a saved transition.
+fn start_time_s(name: InputName) -> Option<i64> {
+    let saved = scheduler_inputs::read(&Paths::from_env().data, name).ok()?;
+    saved.cib.get("execution-date")?.parse().ok()
 }
 
 /// Returns the named input, or else the newest.
@@ -197,6 +204,10 @@ impl GraphFormat {
             Some((first, rest)) if first == "dot" => (true, rest),
             _ => (false, words),
         };
+        if let Some(word) = rest.get(2) {
+            return Err(Failure::usage(format!("unexpected argument {word:?}"))
+                .with_hint("the arguments are [dot] [FILE [svg|dot]]"));
+        }
         let file = rest.first().map(String::as_str);
         match rest.get(1).map(String::as_str) {
             None if dot => Ok((GraphFormat::Dot, file)),
@@ -233,11 +244,8 @@ pub(super) fn output_graph(
 fn info(shell: &mut Shell) -> Result<(), Failure> {
     let names = history::saved_input_names()?;
     let data = &Paths::from_env().data;
-    let time = |name: Option<&scheduler_inputs::InputName>| {
-        let saved = scheduler_inputs::read(data, *name?).ok()?;
-        let time_s: i64 = saved.cib.get("execution-date")?.parse().ok()?;
-        Some(DateTime::from_epoch(time_s).to_string())
-    };
+    let time =
+        |name: Option<&InputName>| Some(DateTime::from_epoch(start_time_s(*name?)?).to_string());
     let unknown = || "an unknown time".to_owned();
     let (first, last) = (time(names.first()), time(names.last()));
     shell.print_line(&format!(
@@ -249,29 +257,52 @@ fn info(shell: &mut Shell) -> Result<(), Failure> {
     ))
 }
 
-fn files(shell: &mut Shell, inputs: &[String]) -> Result<(), Failure> {
+/// Runs `crm history peinputs`: lists the files of the selected inputs, or of all inputs within the
+/// session's time range.
+fn files(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
     let data = &Paths::from_env().data;
     let names = history::saved_input_names()?;
-    let wanted: Vec<scheduler_inputs::InputName> = inputs
-        .iter()
-        .map(|input| {
-            let name =
-                scheduler_inputs::resolve_name(data, input).filter(|name| names.contains(name));
-            name.ok_or_else(|| {
-                Failure::new(
-                    CrmExit::NO_SUCH,
-                    format!("there is no saved transition {input:?}"),
-                )
-                .with_hint("crm history transitions lists them")
-            })
-        })
-        .collect::<Result<_, _>>()?;
-    let shown = if wanted.is_empty() { &names } else { &wanted };
-    let lines: Vec<String> = shown
-        .iter()
-        .map(|name| scheduler_inputs::file(data, *name).display().to_string())
-        .collect();
-    shell.print_line(&lines.join("\n"))
+    let shows_times = words.iter().any(|word| word == "v");
+    let mut shown: Vec<InputName> = Vec::new();
+    for word in words.iter().filter(|word| *word != "v") {
+        let found = inputs_in_range(&names, word).unwrap_or_else(|| {
+            let name = scheduler_inputs::resolve_name(data, word);
+            Vec::from_iter(name.filter(|name| names.contains(name)))
+        });
+        if found.is_empty() {
+            let text = format!("there is no saved transition {word:?}");
+            return Err(Failure::new(CrmExit::NO_SUCH, text)
+                .with_hint("crm history transitions lists them"));
+        }
+        shown.extend(found);
+    }
+    if shown.is_empty() {
+        shown = names;
+        if shell.past.from_s.is_some() || shell.past.to_s.is_some() {
+            shown.retain(|name| start_time_s(*name).is_some_and(|at| shell.past.shows_time(at)));
+        }
+    }
+    for name in shown {
+        let path = scheduler_inputs::file(data, name).display().to_string();
+        match shows_times.then(|| start_time_s(name)).flatten() {
+            Some(time_s) => {
+                shell.print_line(&format!("{}  {path}", DateTime::from_epoch(time_s)))?
+            }
+            None => shell.print_line(&path)?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns the saved inputs in the range `FIRST:LAST`, or `None` if the text is not a range. Each
+/// series has its own numbers, and FIRST selects the series.
+fn inputs_in_range(saved: &[InputName], range: &str) -> Option<Vec<InputName>> {
+    let (first, last) = range.split_once(':')?;
+    let (first, last) = (InputName::parse(first)?, InputName::parse(last)?);
+    let is_in_range = |name: &InputName| {
+        name.series == first.series && (first.number..=last.number).contains(&name.number)
+    };
+    Some(saved.iter().copied().filter(is_in_range).collect())
 }
 
 /// Rejects session settings outside an interactive or batch session, where they would have no
@@ -325,6 +356,16 @@ fn exclude(shell: &mut Shell, pattern: Option<&str>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn range_selects_the_saved_inputs_between_two_numbers() {
+        let saved = ["3", "pe-warn-4", "4", "6", "7"].map(|name| InputName::parse(name).unwrap());
+        let select = |range| inputs_in_range(&saved, range);
+        assert_eq!(select("4:6"), Some(saved[2..4].to_vec()));
+        assert_eq!(select("pe-warn-0:9"), Some(vec![saved[1]]));
+        assert_eq!(select("8:9"), Some(Vec::new()));
+        assert_eq!(select("host2:7"), None);
+    }
 
     #[test]
     fn parses_graph_arguments_like_crmsh() {

@@ -10,6 +10,7 @@ use crate::{
         node::{self, ensure_node_exists, local_name, unknown_node_error},
         object::{self, AttributeSetKind},
     },
+    reports,
     shell::Shell,
     terms::CrmExit,
     xml::{Element, write},
@@ -34,21 +35,8 @@ pub fn run(shell: &mut Shell, command: NodeCommand) -> Result<(), Failure> {
                 }
             }
         }
-        NodeCommand::Standby { words } => {
-            let (node, lifetime) = match words.as_slice() {
-                [] => (None, "forever"),
-                [lifetime] if matches!(lifetime.as_str(), "forever" | "reboot") => {
-                    (None, lifetime.as_str())
-                }
-                [node] => (Some(node.clone()), "forever"),
-                [node, lifetime] if matches!(lifetime.as_str(), "forever" | "reboot") => {
-                    (Some(node.clone()), lifetime.as_str())
-                }
-                _ => return Err(Failure::usage("expected [NODE] [forever|reboot]")),
-            };
-            standby(shell, node, lifetime == "reboot")
-        }
-        NodeCommand::Online { node } => online(shell, node),
+        NodeCommand::Standby { words } => standby(shell, words, false),
+        NodeCommand::Online { node } => online(shell, Vec::from_iter(node), false),
         NodeCommand::Maintenance { node } => maintenance(shell, node, true),
         NodeCommand::Ready { node } => maintenance(shell, node, false),
         NodeCommand::Fence { node } => fence(shell, &node),
@@ -163,16 +151,56 @@ fn maintenance(shell: &mut Shell, node: Option<String>, on: bool) -> Result<(), 
     shell.settle(changed)
 }
 
-fn standby(shell: &mut Shell, node: Option<String>, until_reboot: bool) -> Result<(), Failure> {
-    let node = named_or_local_node(shell, node)?;
-    let changed = node::standby(&mut *shell.access, &node, until_reboot)?;
-    shell.settle(changed)
+/// Returns the named nodes, all cluster nodes, or else the local node.
+fn select_nodes(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<Vec<String>, Failure> {
+    match (names.is_empty(), all) {
+        (true, true) => Ok(node::member_names(shell.cib()?.root())),
+        (true, false) => Ok(vec![local_name(&mut *shell.access)?]),
+        (false, true) => Err(Failure::usage("--all cannot be combined with node names")
+            .with_hint("specify either --all or the nodes")),
+        (false, false) => {
+            for name in &names {
+                ensure_node_exists(&mut *shell.access, name)?;
+            }
+            Ok(names)
+        }
+    }
 }
 
-fn online(shell: &mut Shell, node: Option<String>) -> Result<(), Failure> {
-    let node = named_or_local_node(shell, node)?;
-    let changed = node::online(&mut *shell.access, &node)?;
-    shell.settle(changed)
+/// Puts nodes in standby. `words` are the node names, optionally followed by a lifetime.
+pub(crate) fn standby(shell: &mut Shell, mut words: Vec<String>, all: bool) -> Result<(), Failure> {
+    let lifetime = words.pop_if(|word| matches!(word.as_str(), "forever" | "reboot"));
+    let nodes = select_nodes(shell, words, all)?;
+    if lifetime.as_deref() != Some("reboot") {
+        let changed = node::set_permanent_standby(&mut *shell.access, &nodes, true)?;
+        return shell.settle(changed);
+    }
+    for name in &nodes {
+        node::standby(&mut *shell.access, name, true)?;
+    }
+    // The attribute manager does not report whether the value has changed.
+    shell.settle(true)
+}
+
+/// Takes nodes out of standby.
+pub(crate) fn online(shell: &mut Shell, names: Vec<String>, all: bool) -> Result<(), Failure> {
+    let nodes = select_nodes(shell, names, all)?;
+    node::set_permanent_standby(&mut *shell.access, &nodes, false)?;
+    // Also end a standby that was to last until a reboot.
+    for name in &nodes {
+        node::online(&mut *shell.access, name)?;
+    }
+    shell.settle(true)
+}
+
+/// Prints the status of one node or all nodes as a JSON array.
+pub(crate) fn show_json(shell: &mut Shell, name: Option<&str>) -> Result<(), Failure> {
+    if let Some(name) = name {
+        ensure_node_exists(&mut *shell.access, name)?;
+    }
+    let mut nodes = reports::status::build(&mut *shell.access)?.nodes;
+    nodes.retain(|node| name.is_none_or(|name| node.name.eq_ignore_ascii_case(name)));
+    shell.print_json(&nodes)
 }
 
 /// Prints the host names, which equal the node names.
@@ -191,7 +219,8 @@ fn print_host_names(shell: &mut Shell, names: &[String]) -> Result<(), Failure> 
 
 fn fence(shell: &mut Shell, node: &str) -> Result<(), Failure> {
     ensure_node_exists(&mut *shell.access, node)?;
-    shell.request_and_print(node::fence_request(node))
+    shell.request_and_print(node::fence_request(node))?;
+    shell.settle(true)
 }
 
 enum NodeAttributeKind {
@@ -239,7 +268,10 @@ fn run_attribute_command(
     }
     let access = &mut *shell.access;
     let changed = match kind {
-        NodeAttributeKind::Transient => node::set_transient(access, node, name, value)?,
+        // The attribute manager does not report whether the value has changed.
+        NodeAttributeKind::Transient => {
+            node::set_transient(access, node, name, value).map(|_| true)?
+        }
         NodeAttributeKind::Set(set) => node::set(access, set, node, name, value)?,
     };
     shell.settle(changed)

@@ -17,6 +17,7 @@ use crate::{
         resource::{self, put_pair, unknown_resource_error},
         restart::restart,
     },
+    reports::status::{self, ResourceDetails, ResourceStatus},
     shell::Shell,
     show,
     terms::{CrmExit, DateTime, Duration},
@@ -29,7 +30,12 @@ pub fn run(shell: &mut Shell, command: ResourceCommand) -> Result<(), Failure> {
         ResourceCommand::Status { ids } => status(shell, &ids),
         ResourceCommand::Start { ids } => set_meta_attribute(shell, &ids, "target-role", "Started"),
         ResourceCommand::Stop { ids } => set_meta_attribute(shell, &ids, "target-role", "Stopped"),
-        ResourceCommand::Restart { ids } => restart(&mut *shell.access, &ids),
+        ResourceCommand::Restart { ids } => {
+            let ids = expand_tags(shell.cib()?.root(), &ids);
+            restart(&mut *shell.access, &ids)?;
+            // Resources that depend on these may still be starting.
+            shell.settle(true)
+        }
         ResourceCommand::Promote { id } => set_target_role(shell, &id, "Promoted"),
         ResourceCommand::Demote { id } => set_target_role(shell, &id, "Unpromoted"),
         ResourceCommand::Move { id, words } => relocate(shell, &id, &words, true),
@@ -84,7 +90,26 @@ fn set_meta_attribute(
     name: &str,
     value: &str,
 ) -> Result<(), Failure> {
-    super::conflicting_attributes::set_meta(shell, ids, name, value)
+    let ids = expand_tags(shell.cib()?.root(), ids);
+    super::conflicting_attributes::set_meta(shell, &ids, name, value)
+}
+
+/// Replaces each tag with the resources in it. A tag without resources is kept, so that it is
+/// reported as an unknown resource.
+fn expand_tags(root: &Element, ids: &[String]) -> Vec<String> {
+    let tags = root.descend(&["configuration", "tags"]);
+    let mut expanded = Vec::new();
+    for id in ids {
+        let tag = tags.and_then(|tags| tags.child_by_id("tag", id));
+        let tagged = tag.into_iter().flat_map(Element::children);
+        let mut resources: Vec<&str> = tagged.filter_map(Element::id).collect();
+        resources.retain(|id| object::find_resource_element(root, id).is_some());
+        if resources.is_empty() {
+            resources.push(id);
+        }
+        expanded.extend(resources.into_iter().map(str::to_owned));
+    }
+    expanded
 }
 
 fn set_target_role(shell: &mut Shell, id: &str, role: &str) -> Result<(), Failure> {
@@ -98,6 +123,10 @@ fn clean_up(
     node: Option<&str>,
     refresh: bool,
 ) -> Result<(), Failure> {
+    // crmsh's keyword `force` may take the place of the resource.
+    let is_keyword = (id, node) == (Some("force"), None)
+        && object::find_resource_element(shell.cib()?.root(), "force").is_none();
+    let id = id.filter(|_| !is_keyword);
     let cleanup = resource::clean_up(&mut *shell.access, id, node, refresh)?;
     if let Some(text) = cleanup.text {
         shell.print_line(&text)?;
@@ -149,6 +178,37 @@ fn status(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prints the status of the named resources, or of all top-level resources, as a JSON array.
+pub(crate) fn status_json(shell: &mut Shell, ids: &[String]) -> Result<(), Failure> {
+    let all = status::build(&mut *shell.access)?.resources;
+    if ids.is_empty() {
+        return shell.print_json(&all);
+    }
+    let mut selected = Vec::new();
+    for id in ids {
+        let found = find_statuses(&all, id);
+        if found.is_empty() {
+            return Err(unknown_resource_error(shell.cib()?.root(), id));
+        }
+        selected.extend(found);
+    }
+    shell.print_json(&selected)
+}
+
+/// Finds a resource at any depth. The id of a cloned resource matches all of its instances.
+fn find_statuses<'a>(resources: &'a [ResourceStatus], id: &str) -> Vec<&'a ResourceStatus> {
+    let mut found = Vec::new();
+    for resource in resources {
+        let base_name = resource.id.split(':').next();
+        if resource.id == id || base_name == Some(id) {
+            found.push(resource);
+        } else if let ResourceDetails::Collective { members } = &resource.details {
+            found.extend(find_statuses(members, id));
+        }
+    }
+    found
+}
+
 /// Parses the node and lifetime of a move or ban.
 fn parse_move_request(
     shell: &mut Shell,
@@ -179,7 +239,11 @@ fn parse_move_request(
             let end = DateTime::from_epoch(clock::wall_s()).plus(&duration);
             request.until = Some(end.to_string());
         } else if let Some(node) = moves::node_named(cib, word) {
-            request.node = Some(node);
+            if let Some(first) = request.node.replace(node) {
+                shell.warn(&format!(
+                    "{first} has no effect: only the last node, {word}, is used"
+                ));
+            }
         } else {
             return Err(unknown_node_error(cib.root(), word));
         }
@@ -249,9 +313,12 @@ fn constraints(shell: &mut Shell, id: &str) -> Result<(), Failure> {
         .cloned()
         .unwrap_or_else(|| Element::new("configuration"));
     let document = Document::new(configuration);
+    // The constraints of a group, clone or bundle also apply to its members.
+    let parent_of = |id: &&str| object::find_resource_element(cib.root(), id)?.1?.id();
+    let ids: Vec<&str> = std::iter::successors(Some(id), parent_of).collect();
     let text = document.show(|_, element| {
         element.tag().starts_with("rsc_")
-            && constraint::referenced_resources(element).any(|named| named == id)
+            && constraint::referenced_resources(element).any(|named| ids.contains(&named))
     });
     shell.print_line(&text)
 }
@@ -291,7 +358,10 @@ fn failcount(shell: &mut Shell, words: &[String]) -> Result<(), Failure> {
             let total = failures.format_total(&mut *shell.access, false)?;
             shell.print_line(&total)
         }
-        "delete" if shell.access.live() => failures.clear(&mut *shell.access),
+        "delete" if shell.access.live() => {
+            failures.clear(&mut *shell.access)?;
+            shell.settle(true)
+        }
         "delete" => clean_up(shell, Some(id), Some(node), false),
         _ => shell.edit(|root| {
             object::put_transient(

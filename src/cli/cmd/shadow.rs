@@ -10,7 +10,7 @@ use crate::{
     failure::Failure,
     ops::{
         shadow::{self, validate_name},
-        transition_archive,
+        transition_archive, wait,
     },
     rpc::Paths,
     scheduler_inputs,
@@ -125,8 +125,14 @@ pub(crate) fn commit(shell: &mut Shell, name: Option<&str>) -> Result<(), Failur
         return Err(unknown_shadow_error(&name));
     }
     validate_name(&name)?;
-    shadow::commit(&mut *open_without_shadow(), &name, false)?;
-    shell.print_line(&format!("{name}: committed to the cluster"))
+    let mut cluster = open_without_shadow();
+    cluster.comment_on(shell.comment.as_deref().unwrap_or_default());
+    shadow::commit(&mut *cluster, &name, false)?;
+    shell.print_line(&format!("{name}: committed to the cluster"))?;
+    match shell.wait {
+        true => wait::until_idle(&mut *cluster, 3600),
+        false => Ok(()),
+    }
 }
 
 /// Resets a shadow CIB to the live CIB.

@@ -42,16 +42,15 @@ pub fn run(shell: &mut Shell, status: &StatusArgs) -> Result<(), Failure> {
     if status.live && std::io::stdout().is_terminal() && !status.json {
         return watch_status(shell, status);
     }
-    if let Some(options) = monitor_options(status).filter(|_| !status.json) {
-        let (cib, cluster) = shell.access.whole()?;
-        let text = match options.page(&cib, cluster.as_ref(), &options.head)? {
-            monitor::RenderedStatus::Text(text) => text,
-            monitor::RenderedStatus::Elements(elements) => monitor::document(elements),
-        };
-        write!(shell.out, "{text}")?;
-        return Ok(());
+    if status.live {
+        shell.warn(
+            "--live has no effect with --json or without a terminal: the status is shown once",
+        );
     }
     let text = status_text(shell, status)?;
+    if !status.json && monitor_options(status).is_some() {
+        return Ok(write!(shell.out, "{text}")?);
+    }
     if status.json || status.xml {
         return shell.print_line(&text);
     }
@@ -122,6 +121,12 @@ fn status_text(shell: &mut Shell, status: &StatusArgs) -> Result<String, Failure
         return Ok(format!("{value:#}"));
     }
     let (cib, cluster) = shell.access.whole()?;
+    if let Some(options) = monitor_options(status) {
+        return Ok(match options.page(&cib, cluster.as_ref(), &options.head)? {
+            monitor::RenderedStatus::Text(text) => text,
+            monitor::RenderedStatus::Elements(elements) => monitor::document(elements),
+        });
+    }
     let facts = facts_of(&cib);
     let constraints = move_constraints(&mut *shell.access, &cib);
     if status.xml || status.what.contains(&StatusKeyword::Xml) {

@@ -27,7 +27,10 @@ const ALL_OPERATIONS: [&str; 9] = [
 
 /// Enables or disables tracing.
 pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), Failure> {
-    let trace = &expand_probe(trace);
+    let trace = &normalize(trace)?;
+    if trace.folder.is_some() && !on {
+        shell.warn("the directory has no effect with untrace");
+    }
     let id = trace.id.as_str();
     let mut found = 0;
     shell.edit(|root| {
@@ -64,14 +67,26 @@ pub(crate) fn run(shell: &mut Shell, trace: &TraceArgs, on: bool) -> Result<(), 
     Ok(())
 }
 
-/// Expands `probe` to a monitor with interval 0.
-fn expand_probe(trace: &TraceArgs) -> TraceArgs {
+/// Recognizes a directory in place of the interval, and expands `probe` to a monitor with interval
+/// 0.
+fn normalize(trace: &TraceArgs) -> Result<TraceArgs, Failure> {
     let mut trace = trace.clone();
+    if trace.folder.is_none() {
+        trace.folder = trace.interval.take_if(|word| word.starts_with('/'));
+    }
+    if let Some(interval) = trace.interval.as_deref()
+        && span::parse_ms(interval).is_err()
+    {
+        return Err(Failure::usage(format!(
+            "{interval:?} is neither an interval nor an absolute path"
+        ))
+        .with_hint("crm resource trace RESOURCE [OPERATION [INTERVAL] [DIRECTORY]]"));
+    }
     if trace.op.as_deref() == Some("probe") {
         trace.op = Some("monitor".to_owned());
         trace.interval = Some("0".to_owned());
     }
-    trace
+    Ok(trace)
 }
 
 /// Rejects an operation that is neither standard nor configured, since it would never run.

@@ -98,16 +98,14 @@ fn load_file(
         },
     };
     let live = shell.access.live();
+    let before = shell.session()?.document.clone();
     for note in load::load(shell.session()?, &text, mode, live)? {
         shell.warn(&note);
     }
     if matches!(text.language, InputFormat::Crm) {
         super::warn_about_implicit_meta(shell, &source);
     }
-    if shell.deferred {
-        return Ok(None);
-    }
-    let changes = commit::commit_and_list(shell, options)?;
+    let changes = commit::finish_edit(shell, before, options)?;
     Ok(changes.map(|changes| match changes.is_empty() {
         true => "unchanged".to_owned(),
         false => format!("changed: {}", commit::format_changes(&changes)),
