@@ -8,6 +8,7 @@ mod commands;
 mod crmsh_behaviour;
 mod crmsh_syntax;
 mod explain;
+mod option_effects;
 pub(crate) mod tool_options;
 
 /// Runs commands in order on an empty CIB. Returns their output, errors and non-zero exit codes.
