@@ -34,7 +34,7 @@ mod release;
 mod results;
 mod startup;
 
-use backoff::{PlanReason, RepeatTracker};
+use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
 use ownership_check::OwnershipCheck;
 #[doc(hidden)]
 pub use startup::BOOT_ID_ATTRIBUTE;
@@ -484,6 +484,11 @@ impl CoordinatorMachine {
             effects.push(Effect::Settled {
                 transition: self.next_transition,
             });
+            return;
+        }
+        if self.only_repeats_shutdowns(&graph) {
+            let at = now.plus(SHUTDOWN_RETRY_MS);
+            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
             return;
         }
         if let Some(wait_ms) = self.repeats.record_plan(&graph, self.last_plan_reason) {

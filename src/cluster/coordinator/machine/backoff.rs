@@ -21,6 +21,9 @@ pub(super) enum PlanReason {
 const REPEATS_BEFORE_BACKOFF: u32 = 3;
 /// Initial and maximum backoff in milliseconds. The backoff doubles with each repeat.
 const BACKOFF_RANGE_MS: (u64, u64) = (10_000, 900_000);
+/// Time after which the shutdown of a node that is still a member is approved again, in case the
+/// approval was lost.
+pub(super) const SHUTDOWN_RETRY_MS: u64 = 10_000;
 
 /// Counts consecutive repeats of the latest plan.
 #[derive(Debug, Default)]
@@ -46,6 +49,11 @@ impl RepeatTracker {
         Some(first.saturating_mul(1 << doublings.min(20)).min(longest))
     }
 
+    /// Whether the previous plan contained this action.
+    pub(super) fn was_planned(&self, action: &Action) -> bool {
+        self.actions.contains(&action.describe())
+    }
+
     /// Resets the counter once no actions are scheduled.
     pub(super) fn reset(&mut self) {
         *self = Self::default();
@@ -57,6 +65,22 @@ impl RepeatTracker {
             return &[];
         }
         &self.actions
+    }
+}
+
+impl CoordinatorMachine {
+    /// Whether the plan only repeats shutdowns that the previous transition has approved. The
+    /// policy engine schedules them until the nodes have left, so this is not a lack of progress.
+    pub(super) fn only_repeats_shutdowns(&self, graph: &Graph) -> bool {
+        let is_approved = |action: &Action| {
+            let node = action.node.as_ref().and_then(|node| self.id_of(&node.name));
+            let state = node.and_then(|id| join::state_of(&self.cib, id));
+            action.task == Task::Shutdown
+                && state.is_some_and(|state| state.get("expected") == Some("down"))
+                && self.repeats.was_planned(action)
+        };
+        let mut actions = graph.synapses.iter().map(|synapse| &synapse.action);
+        self.last_plan_reason == PlanReason::Complete && actions.all(is_approved)
     }
 }
 

@@ -381,6 +381,7 @@ impl CoordinatorMachine {
             }
             let text = match desired {
                 DesiredMembership::Online(_) => "Node join",
+                _ if state.is_some_and(join::has_requested_shutdown) => "Node shutdown",
                 _ => "Node failure",
             };
             let is_recorded = join::matches_desired(desired, state, None);

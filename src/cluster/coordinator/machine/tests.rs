@@ -684,6 +684,23 @@ fn coordinator_shuts_down_last() {
     assert_eq!(w.node_requests, [(NodeId(1), NodeLevelAction::Shutdown)]);
 }
 
+// rules/cluster §12.3
+#[test]
+fn approved_shutdown_is_repeated_only_after_a_delay() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![]);
+    w.write(&Command::modify("status", shutdown_requested_state("2")));
+    let shutdown = || vec![synapse(1, ActionKind::Cluster, "do_shutdown", 2, &[])];
+    w.plan(shutdown());
+    w.plan(shutdown());
+    assert_eq!(w.node_requests, [(NodeId(2), NodeLevelAction::Shutdown)]);
+    w.now = w.now.plus(SHUTDOWN_RETRY_MS);
+    w.step(Event::Tick);
+    w.plan(shutdown());
+    assert_eq!(w.node_requests.len(), 2);
+}
+
 #[test]
 fn unsatisfiable_input_ends_transition_without_replan() {
     let mut w = World::new(&[]);
