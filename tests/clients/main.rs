@@ -8,6 +8,7 @@
 //! ```text
 //! cargo test --test clients                                   all sessions
 //! cargo test --test clients -- crmsh                          the sessions of one client
+//! cargo test --test clients -- differential                   the comparison with Pacemaker
 //! SYSTOLE_HOLD=1 cargo test --test clients -- lab::hold       a lab for manual use; prints how to enter
 //! ```
 
@@ -26,6 +27,7 @@ use runner::Scenario;
 
 mod agents;
 mod crmsh;
+mod differential;
 mod drbd;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
@@ -43,6 +45,7 @@ fn main() -> ExitCode {
         agents::SCENARIOS,
         drbd::SCENARIOS,
         operator::SCENARIOS,
+        differential::SCENARIOS,
     ];
     runner::run(&scenarios.concat())
 }

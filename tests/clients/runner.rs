@@ -12,7 +12,8 @@ use crate::fixtures;
 /// failure.
 pub(crate) type Scenario = (&'static str, &'static str, fn());
 
-const SCENARIO: &str = "SYSTOLE_SCENARIO";
+/// This variable names the session that a child process runs.
+pub(crate) const SCENARIO: &str = "SYSTOLE_SCENARIO";
 
 /// The `main` function of a test program with these sessions.
 pub(crate) fn run(scenarios: &[Scenario]) -> ExitCode {
@@ -28,8 +29,9 @@ fn outside(scenarios: &[Scenario]) -> ExitCode {
     arguments.test_threads = arguments.test_threads.or(Some(3));
     let refused = match arguments.list {
         true => None,
-        false => run_in_child("nothing").err(),
+        false => run_in_child("nothing", false).err(),
     };
+    let is_live = arguments.nocapture || std::env::var_os("SYSTOLE_HOLD").is_some();
     let mut skipped = false;
     let mut trials = Vec::new();
     for &(name, programs, _) in scenarios {
@@ -45,7 +47,7 @@ fn outside(scenarios: &[Scenario]) -> ExitCode {
             eprintln!("SKIPPED: {name}: {why}");
             skipped = true;
         }
-        let trial = Trial::test(name, move || run_in_child(name));
+        let trial = Trial::test(name, move || run_in_child(name, is_live));
         trials.push(trial.with_ignored_flag(why.is_some()));
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
@@ -56,9 +58,12 @@ fn outside(scenarios: &[Scenario]) -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Database servers run as their own users, which a single-user namespace does not have.
+/// Database servers and Pacemaker run as their own users, which a single-user namespace does not
+/// have.
 fn needs_root(name: &str) -> bool {
-    (name.starts_with("agents::") || name.starts_with("stacks::"))
+    (name.starts_with("agents::")
+        || name.starts_with("stacks::")
+        || name == "differential::sequences")
         && !rustix::process::geteuid().is_root()
 }
 
@@ -67,7 +72,8 @@ fn missing(programs: &str) -> Option<&str> {
     paths.find(|path| !std::path::Path::new(path).exists())
 }
 
-fn run_in_child(name: &str) -> Result<(), Failed> {
+/// Runs a session. If `is_live`, its output is shown as it appears instead of being captured.
+fn run_in_child(name: &str, is_live: bool) -> Result<(), Failed> {
     let me = std::env::current_exe()?;
     let mut child = Command::new(me);
     // Use a temporary working directory, because clients leave files in it: crmsh's
@@ -76,8 +82,7 @@ fn run_in_child(name: &str) -> Result<(), Failed> {
     let directory = tempfile::tempdir()?;
     std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o755))?;
     child.env(SCENARIO, name).current_dir(directory.path());
-    if std::env::var_os("SYSTOLE_HOLD").is_some() {
-        // Interactive use: do not capture the output.
+    if is_live {
         return match child.status()?.success() {
             true => Ok(()),
             false => Err("see above".into()),

@@ -1,0 +1,173 @@
+//! The intended differences. Each is a row of a table in `docs/pacemaker-differences.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use regex::Regex;
+
+use super::compare::Difference;
+use super::facts::{Facts, Kind};
+use super::sequence::Step;
+
+/// The heading of the page's table.
+const HEADING: &str = "## Differences that agents and scripts can see";
+
+/// The topic of differences that `systole watch` attributes to a known change of the scheduler.
+pub(super) const SCHEDULER_VERSION: &str = "Scheduler version";
+
+/// The step in which a difference occurred, and all facts of Pacemaker and Systole.
+pub(super) struct Context<'a> {
+    pub(super) step: &'a Step,
+    pub(super) facts: &'a [Facts; 2],
+}
+
+/// An intended difference.
+pub(super) struct Accepted {
+    /// The first cell of its row.
+    pub(super) topic: &'static str,
+    /// The variables and attributes that differ, which the row must name. A final `*` matches any
+    /// text. If there are none, `applies` alone decides.
+    names: &'static [&'static str],
+    applies: fn(&Difference, &Context<'_>) -> bool,
+}
+
+const ACCEPTED: &[Accepted] = &[
+    Accepted {
+        topic: "Settings of Pacemaker's daemons",
+        names: &[
+            "HA_cluster_type",
+            "HA_quorum_type",
+            "HA_mcp",
+            "HA_logfile",
+            "HA_LOGFILE",
+            "PCMK_cluster_type",
+            "PCMK_quorum_type",
+            "PCMK_mcp",
+            "PCMK_debug",
+            "PCMK_logfile",
+            "PCMK_watchdog",
+            "OCF_OUTPUT_FORMAT",
+        ],
+        applies: |it, _| it.systole.is_none(),
+    },
+    Accepted {
+        topic: "Variables for one kind of agent",
+        names: &["PCMK_service", "HA_debug"],
+        applies: |it, _| {
+            let is_fence_agent = ["power ", "fencing "].map(|id| it.key.subject.starts_with(id));
+            it.systole.is_none() && is_fence_agent.contains(&true) == (it.key.name == "HA_debug")
+        },
+    },
+    Accepted {
+        topic: "Additional variables",
+        names: &[
+            "HOME",
+            "HA_RSCTMP",
+            "HA_SBIN_DIR",
+            "SYSTOLE_DIR",
+            "SYSTOLE_NODE",
+            "OCF_RESKEY_CRM_meta_op_target_rc",
+        ],
+        applies: |it, _| it.pacemaker.is_none(),
+    },
+    Accepted {
+        topic: "Locale",
+        names: &["LANG", "LC_ALL"],
+        applies: |it, _| matches!(it.values(), (Some("C"), None) | (None, Some("C"))),
+    },
+    Accepted {
+        topic: "Directories",
+        names: &["PATH", "PWD"],
+        applies: |it, _| match it.values() {
+            (Some(path), Some(ours)) if it.key.name == "PATH" => ours.contains(path),
+            (_, ours) => ours == Some("/"),
+        },
+    },
+    Accepted {
+        topic: "Feature set",
+        names: &["OCF_RESKEY_crm_feature_set", "#feature-set"],
+        applies: |it, _| it.pacemaker.is_some() && it.systole.is_some(),
+    },
+    Accepted {
+        topic: "Order of node lists",
+        names: &[
+            "OCF_RESKEY_CRM_meta_notify_all_uname",
+            "OCF_RESKEY_CRM_meta_notify_available_uname",
+        ],
+        applies: |it, _| sorted_words(&it.pacemaker) == sorted_words(&it.systole),
+    },
+];
+
+fn sorted_words(text: &Option<String>) -> Vec<&str> {
+    let mut words: Vec<&str> = text.iter().flat_map(|it| it.split(' ')).collect();
+    words.sort_unstable();
+    words
+}
+
+/// Returns the intended difference that explains an observed one.
+pub(super) fn find(difference: &Difference, context: &Context<'_>) -> Option<&'static Accepted> {
+    let name = &difference.key.name;
+    let matches = |pattern: &&str| match pattern.strip_suffix('*') {
+        Some(prefix) => name.starts_with(prefix),
+        None => name == pattern,
+    };
+    ACCEPTED.iter().find(|accepted| {
+        (accepted.names.is_empty() || accepted.names.iter().any(matches))
+            && (accepted.applies)(difference, context)
+    })
+}
+
+/// Whether a different decision of the scheduler can cause this difference.
+pub(super) fn may_follow_from_scheduling(difference: &Difference) -> bool {
+    match difference.key.kind {
+        Kind::Environment => difference.key.name.contains("_notify_"),
+        Kind::Configuration | Kind::Exit | Kind::Rest => false,
+        _ => true,
+    }
+}
+
+/// Returns the resources for which the output of `systole watch` shows different actions, other
+/// than in the numbers of clone instances.
+pub(super) fn scheduled_differently(watch: &str) -> BTreeSet<String> {
+    let instance_number = Regex::new(r":\d+").unwrap();
+    let watch = instance_number.replace_all(watch, "");
+    let mut balance: BTreeMap<&str, i32> = BTreeMap::new();
+    for line in watch.lines().map(str::trim) {
+        for (stack, weight) in [("Pacemaker  ", 1), ("Systole    ", -1)] {
+            if let Some(action) = line.strip_prefix(stack) {
+                *balance.entry(action).or_default() += weight;
+            }
+        }
+    }
+    let actions = balance.into_iter().filter(|(_, sum)| *sum != 0);
+    actions.flat_map(|(action, _)| primitives_in(action)).collect()
+}
+
+/// Returns the IDs of the generated primitives that a text mentions.
+pub(super) fn primitives_in(text: &str) -> Vec<String> {
+    let id = Regex::new(r"\b(r\d+|power)").unwrap();
+    id.find_iter(text).map(|it| it.as_str().to_owned()).collect()
+}
+
+/// Checks that the page's table has exactly the accepted differences, with their variables.
+pub(super) fn check_page() {
+    let page = include_str!("../../../docs/pacemaker-differences.md");
+    let (_, section) = page.split_once(HEADING).expect("the page has the heading");
+    let lines = section.lines().take_while(|line| !line.starts_with("## "));
+    let rows = lines.filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
+    let rows: Vec<(&str, &str)> = rows.skip(1).collect();
+    let documented: BTreeSet<&str> = rows.iter().map(|(topic, _)| *topic).collect();
+    let topics = ACCEPTED.iter().map(|accepted| accepted.topic);
+    assert_eq!(documented, topics.chain([SCHEDULER_VERSION]).collect());
+    for Accepted { topic, names, .. } in ACCEPTED {
+        let (_, text) = rows.iter().find(|(row, _)| row == topic).unwrap();
+        for name in *names {
+            let name = name
+                .trim_start_matches("OCF_RESKEY_")
+                .trim_start_matches("stdin_");
+            assert!(
+                text.contains(&format!("`{name}`")),
+                "the row `{topic}` does not name {name}"
+            );
+        }
+    }
+}
