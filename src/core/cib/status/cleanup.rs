@@ -83,7 +83,10 @@ fn has_failed(name: &str, history: &Element) -> bool {
     let mut entries = history.children_named("lrm_rsc_op");
     entries.any(|entry| {
         let entry = Entry::read(&name, entry);
-        entry.id.contains("_last_failure_") || is_failure(&entry)
+        // A probe that finds the resource active is also stored as the last failure.
+        let is_probe = entry.op.task == Verb::Monitor && entry.op.interval_ms == 0;
+        let is_healthy = [OcfExit::OK, OcfExit::PROMOTED].contains(&OcfExit(entry.rc));
+        (entry.id.contains("_last_failure_") && !(is_probe && is_healthy)) || is_failure(&entry)
     })
 }
 
@@ -160,6 +163,21 @@ mod tests {
         assert_eq!(names(Some("ok"), false), [""; 0]);
         assert_eq!(names(Some("b"), false), ["b-podman-0"]);
         assert_eq!(names(Some("vm"), false), ["guest"]);
+    }
+
+    #[test]
+    fn probe_that_finds_a_resource_active_is_no_failure() {
+        for (rc, is_failed) in [("0", false), ("8", false), ("1", true), ("190", true)] {
+            let probe = Element::new("lrm_rsc_op")
+                .with("id", "db_last_failure_0")
+                .with("operation", "monitor")
+                .with("interval", "0")
+                .with("transition-key", "1:1:7:u")
+                .with("op-status", "0")
+                .with("rc-code", rc);
+            let history = Element::new("lrm_resource").with_child(probe);
+            assert_eq!(has_failed("db", &history), is_failed, "rc {rc}");
+        }
     }
 
     #[test]
