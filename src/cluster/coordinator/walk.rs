@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Mono;
-use crate::graph::{Action, ActionId, ActionKind, Graph, Task};
+use crate::graph::{Action, ActionId, ActionKind, Graph, Synapse, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
 
-/// A priority above that of every synapse: an abort with this priority starts no further actions.
+/// The highest priority. After an abort with this priority, only post-notifications and the pseudo
+/// actions that lead to them still start.
 pub(super) const ABORT_ALL_PRIORITY: i64 = 1_000_000;
 
 /// Completion state of a synapse. An `Open` synapse has started if it is listed in
@@ -29,6 +30,8 @@ pub(super) struct GraphExecution {
     in_flight: BTreeMap<usize, Mono>,
     /// Inputs not yet done, per synapse.
     open_inputs: Vec<usize>,
+    /// Synapses that depend on a failed action, directly or through others.
+    after_failure: BTreeSet<usize>,
     /// For each action, the synapses that wait for it.
     dependents: BTreeMap<ActionId, Vec<usize>>,
     by_action: BTreeMap<ActionId, usize>,
@@ -96,6 +99,7 @@ impl GraphExecution {
             states,
             in_flight: BTreeMap::new(),
             open_inputs,
+            after_failure: BTreeSet::new(),
             dependents,
             by_action,
             ready,
@@ -227,9 +231,28 @@ impl GraphExecution {
             return;
         }
         self.close_synapse(i, SynapseState::Done);
+        self.release_dependents(id, self.after_failure.contains(&i));
+    }
+
+    /// Marks an action as failed because of its agent's result. Of its dependents, only a clone's
+    /// post-notifications still run, because agents undo in them what they did in the
+    /// pre-notification.
+    pub(super) fn fail_and_notify(&mut self, id: ActionId) {
+        if self.is_in_flight(id) {
+            self.fail(id);
+            self.release_dependents(id, true);
+        }
+    }
+
+    fn release_dependents(&mut self, id: ActionId, follows_failure: bool) {
         for &t in self.dependents.get(&id).into_iter().flatten() {
             self.open_inputs[t] -= 1;
-            if self.open_inputs[t] == 0 && self.states[t] == SynapseState::Open {
+            if follows_failure {
+                self.after_failure.insert(t);
+            }
+            let may_run =
+                !self.after_failure.contains(&t) || runs_after_failure(&self.graph.synapses[t]);
+            if may_run && self.open_inputs[t] == 0 && self.states[t] == SynapseState::Open {
                 self.ready.insert(DispatchOrder::new(&self.graph, t));
             }
         }
@@ -277,6 +300,14 @@ impl GraphExecution {
     pub(super) fn is_complete(&self) -> bool {
         self.states.iter().all(|s| *s == SynapseState::Done)
     }
+}
+
+/// Whether a synapse is a post-notification or one of the pseudo actions that lead to it. The
+/// policy engine gives these the highest priority.
+fn runs_after_failure(synapse: &Synapse) -> bool {
+    let action = &synapse.action;
+    let is_marker = action.kind == ActionKind::Pseudo && action.task != Task::Fence;
+    i64::from(synapse.priority) >= ABORT_ALL_PRIORITY && (is_marker || action.task == Verb::Notify)
 }
 
 fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
@@ -349,6 +380,48 @@ mod tests {
             )
         };
         std::iter::from_fn(next).map(|action| action.key).collect()
+    }
+
+    // rules/cluster §10.1
+    #[test]
+    fn only_post_notifications_follow_a_failed_action() {
+        let limits = ConcurrencyLimits {
+            exempts_stops: false,
+            batch: 0,
+            per_node: 10,
+            migrations: None,
+        };
+        let keys = [
+            "a_stop n1",
+            "a_stopped n1",
+            "a_notify n2",
+            "a_start n2",
+            "b_start n2",
+            "b_notify n1",
+        ];
+        let mut graph = walk(&keys).graph;
+        graph.synapses[1].action.kind = ActionKind::Pseudo;
+        // Synapse, input and priority. The starts have a resource priority of INFINITY, and the
+        // last notification is a pre-notification.
+        let top = 1_000_000;
+        for (i, input, priority) in [
+            (1, 1, top),
+            (2, 2, top),
+            (3, 3, top),
+            (4, 1, top),
+            (5, 3, 0),
+        ] {
+            graph.synapses[i].inputs = [ActionId(input)].into_iter().collect();
+            graph.synapses[i].priority = priority;
+        }
+        let mut execution = GraphExecution::new(graph);
+        assert_eq!(start_ready_actions(&mut execution, limits), ["a_stop_0"]);
+        execution.fail_and_notify(ActionId(1));
+        assert_eq!(start_ready_actions(&mut execution, limits), ["a_stopped_0"]);
+        execution.confirm(ActionId(2));
+        assert_eq!(start_ready_actions(&mut execution, limits), ["a_notify_0"]);
+        execution.confirm(ActionId(3));
+        assert!(start_ready_actions(&mut execution, limits).is_empty());
     }
 
     // rules/cluster §9.2

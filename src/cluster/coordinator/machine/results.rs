@@ -129,7 +129,7 @@ impl CoordinatorMachine {
             Some(id) if t.execution.is_in_flight(id) => {
                 if failed && !ignored {
                     let priority = t.execution.priority(id) + 1;
-                    t.execution.fail(id);
+                    t.execution.fail_and_notify(id);
                     let abort = Abort {
                         priority,
                         completion: Completion::Restart,
