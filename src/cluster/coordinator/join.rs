@@ -230,6 +230,11 @@ pub(super) fn membership_commands(
             if let Some(proof) = proof {
                 state.set("proof", proof);
             }
+            // A node that awaits fencing keeps its attributes, because it may still return.
+            let has_left = |old: &&Element| proof.is_some() || old.get("expected") == Some("down");
+            if let Some(old) = state_of(cib, id).filter(has_left) {
+                commands.extend(delete_attributes(old));
+            }
         }
         DesiredMembership::Online(incarnation) => {
             let now = now_s.to_string();
@@ -276,6 +281,22 @@ pub(super) fn membership_commands(
     }
     commands.push(Command::modify("status", state).or_create());
     Some(commands)
+}
+
+/// Returns the commands that delete the transient attributes of a node that has left, so that
+/// agents on other nodes do not take them for its current state. `shutdown` stays: a delayed
+/// heartbeat must not make an exiting node eligible for resources. // rules/cluster §15.5
+fn delete_attributes(state: &Element) -> Vec<Command> {
+    let (Some(id), Some(name)) = (state.id(), state.get("uname")) else {
+        return Vec::new();
+    };
+    let node = NodeIdentity::new(id, NodeName::from(name));
+    let pairs = state.children_named("transient_attributes");
+    let pairs = pairs.flat_map(Element::descendants);
+    pairs
+        .filter_map(|pair| pair.get("name").filter(|name| *name != "shutdown"))
+        .map(|name| attribute::set(&node, None, name, None))
+        .collect()
 }
 
 /// Returns the `node_state` write for a member whose daemon has never run. It is recorded as

@@ -91,6 +91,36 @@ fn without_fencing_node_is_lost_only_after_lease_expiry() {
     assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
 
+// rules/cluster §15.5
+#[test]
+fn attributes_are_deleted_once_a_node_has_left() {
+    // Fencing, the node's `expected` state, and whether it keeps its attributes when it is lost.
+    for (fencing, expected, keeps) in [
+        ("false", "member", false),
+        ("true", "down", false),
+        ("true", "member", true),
+    ] {
+        let mut w = World::new(&[("stonith-enabled", fencing)]);
+        w.lead();
+        w.plan(vec![]);
+        let node = NodeIdentity::new("2", NodeName::from("h2"));
+        for name in ["master-db", "shutdown"] {
+            w.write(&crate::cib::status::attribute::set(
+                &node,
+                None,
+                name,
+                Some("17"),
+            ));
+        }
+        let state = Element::new("node_state").with("id", "2");
+        w.write(&Command::modify("status", state.with("expected", expected)));
+        w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
+        assert_eq!(w.state("2", "in_ccm").as_deref(), Some("0"));
+        assert_eq!(w.attribute("2", "master-db").is_some(), keeps);
+        assert_eq!(w.attribute("2", "shutdown").as_deref(), Some("17"));
+    }
+}
+
 /// A frozen node does not see that `no-quorum-policy` has changed.
 #[test]
 fn lease_expiry_is_no_proof_unless_node_promised_to_stop() {
