@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 
 use super::compare::Difference;
-use super::facts::{Facts, Kind};
-use super::sequence::Step;
+use super::facts::{Facts, Key, Kind};
+use super::sequence::{Event, Step};
 
 /// The heading of the page's table.
 const HEADING: &str = "## Differences that agents and scripts can see";
@@ -95,10 +95,75 @@ const ACCEPTED: &[Accepted] = &[
         ],
         applies: |it, _| sorted_words(&it.pacemaker) == sorted_words(&it.systole),
     },
+    Accepted {
+        topic: "Failure policy of a demotion",
+        names: &["OCF_RESKEY_CRM_meta_on_fail"],
+        applies: |it, _| it.pacemaker.is_none() && it.key.call.ends_with(":demote"),
+    },
+    Accepted {
+        topic: "Repeated notifications",
+        names: &[],
+        applies: |it, context| {
+            let (theirs, ours) = it.values();
+            // A node's return and a promotion score can abort a transition of Systole as well.
+            let may_repeat = matches!(context.step.event, Event::Return)
+                || (context.facts[1].keys()).any(|key| key.name.starts_with("master-"));
+            it.key.kind == Kind::Calls
+                && without_repeats(words(theirs)) == without_repeats(words(ours))
+                && (may_repeat || words(ours).len() < words(theirs).len())
+        },
+    },
+    Accepted {
+        topic: "Probes after a cleanup",
+        names: &[],
+        applies: |it, context| {
+            let is_cleanup = matches!(&context.step.event, Event::Command { line, .. }
+                if ["--cleanup", "--refresh", "crm_failcount"].iter().any(|word| line.contains(word)));
+            let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
+                let mut calls = words(calls.as_deref());
+                calls.retain(|call| !call.starts_with("probe"));
+                // A monitor runs again if its history is deleted after it was started.
+                calls.dedup_by(|a, b| a == b && a.starts_with("monitor"));
+                without_repeats(calls)
+            });
+            is_cleanup && it.key.kind == Kind::Calls && theirs.contains(&"start") && theirs == ours
+        },
+    },
+    Accepted {
+        topic: "Attributes of an absent node",
+        names: &[],
+        applies: |it, context| {
+            let host = it.key.subject.trim_end_matches(" (reboot)");
+            let fact = |kind, subject| context.facts[1].get(&Key::new(kind, subject));
+            let is_absent = fact(Kind::Node, host).is_none_or(|state| state != "running");
+            let is_unproven = fact(Kind::Unclean, host).is_some();
+            it.key.kind == Kind::Attribute
+                && it.key.subject != host
+                && it.pacemaker.is_none()
+                && is_absent
+                && (it.key.name == "shutdown" || is_unproven)
+        },
+    },
 ];
 
+fn words(text: Option<&str>) -> Vec<&str> {
+    text.into_iter().flat_map(|it| it.split(' ')).collect()
+}
+
+/// Removes each pre-notification that is sent again before any other kind of call.
+fn without_repeats(calls: Vec<&str>) -> Vec<&str> {
+    let is_repeated = |index: usize| {
+        let mut rest = calls[index..]
+            .iter()
+            .take_while(|it| it.starts_with("pre-"));
+        rest.next().is_some_and(|first| rest.any(|it| it == first))
+    };
+    let kept = (0..calls.len()).filter(|index| !is_repeated(*index));
+    kept.map(|index| calls[index]).collect()
+}
+
 fn sorted_words(text: &Option<String>) -> Vec<&str> {
-    let mut words: Vec<&str> = text.iter().flat_map(|it| it.split(' ')).collect();
+    let mut words = words(text.as_deref());
     words.sort_unstable();
     words
 }
@@ -120,7 +185,7 @@ pub(super) fn find(difference: &Difference, context: &Context<'_>) -> Option<&'s
 pub(super) fn may_follow_from_scheduling(difference: &Difference) -> bool {
     match difference.key.kind {
         Kind::Environment => difference.key.name.contains("_notify_"),
-        Kind::Configuration | Kind::Exit | Kind::Rest => false,
+        Kind::Configuration | Kind::Exit | Kind::Rest | Kind::Unclean => false,
         _ => true,
     }
 }
@@ -139,13 +204,17 @@ pub(super) fn scheduled_differently(watch: &str) -> BTreeSet<String> {
         }
     }
     let actions = balance.into_iter().filter(|(_, sum)| *sum != 0);
-    actions.flat_map(|(action, _)| primitives_in(action)).collect()
+    actions
+        .flat_map(|(action, _)| primitives_in(action))
+        .collect()
 }
 
 /// Returns the IDs of the generated primitives that a text mentions.
 pub(super) fn primitives_in(text: &str) -> Vec<String> {
     let id = Regex::new(r"\b(r\d+|power)").unwrap();
-    id.find_iter(text).map(|it| it.as_str().to_owned()).collect()
+    id.find_iter(text)
+        .map(|it| it.as_str().to_owned())
+        .collect()
 }
 
 /// Checks that the page's table has exactly the accepted differences, with their variables.

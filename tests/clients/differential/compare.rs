@@ -48,6 +48,8 @@ pub(super) struct Run {
     /// The facts of Pacemaker and Systole after each step. The run ends early if the states of the
     /// clusters diverge.
     pub(super) facts: Vec<[Facts; 2]>,
+    /// Whether the run ended because Pacemaker did not come to rest, as on an overloaded machine.
+    pub(super) lacks_oracle: bool,
     /// The differences that are not accepted.
     pub(super) differences: Vec<Difference>,
     /// The topics of the accepted differences that occurred.
@@ -124,6 +126,11 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
     for (number, step) in std::iter::once(&load).chain(&sequence.steps).enumerate() {
         let mut responses = request_both(&mut sides, &Request::Step(step.clone()))?;
         let mut verdict = Verdict::new(number, step, &responses);
+        if verdict.facts[0][&Key::new(Kind::Rest, "")] != "true" {
+            run.notes += &format!("step {number}: Pacemaker does not come to rest\n");
+            run.lacks_oracle = true;
+            break;
+        }
         if !verdict.unexplained.is_empty() && verdict.is_at_rest() {
             responses = request_both(&mut sides, &Request::Recheck)?;
             verdict = Verdict::new(number, step, &responses);
@@ -139,7 +146,7 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
             if watch.facts[0].1 == "2" {
                 run.notes += &verdict.accept_scheduling(&watch.output);
             }
-            if watch.facts[0].1 != "0" {
+            if watch.output.contains("Pacemaker  ") || watch.output.contains("Systole    ") {
                 run.notes += &format!("step {number}: systole watch: {}\n", watch.output.trim());
             }
         }
@@ -236,11 +243,14 @@ impl Verdict {
             accepted::may_follow_from_scheduling(difference)
                 && mentioned.iter().any(|id| resources.contains(id))
         });
-        let lines: Vec<String> = explained.map(|it| format!("accepted: {it}\n")).collect();
-        if !lines.is_empty() {
+        let explained: Vec<Difference> = explained.collect();
+        if !explained.is_empty() {
             self.accepted.insert(accepted::SCHEDULER_VERSION);
         }
-        lines.concat()
+        let shown = explained
+            .iter()
+            .filter(|it| it.key.kind != Kind::Environment);
+        shown.map(|it| format!("accepted: {it}\n")).collect()
     }
 
     fn is_at_rest(&self) -> bool {

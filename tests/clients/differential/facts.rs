@@ -1,8 +1,9 @@
 //! What is compared after each step, as a map from keys to values.
 //!
 //! Facts leave out what depends on timing: the DC, the order of unrelated actions, the node that
-//! executes a fencing action, the number of runs of a fast monitor, timestamps, and the numbers of
-//! anonymous clone instances. Calls of `meta-data` are not recorded, because both systems cache it.
+//! executes a fencing action, the number of runs of a fast monitor, a successful monitor that is
+//! cancelled in the same step, timestamps, and the numbers of anonymous clone instances. Calls of
+//! `meta-data` are not recorded, because both stacks cache it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,6 +24,8 @@ pub(super) enum Kind {
     Node,
     /// The agent's own record of a service on a host: its role and parameters.
     Service,
+    /// A lost node that awaits fencing, which does not happen in maintenance mode.
+    Unclean,
     /// An element of the resources or constraints.
     Configuration,
     /// A node attribute, such as a fail count or promotion score.
@@ -96,7 +99,17 @@ fn append(facts: &mut Facts, key: Key, word: &str) {
 pub(super) fn add_calls(facts: &mut Facts, calls: &[Call], at_rest: usize) {
     let subject = |call: &Call| format!("{} on {}", call.resource, call.host);
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for call in calls.iter().filter(|call| !call.is_fast_monitor()) {
+    for (index, call) in calls.iter().enumerate() {
+        let ends_monitor = |later: &Call| {
+            ["stop", "promote", "demote", "migrate_to"].contains(&later.action.as_str())
+                && subject(later) == subject(call)
+        };
+        let is_superseded = call.operation().starts_with("monitor")
+            && matches!(call.code, Some(0 | 8))
+            && calls[index..].iter().any(ends_monitor);
+        if call.is_fast_monitor() || is_superseded {
+            continue;
+        }
         let subject = subject(call);
         append(facts, Key::new(Kind::Calls, &subject), &call.summary());
         let count = counts.entry(subject.clone()).or_default();
@@ -136,6 +149,19 @@ fn without_instance_numbers(environment: &BTreeMap<String, String>) -> BTreeMap<
         Some((name, _)) => format!("{name}:N"),
         None => id.to_owned(),
     };
+    let mut environment = environment.clone();
+    // The history of a node without an instance may add an inactive one beyond `clone-max`.
+    let limit = environment.get("OCF_RESKEY_CRM_meta_clone_max").cloned();
+    if let Some(list) = environment.get_mut("OCF_RESKEY_CRM_meta_notify_inactive_resource") {
+        let exists = |id: &&str| id.split_once(':').map(|(_, number)| number) < limit.as_deref();
+        let ids: Vec<&str> = list.split_whitespace().filter(exists).collect();
+        *list = if ids.is_empty() {
+            " ".to_owned()
+        } else {
+            ids.join(" ")
+        };
+    }
+    let environment = &environment;
     let mut result = environment.clone();
     for (name, value) in environment {
         let notification = name.starts_with("OCF_RESKEY_CRM_meta_notify_");
@@ -183,6 +209,13 @@ pub(super) fn add_cib(facts: &mut Facts, cib: &Element) {
     {
         let lifetime = if node.is("node") { "forever" } else { "reboot" };
         let subject = format!("{} ({lifetime})", node.get("uname").unwrap_or_default());
+        let has_fencing = (cib.find_id("cib-bootstrap-options-stonith-enabled"))
+            .is_some_and(|pair| pair.get("value") == Some("true"));
+        let is_offline = matches!(node.get("crmd"), Some("offline" | "0"));
+        if has_fencing && is_offline && node.get("expected") == Some("member") {
+            let key = Key::new(Kind::Unclean, node.get("uname").unwrap_or_default());
+            facts.insert(key, "true".to_owned());
+        }
         for pair in node.descendants().filter(|it| it.is("nvpair")) {
             let name = pair.get("name").unwrap_or_default();
             let value = match name.starts_with("last-failure-") || name == "shutdown" {

@@ -48,6 +48,16 @@ impl Resource {
     fn is_clone(&self) -> bool {
         matches!(self.shape, Shape::Clone | Shape::Promotable)
     }
+
+    /// Returns the options that select `id` for a cleanup or refresh in the same way on both
+    /// stacks. Pacemaker extends a member to its group unless forced, and if forced, limits a
+    /// cloned primitive to one instance.
+    fn scope(&self, id: &str) -> String {
+        match self.is_clone() && id != "missing" {
+            true => format!("--resource {}", self.id),
+            false => format!("--resource {id} --force"),
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -382,8 +392,10 @@ impl Generator {
                 format!("{tool} --clear"),
             ),
             5 => self.run(format!("{tool} --clear{node}")),
-            // Without --force, Pacemaker extends these from a member to its whole group.
-            6 => self.run(format!("{tool} --refresh --force{node}")),
+            6 => self.run(format!(
+                "crm_resource --refresh {}{node}",
+                resource.scope(id)
+            )),
             7 => self.run(format!("{tool} --restart --timeout 20s{node}")),
             8 => self.run_and_undo(meta("is-managed", "false"), meta("is-managed", "true")),
             9 => self.run_and_undo(meta("maintenance", "true"), meta("maintenance", "false")),
@@ -500,7 +512,7 @@ impl Generator {
                 place,
                 code: 0,
             });
-            return self.run(format!("crm_resource --resource {id} --refresh --force"));
+            return self.run(format!("crm_resource --refresh {}", resource.scope(&id)));
         } else if self.dice.chance(50) {
             let host = self.host();
             self.command(format!(
@@ -521,7 +533,7 @@ impl Generator {
         }
         let cleanups = [
             "crm_resource --cleanup".to_owned(),
-            format!("crm_resource --resource {id} --cleanup --force"),
+            format!("crm_resource --cleanup {}", resource.scope(&id)),
             format!("crm_resource --resource {} --cleanup", resource.id),
             format!("crm_resource --resource {} --refresh", resource.id),
             format!(

@@ -69,8 +69,11 @@ const SCENARIO: &str = "differential::sequences";
 /// stack and the path of the `systole` binary.
 const SIDE_VARIABLE: &str = "SYSTOLE_DIFF_SIDE";
 
-/// The seeds of the sample, and its number of steps.
-const SAMPLE: (&[u64], usize) = (&[1, 2], 10);
+/// The generated part of the sample: its seed and number of steps.
+const SAMPLE: (u64, usize) = (3, 10);
+
+/// The other part of the sample: steps on which Systole once differed.
+const REGRESSIONS: &str = include_str!("regressions.json");
 
 fn number(variable: &str) -> Option<usize> {
     let text = env::var(variable).ok()?;
@@ -134,16 +137,17 @@ fn sequences() -> Vec<(String, Sequence)> {
         let sequence = parsed.unwrap_or_else(|e| panic!("DIFF_REPLAY: {}: {e}", file.display()));
         return vec![("replay".to_owned(), sequence)];
     }
-    let (seeds, steps) = match number("DIFF_SEEDS") {
-        Some(count) => {
-            let first = number("DIFF_FIRST").unwrap_or(1) as u64;
-            ((first..).take(count).collect(), 20)
-        }
-        None => (SAMPLE.0.to_vec(), SAMPLE.1),
+    let generate = |seed: u64, steps| (format!("seed-{seed}"), generate::generate(seed, steps));
+    let Some(count) = number("DIFF_SEEDS") else {
+        let regressions = serde_json::from_str(REGRESSIONS).unwrap();
+        return vec![
+            generate(SAMPLE.0, SAMPLE.1),
+            ("regressions".to_owned(), regressions),
+        ];
     };
-    let steps = number("DIFF_STEPS").unwrap_or(steps);
-    let generate = |seed: u64| (format!("seed-{seed}"), generate::generate(seed, steps));
-    seeds.into_iter().map(generate).collect()
+    let seeds = (number("DIFF_FIRST").unwrap_or(1) as u64..).take(count);
+    let steps = number("DIFF_STEPS").unwrap_or(20);
+    seeds.map(|seed| generate(seed, steps)).collect()
 }
 
 /// The result for one sequence.
@@ -154,7 +158,7 @@ enum Outcome {
     /// Pacemaker gave each of Systole's differing results in another run.
     Race,
     /// The comparison ended early without an unexplained difference: the schedulers' versions
-    /// decided differently, or neither cluster came to rest.
+    /// decided differently, or Pacemaker did not come to rest.
     Incomplete,
     /// A difference is unexplained, but did not occur in every run.
     Intermittent,
@@ -201,8 +205,10 @@ fn repeat(name: &str, sequence: &Sequence, settings: &Settings) -> Result<Vec<Ru
         let logs = (settings.keep.as_ref()).map(|keep| keep.join(format!("{name}/run-{number}")));
         runs.push(compare::run(&next, &settings.program, logs.as_deref())?);
         let open = unexplained(&runs);
-        let is_complete = (runs.iter())
-            .any(|run| run.facts.len() > sequence.steps.len() || run.differences.is_empty());
+        let is_complete = (runs.iter()).any(|run| {
+            run.facts.len() > sequence.steps.len()
+                || (run.differences.is_empty() && !run.lacks_oracle)
+        });
         let is_tolerated = settings.is_sample && !open.iter().any(|it| is_constant(it, &runs));
         match open.last() {
             _ if !is_complete => {}
@@ -235,7 +241,7 @@ fn examine(name: &str, sequence: &Sequence, settings: &Settings) -> Report {
     let open = unexplained(&runs);
     let constant = open.iter().find(|it| is_constant(it, &runs));
     let longest = runs.iter().max_by_key(|run| run.facts.len()).unwrap();
-    report.steps = longest.facts.len() - 1;
+    report.steps = longest.facts.len().saturating_sub(1);
     report.calls = (longest.facts.iter().flat_map(|[pacemaker, _]| pacemaker))
         .filter(|(key, _)| key.kind == Kind::Calls)
         .map(|(_, calls)| calls.split(' ').count())

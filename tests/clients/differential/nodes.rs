@@ -24,10 +24,12 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(90);
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(25);
 
 /// The cluster options at the start, for both stacks. Pacemaker would otherwise wait 20 s for an
-/// existing DC, and run fewer actions at once on a busy machine.
+/// existing DC, and run fewer actions at once on a busy machine. `node-loss-timeout` is Systole's
+/// equivalent of Corosync's token timeout.
 const OPTIONS: &str = r#"<crm_config><cluster_property_set id="cib-bootstrap-options">
 <nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="false"/>
 <nvpair id="deadtime" name="dc-deadtime" value="4s"/>
+<nvpair id="loss" name="node-loss-timeout" value="5s"/>
 <nvpair id="load" name="load-threshold" value="0%"/>
 <nvpair id="actions" name="node-action-limit" value="30"/>
 </cluster_property_set></crm_config>"#;
@@ -140,7 +142,7 @@ impl<'a> Nodes<'a> {
             format!("node {{\nname: {name}\nnodeid: {id}\nring0_addr: {address}\n}}\n")
         });
         let corosync = format!(
-            "totem {{\nversion: 2\ncluster_name: demo\ntransport: udpu\n}}\n\
+            "totem {{\nversion: 2\ncluster_name: demo\ntransport: udpu\ntoken: 5000\n}}\n\
              system {{\nsched_rr: no\nmove_to_root_cgroup: no\n}}\n\
              logging {{\nto_syslog: no\n}}\n\
              quorum {{\nprovider: corosync_votequorum\n}}\nnodelist {{\n{}}}\n",
