@@ -101,6 +101,17 @@ const ACCEPTED: &[Accepted] = &[
         applies: |it, _| it.pacemaker.is_none() && it.key.call.ends_with(":demote"),
     },
     Accepted {
+        topic: "Stop after a failed start",
+        names: &[],
+        applies: |it, context| {
+            let calls = context.facts[1].get(&Key::new(Kind::Calls, &it.key.subject));
+            ["OCF_RESKEY_value", "OCF_RESKEY_soft"].contains(&it.key.name.as_str())
+                && it.key.call.ends_with(":stop")
+                && it.systole.is_some()
+                && calls.is_some_and(|calls| calls.contains("start="))
+        },
+    },
+    Accepted {
         topic: "Repeated notifications",
         names: &[],
         applies: |it, context| {
