@@ -20,6 +20,7 @@ pub mod prober;
 pub mod service;
 
 mod chaos;
+mod control_group;
 mod error;
 mod fence;
 mod host_init;

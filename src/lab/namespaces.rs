@@ -17,6 +17,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::Signal;
 
+use super::control_group::LabCgroup;
 use super::disk_freezer::{self, DiskFreezer, FREEZER_ROLE};
 
 /// Environment variable that tells a re-executed process its role.
@@ -70,6 +71,7 @@ pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
         | CloneFlags::CLONE_NEWIPC;
     let root = rustix::process::geteuid().is_root();
     let freezer = root.then(DiskFreezer::start).transpose()?;
+    let cgroup = LabCgroup::enter();
     if !(root && unshare(namespaces).is_ok()) {
         let (uid, gid) = (
             rustix::process::geteuid().as_raw(),
@@ -90,7 +92,7 @@ pub fn enter_namespaces() -> Result<NamespaceSide, NamespaceError> {
         .env(ROLE_ENV, "1")
         .envs(freezer.iter().map(DiskFreezer::socket_env))
         .status()?;
-    drop(freezer);
+    drop((cgroup, freezer));
     let code = status
         .code()
         .unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
