@@ -71,6 +71,8 @@ pub struct Cluster<'a> {
     /// The lab in which the daemons run.
     pub lab: &'a Lab,
     profile: Option<String>,
+    /// `OCF_ROOT` of the daemons and tools, if it is not the default.
+    ocf_root: Option<PathBuf>,
     daemons: Mutex<Vec<Job>>,
 }
 
@@ -87,9 +89,30 @@ impl<'a> Cluster<'a> {
         profile: Option<&str>,
         addresses: impl Fn(&str) -> Vec<Ipv4Addr>,
     ) -> Result<Self, ClusterError> {
+        Self::set_up(lab, profile, None, addresses)
+    }
+
+    /// Like `bootstrap`, but the cluster finds its agents in [`Lab::ocf_root`], which no disk fault
+    /// affects.
+    pub(super) fn bootstrap_with_lab_agents(
+        lab: &'a Lab,
+        profile: Option<&str>,
+    ) -> Result<Self, ClusterError> {
+        Self::set_up(lab, profile, Some(lab.ocf_root()), |name| {
+            vec![lab.ip(name)]
+        })
+    }
+
+    fn set_up(
+        lab: &'a Lab,
+        profile: Option<&str>,
+        ocf_root: Option<PathBuf>,
+        addresses: impl Fn(&str) -> Vec<Ipv4Addr>,
+    ) -> Result<Self, ClusterError> {
         let cluster = Self {
             lab,
             profile: profile.map(str::to_owned),
+            ocf_root,
             daemons: Mutex::default(),
         };
         let mut names = lab.names();
@@ -145,6 +168,18 @@ impl<'a> Cluster<'a> {
         self.run_checked(host, &argv)
     }
 
+    /// Runs one of Pacemaker's tools on a host and returns its standard output.
+    pub(super) fn tool(
+        &self,
+        host: &str,
+        name: &str,
+        args: &[&str],
+    ) -> Result<String, ClusterError> {
+        let program = self.lab.disk(host).join("tools").join(name);
+        let program = program.to_string_lossy();
+        self.run_checked(host, &[&[&*program], args].concat())
+    }
+
     /// Runs a program on a host with the CLI tools' environment. A non-zero exit status is not an
     /// error.
     pub fn run(&self, host: &str, argv: &[&str]) -> Result<Output, ClusterError> {
@@ -170,11 +205,15 @@ impl<'a> Cluster<'a> {
 
     fn env(&self, host: &str) -> Vec<(&'static str, String)> {
         let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/sbin:/usr/bin:/sbin:/bin".into());
-        vec![
+        let mut env = vec![
             ("SYSTOLE_DIR", self.lab.disk(host).display().to_string()),
             ("PATH", format!("{}:{path}", self.lab.bin().display())),
             ("HA_RSCTMP", "/run/resource-agents".to_owned()),
-        ]
+        ];
+        if let Some(root) = &self.ocf_root {
+            env.push(("OCF_ROOT", root.display().to_string()));
+        }
+        env
     }
 
     fn with_retries(
@@ -334,6 +373,17 @@ impl<'a> Cluster<'a> {
                 let level = &status["more"]["level"];
                 level["now"].is_u64() && level["now"] == level["ours"]
             })
+        })
+    }
+
+    /// Waits until all hosts vote. A host that has joined is a learner until it has caught up.
+    pub(super) fn await_all_voting(&self, limit_ms: u64) -> Result<(), ClusterError> {
+        let names = self.lab.names();
+        self.wait("all hosts to be voters", limit_ms, || {
+            let status = self.crm(&names[0], &["cluster", "status", "--json"]);
+            let status: serde_json::Value =
+                serde_json::from_str(&status.unwrap_or_default()).unwrap_or_default();
+            status["more"]["voters"].as_array().map(Vec::len) == Some(names.len())
         })
     }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{fs, thread};
 
 use super::disks::Disk;
 use super::lab::kill_and_wait;
@@ -15,7 +15,8 @@ use super::network::LinkManager;
 use crate::clock;
 
 const SOCKET_NAME: &str = "switch.sock";
-const DEFAULT_DIR: &str = "/run/systole-lab";
+/// The lab directory.
+pub(super) const DEFAULT_DIR: &str = "/run/systole-lab";
 
 /// Simulated power switch.
 pub(super) struct PowerSwitch {
@@ -27,8 +28,38 @@ pub(super) struct PowerSwitch {
     killing: Mutex<()>,
     /// Time (microseconds since boot) at which each killed host had no processes left.
     power_offs: Mutex<Vec<(u64, String)>>,
-    delay: Duration,
+    dir: PathBuf,
+    device: Mutex<DeviceState>,
     service_network: bool,
+}
+
+/// How the fence device treats requests.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct DeviceBehaviour {
+    /// Time from accepting a fencing request to acting on it. The device acts even if its client is
+    /// gone by then.
+    pub(super) delay: Duration,
+    /// Whether the device serves one session at a time, which then always takes `delay`.
+    pub(super) is_exclusive: bool,
+    /// Whether the device creates a host's [`isolation_marker`] instead of cutting its power.
+    pub(super) is_fabric: bool,
+}
+
+#[derive(Debug, Default)]
+struct DeviceState {
+    behaviour: DeviceBehaviour,
+    is_unavailable: bool,
+    sessions: u32,
+    /// Time (microseconds since boot) and target of each fencing request, also of rejected ones.
+    requests: Vec<(u64, String)>,
+    /// Hosts that fabric fencing has isolated since they were last taken.
+    isolated: Vec<String>,
+    completed_fencings: usize,
+}
+
+/// Returns the file that exists while fabric fencing blocks a host's access to shared storage.
+pub(super) fn isolation_marker(lab_dir: &Path, host: &str) -> PathBuf {
+    lab_dir.join(format!("{host}.isolated"))
 }
 
 /// A powered-on host.
@@ -52,7 +83,14 @@ impl PowerSwitch {
             log: Mutex::default(),
             killing: Mutex::default(),
             power_offs: Mutex::default(),
-            delay,
+            dir: dir.to_owned(),
+            device: Mutex::new(DeviceState {
+                behaviour: DeviceBehaviour {
+                    delay,
+                    ..DeviceBehaviour::default()
+                },
+                ..DeviceState::default()
+            }),
             service_network,
         });
         let serving = Arc::clone(&switch);
@@ -68,6 +106,44 @@ impl PowerSwitch {
     pub(super) fn register_host(&self, name: &str, pid: i32, disk: Option<Arc<Disk>>) {
         let host = PoweredHost { pid, disk };
         self.lock_hosts().insert(name.to_owned(), Some(host));
+    }
+
+    pub(super) fn set_behaviour(&self, behaviour: DeviceBehaviour) {
+        self.lock_device().behaviour = behaviour;
+    }
+
+    /// Makes the device reject all requests, or accept them again.
+    pub(super) fn set_unavailable(&self, is_unavailable: bool) {
+        self.lock_device().is_unavailable = is_unavailable;
+    }
+
+    /// Whether no request is in progress, and all isolated hosts have been taken.
+    pub(super) fn is_idle(&self) -> bool {
+        let device = self.lock_device();
+        device.sessions == 0 && device.isolated.is_empty()
+    }
+
+    /// Whether the host has power. This changes before its processes are killed.
+    pub(super) fn is_powered(&self, name: &str) -> bool {
+        self.lock_hosts().get(name).is_some_and(Option::is_some)
+    }
+
+    /// Returns the time and target of each fencing request since the last call.
+    pub(super) fn take_fence_requests(&self) -> Vec<(u64, String)> {
+        std::mem::take(&mut self.lock_device().requests)
+    }
+
+    /// Returns the hosts that fabric fencing has isolated since the last call.
+    pub(super) fn take_isolated_hosts(&self) -> Vec<String> {
+        std::mem::take(&mut self.lock_device().isolated)
+    }
+
+    pub(super) fn completed_fencings(&self) -> usize {
+        self.lock_device().completed_fencings
+    }
+
+    fn lock_device(&self) -> MutexGuard<'_, DeviceState> {
+        self.device.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn log(&self) -> Vec<(u64, String)> {
@@ -102,13 +178,13 @@ impl PowerSwitch {
         all.find(|(at, _)| *at <= by_us).map(|(at, _)| *at)
     }
 
-    fn lock_power_offs(&self) -> std::sync::MutexGuard<'_, Vec<(u64, String)>> {
+    fn lock_power_offs(&self) -> MutexGuard<'_, Vec<(u64, String)>> {
         self.power_offs
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock_hosts(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Option<PoweredHost>>> {
+    fn lock_hosts(&self) -> MutexGuard<'_, BTreeMap<String, Option<PoweredHost>>> {
         self.power.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -124,8 +200,41 @@ impl PowerSwitch {
         }
         let mut words = line.split_whitespace();
         let (action, host) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
+        let response = match self.open_session(action, host) {
+            Some(behaviour) => {
+                let response = self.execute(action, host, behaviour);
+                self.lock_device().sessions -= 1;
+                response
+            }
+            None => {
+                self.append_log(format!("switch: busy, rejected {action} of {host}"));
+                "error the device is busy".to_owned()
+            }
+        };
+        drop(writeln!(stream, "{response}"));
+    }
+
+    /// Records a request. Returns `None` if the device rejects it.
+    fn open_session(&self, action: &str, host: &str) -> Option<DeviceBehaviour> {
+        let mut device = self.lock_device();
+        if matches!(action, "off" | "reboot") {
+            device.requests.push((clock::boot_us(), host.to_owned()));
+        }
+        if device.is_unavailable || (device.behaviour.is_exclusive && device.sessions > 0) {
+            return None;
+        }
+        device.sessions += 1;
+        Some(device.behaviour)
+    }
+
+    /// Executes a request and returns the response.
+    fn execute(&self, action: &str, host: &str, behaviour: DeviceBehaviour) -> String {
+        if behaviour.is_exclusive && action == "status" {
+            thread::sleep(behaviour.delay);
+        }
+        let marker = isolation_marker(&self.dir, host);
         let state = self.lock_hosts().get(host).map(Option::is_some);
-        let response = match (action, state) {
+        match (action, state) {
             ("list", _) => {
                 let names: Vec<String> = self
                     .lock_hosts()
@@ -136,34 +245,52 @@ impl PowerSwitch {
                 names.join(" ")
             }
             (_, None) => format!("error no plug for host '{host}'"),
-            ("status", Some(true)) => "on".to_owned(),
-            ("status", Some(false)) => "off".to_owned(),
-            ("off" | "reboot", Some(power)) => {
+            ("status", Some(power)) => match behaviour.is_fabric {
+                true if !marker.exists() => "on".to_owned(),
+                false if power => "on".to_owned(),
+                _ => "off".to_owned(),
+            },
+            ("off" | "reboot", Some(_)) => {
                 self.append_log(format!(
                     "switch: received a request to power off {host} ({action})"
                 ));
-                thread::sleep(self.delay);
-                // Unplug the host before killing it, because the kernel keeps answering for a
-                // host's addresses until shortly after its last process exits.
-                let service = self.service_network.then(|| format!("{host}.svc"));
-                let mut cables = std::iter::once(host.to_owned()).chain(service);
-                let cut = match power {
-                    true => cables.try_for_each(|cable| unplug(&cable)),
-                    false => Ok(()),
+                thread::sleep(behaviour.delay);
+                let done = match behaviour.is_fabric {
+                    true => self.isolate(host, &marker),
+                    false => self.power_off(host),
                 };
-                match cut {
-                    Ok(()) => {
-                        self.kill(host);
-                        self.append_log(format!("switch: {host} has no power"));
-                        "ok".to_owned()
-                    }
-                    Err(e) => format!("error {e}"),
-                }
+                self.lock_device().completed_fencings += usize::from(done.is_ok());
+                done.map_or_else(|e| format!("error {e}"), |()| "ok".to_owned())
             }
-            ("on", Some(_)) => "ok".to_owned(),
+            ("on", Some(_)) => {
+                if fs::remove_file(marker).is_ok() {
+                    self.append_log(format!("switch: {host} is unfenced"));
+                }
+                "ok".to_owned()
+            }
             _ => format!("error unknown action '{action}'"),
-        };
-        drop(writeln!(stream, "{response}"));
+        }
+    }
+
+    fn isolate(&self, host: &str, marker: &Path) -> io::Result<()> {
+        fs::write(marker, "")?;
+        self.lock_device().isolated.push(host.to_owned());
+        self.append_log(format!("switch: {host} is cut off from shared storage"));
+        Ok(())
+    }
+
+    fn power_off(&self, host: &str) -> io::Result<()> {
+        // Unplug the host before killing it, because the kernel keeps answering for a host's
+        // addresses until shortly after its last process exits.
+        if self.is_powered(host) {
+            unplug(host)?;
+            if self.service_network {
+                unplug(&format!("{host}.svc"))?;
+            }
+        }
+        self.kill(host);
+        self.append_log(format!("switch: {host} has no power"));
+        Ok(())
     }
 }
 

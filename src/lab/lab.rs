@@ -120,7 +120,7 @@ pub struct Lab {
     config: LabConfig,
     runtime: tokio::runtime::Runtime,
     hosts: BTreeMap<String, Host>,
-    switch: Arc<PowerSwitch>,
+    pub(super) switch: Arc<PowerSwitch>,
     pub(super) disks: Disks,
     /// Active network impairments, by host.
     impairments: Mutex<BTreeMap<String, InstalledImpairment>>,

@@ -49,6 +49,10 @@ pub fn dispatch(args: &[String]) -> Option<u8> {
         [_, "lab", "outages", rest @ ..] => Some(outages::main(rest)),
         [_, "lab-fetch", rest @ ..] => Some(service::fetch_main(rest)),
         [name, rest @ ..] if name.ends_with("lab-database") => Some(service::database_main(rest)),
+        [_, "lab-ledger", rest @ ..] => Some(chaos::service::main(rest)),
+        [name, rest @ ..] if name.ends_with(chaos::service::AGENT_PATH) => {
+            Some(chaos::service::agent_main(rest))
+        }
         [_, "lab-host", rest @ ..] => Some(host_init::main(rest)),
         [_, "lab-writer", rest @ ..] => Some(disks::writer_main(rest)),
         [_, "lab-prober", rest @ ..] => Some(prober::main(rest)),

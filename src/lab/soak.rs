@@ -21,8 +21,8 @@ use super::suspicions::LogTailer;
 use crate::clock::{self, Mono};
 
 const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-/// Resource configuration, shared with the chaos test.
-const RESOURCE_CONFIG: &str = include_str!("chaos/chaos.crm");
+/// The resources that run during the test.
+const RESOURCE_CONFIG: &str = include_str!("soak.crm");
 /// Polling interval for the daemon logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,5 +1,5 @@
-//! `systole lab chaos`: injects sequential and overlapping faults into a test cluster and audits
-//! it.
+//! `systole lab chaos`: runs generated configurations on a test cluster, injects overlapping faults
+//! and operator actions, and audits the result.
 //!
 //! Inputs: the command options, such as duration and seed.
 //! Outputs: a report of the injected faults, the client's writes and the audit findings.
@@ -7,45 +7,67 @@
 //! directory); with `--on`, the named machines.
 //!
 //! ```text
-//! round:   faults, operator commands, client writes -> heal all -> the cluster settles -> audits
+//! world -> plan -> faults, operator, client -> heal all -> the cluster settles -> verdict
+//!                  services ---------------------> ledger ------------------------^
 //! ```
 //!
-//! The seed determines the sequence of faults. Their outcome depends on the machine's timing.
+//! The seed determines the configurations and each round's plan. The outcome depends on the
+//! machine's timing.
 
 mod audit;
 mod faults;
+mod inject;
+mod ledger;
 mod machines;
+mod operator;
+mod plan;
+mod report;
+pub(crate) mod service;
+mod supervise;
+mod verdict;
 mod workload;
+mod world;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use nix::mount::{MsFlags, mount};
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
-use rustix::process::Signal;
-use serde::Serialize;
+use systole_cluster::presence::Timing;
 
-use self::audit::{AuditState, UsageSample};
+use self::audit::AuditState;
 use self::faults::Fault;
+use self::inject::ActiveFault;
+use self::operator::Operator;
+use self::plan::{Action, Intensity, Planner, Step};
+use self::report::{Progress, Report};
+use self::supervise::Supervision;
+use self::verdict::Disturbance;
 use self::workload::WorkloadClient;
-use super::cluster::{Cluster, Prober};
+use self::world::{Device, World, WorldLimits, value_name};
+use super::cluster::Cluster;
 use super::error::HarnessError;
+use super::fence::DeviceBehaviour;
 use super::lab::{Job, Lab, LabConfig};
 use super::namespaces::{NamespaceSide, enter_namespaces};
-use crate::clock::Mono;
+use crate::clock::{self, Mono};
 
-const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
 /// Size of each host's disk, small enough to fill.
 const DISK_SIZE: &str = "size=192m";
 /// Polling interval of the main loop.
 const TICK: Duration = Duration::from_millis(25);
+/// The rounds that each configuration goes through before the next one replaces it.
+const ROUNDS: [Intensity; 3] = [
+    Intensity::Tolerable,
+    Intensity::OneHost,
+    Intensity::AllHosts,
+];
 
 /// Repeatedly inject faults into a cluster of namespaces on this machine, and audit it between
 /// rounds.
@@ -55,7 +77,8 @@ const TICK: Duration = Duration::from_millis(25);
     after_help = "Examples:\n  systole lab chaos --minutes 10\n  systole lab chaos --minutes 120 \
                   --seed 7 --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only \
                   power-off,pause\n  systole lab chaos --disks /var/tmp --only \
-                  power-off,storage-stall\n  systole lab chaos --list\n  systole lab chaos --on \
+                  power-off,storage-stall\n  systole lab chaos \
+                  --devices fabric,none --actions reload,replace\n  systole lab chaos --list\n  systole lab chaos --on \
                   h1,h2,h3 --minutes 30\n  systole lab chaos --on h1,h2,h3 --only power-off,cut \
                   --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every audit passed. 1: an \
                   audit failed; the seed and the violation are printed.\nAll effects stay inside \
@@ -72,7 +95,7 @@ struct Args {
     /// Test duration in minutes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
-    /// Random seed for the fault sequence
+    /// Random seed for the configurations, faults and operator actions
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of cluster hosts
@@ -81,6 +104,19 @@ struct Args {
     /// Run without a fence device
     #[arg(long)]
     no_fencing: bool,
+    /// Fence devices from which each generated configuration gets one
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "DEVICE")]
+    #[arg(default_value = "power,slow,busy,fabric", conflicts_with_all = ["no_fencing", "on"])]
+    devices: Vec<Device>,
+    /// Longest time that a generated service takes to stop
+    #[arg(
+        long,
+        default_value_t = 60,
+        value_name = "SECONDS",
+        conflicts_with = "on"
+    )]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=60))]
+    max_stop: u64,
     /// Timing profile of the daemons: fast, normal or wan
     #[arg(long)]
     profile: Option<String>,
@@ -104,6 +140,15 @@ struct Args {
     /// Inject only these faults
     #[arg(long, value_enum, value_delimiter = ',', value_name = "FAULT")]
     only: Vec<Fault>,
+    /// Let the simulated operator perform only these actions
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        value_name = "ACTION",
+        conflicts_with = "on"
+    )]
+    actions: Vec<Action>,
     /// Seconds of fault injection between audits
     #[arg(long, default_value_t = 40, value_name = "SECONDS")]
     round: u64,
@@ -116,68 +161,6 @@ struct Args {
     /// List the available faults
     #[arg(long)]
     list: bool,
-}
-
-/// Result of a chaos test.
-#[derive(Debug, Default, Serialize)]
-struct Report {
-    seed: u64,
-    hosts: u8,
-    fencing: bool,
-    seconds: u64,
-    rounds: u32,
-    faults: BTreeMap<String, u32>,
-    /// Faults skipped because this machine does not support them.
-    left_out: Vec<String>,
-    fenced: usize,
-    /// Number of times a guard killed a daemon that did not stop its resources in time.
-    guard_acted: u32,
-    writes_acknowledged: u64,
-    writes_in_doubt: u64,
-    /// The longest time from the end of a round's faults to a settled cluster.
-    slowest_settling_ms: u64,
-    /// Each daemon's resource usage after the first and after the last round.
-    sizes: BTreeMap<String, (UsageSample, UsageSample)>,
-    violations: Vec<String>,
-}
-
-impl Report {
-    /// Whether to run another round: no violation so far, and the round limit is not reached.
-    fn should_continue(&self, rounds: Option<u32>) -> bool {
-        self.violations.is_empty() && rounds.is_none_or(|rounds| self.rounds < rounds)
-    }
-
-    /// Prints the report. Returns `true` if there were no violations.
-    fn print(&self, json: bool) -> Result<bool, HarnessError> {
-        if json {
-            writeln!(io::stdout(), "{}", serde_json::to_string_pretty(self)?)?;
-            return Ok(self.violations.is_empty());
-        }
-        let faults = self.faults.iter();
-        let faults: Vec<String> = faults.map(|(name, n)| format!("{name} {n}")).collect();
-        writeln!(
-            io::stdout(),
-            "\n{} s, {} rounds, seed {}: {} violations\nfaults: {}; {} fencings; guards killed {} \
-             daemons\nwrites: {} acknowledged, {} in doubt; longest time to settle {} ms",
-            self.seconds,
-            self.rounds,
-            self.seed,
-            self.violations.len(),
-            faults.join(", "),
-            self.fenced,
-            self.guard_acted,
-            self.writes_acknowledged,
-            self.writes_in_doubt,
-            self.slowest_settling_ms,
-        )?;
-        for (host, (first, last)) in &self.sizes {
-            writeln!(
-                io::stdout(),
-                "{host}: {first} after the first round, {last} after the last one"
-            )?;
-        }
-        Ok(self.violations.is_empty())
-    }
 }
 
 /// Entry point of `systole lab chaos`. Returns the exit status.
@@ -236,53 +219,88 @@ fn run_chaos(args: &Args) -> Result<bool, HarnessError> {
         lab.file_systems()?;
     }
     std::fs::create_dir_all(lab.dir().join("shared"))?;
-    let cluster = Cluster::bootstrap(&lab, args.profile.as_deref())?;
-    cluster.await_all_online(20_000)?;
-    cluster.load(include_str!("chaos.crm"))?;
-    if args.no_fencing {
-        cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
-    }
-    let prober = Prober::start(&lab, VIP)?;
-    prober.await_reply(30_000)?;
+    std::fs::File::create(service::LEDGER_PATH)?;
+    let agent = lab.ocf_root().join(service::AGENT_PATH);
+    std::fs::create_dir_all(agent.parent().expect("the agent is in a directory"))?;
+    std::os::unix::fs::symlink(lab.program(), agent)?;
+    let cluster = Cluster::bootstrap_with_lab_agents(&lab, args.profile.as_deref())?;
+    cluster.await_all_online(60_000)?;
+    cluster.await_level(60_000)?;
+    cluster.await_all_voting(60_000)?;
     let client = WorkloadClient::new(&cluster, args.seed);
-    client.reset_counter()?;
+    let progress = Progress {
+        json: args.json,
+        started: Mono::now(),
+    };
+    let operator = Operator::new(&cluster, &progress);
+    let mut rng = StdRng::seed_from_u64(args.seed);
     let mut chaos = ChaosTest {
         args,
         lab: &lab,
         cluster: &cluster,
         client: &client,
-        rng: StdRng::seed_from_u64(args.seed),
-        started: Mono::now(),
-        off_since: BTreeMap::new(),
-        exited_since: BTreeMap::new(),
-        disk_failed_at: BTreeMap::new(),
-        killed_by_test: BTreeSet::new(),
+        operator: &operator,
+        progress: &progress,
+        world: generate_world(args, &lab, &mut rng, 1),
+        rng,
+        supervision: Supervision::default(),
         supported_faults: Vec::new(),
         active_faults: Vec::new(),
         writers: BTreeMap::new(),
+        disturbances: Vec::new(),
         audit_state: AuditState::default(),
         report: Report {
             seed: args.seed,
             hosts: args.hosts,
-            fencing: !args.no_fencing,
+            fencing: args.devices().iter().any(|it| *it != Device::None),
             ..Report::default()
         },
     };
-    chaos.print_progress(&format!("{} hosts, seed {}.", args.hosts, args.seed))?;
+    // The daemons' logs show wall-clock time.
+    let now = jiff::Timestamp::from_millisecond(clock::wall_ms()).unwrap_or_default();
+    progress.print(&format!(
+        "{} hosts, seed {}, started at {now}.",
+        args.hosts, args.seed
+    ))?;
     chaos.detect_supported_faults()?;
-    chaos.run()?;
+    let done = chaos.run();
+    if done.is_err() || !chaos.report.violations.is_empty() {
+        chaos.dump_logs()?;
+    }
+    done?;
     chaos.print_report()
 }
 
-/// Prints a timestamped progress line.
-fn print_progress_line(json: bool, started: Mono, text: &str) -> io::Result<()> {
-    let at_s = Mono::now().since(started) as f64 / 1000.0;
-    let line = format!("{at_s:9.3}  {text}");
-    if json {
-        writeln!(io::stderr(), "{line}")
-    } else {
-        writeln!(io::stdout(), "{line}")
+impl Args {
+    fn devices(&self) -> &[Device] {
+        match self.no_fencing {
+            true => &[Device::None],
+            false => &self.devices,
+        }
     }
+
+    fn actions(&self) -> &[Action] {
+        match self.actions.as_slice() {
+            [] => Action::value_variants(),
+            some => some,
+        }
+    }
+}
+
+fn generate_world(args: &Args, lab: &Lab, rng: &mut StdRng, number: u32) -> World {
+    let limits = WorldLimits {
+        hosts: &lab.names(),
+        devices: args.devices(),
+        max_stop_ms: args.max_stop * 1000,
+        varies_loss_timeout: args.profile.is_none(),
+    };
+    World::generate(rng, number, &limits)
+}
+
+/// A thread that runs one operator action.
+struct OperatorThread<'scope> {
+    action: Action,
+    handle: ScopedJoinHandle<'scope, Result<(), HarnessError>>,
 }
 
 struct ChaosTest<'a> {
@@ -290,29 +308,26 @@ struct ChaosTest<'a> {
     lab: &'a Lab,
     cluster: &'a Cluster<'a>,
     client: &'a WorkloadClient<'a>,
+    operator: &'a Operator<'a>,
+    progress: &'a Progress,
+    /// Generates configurations and plans, and nothing that depends on timing.
     rng: StdRng,
-    started: Mono,
-    /// Powered-off hosts, with the time each was first seen off.
-    off_since: BTreeMap<String, Mono>,
-    /// Hosts whose daemon exited, with the time at which each exit was first seen.
-    exited_since: BTreeMap<String, Mono>,
-    /// Last time each host's disk was seen to reject writes.
-    disk_failed_at: BTreeMap<String, Mono>,
-    /// Hosts whose daemon the test killed.
-    killed_by_test: BTreeSet<String>,
+    world: World,
+    supervision: Supervision,
     /// Faults that this machine supports.
     supported_faults: Vec<Fault>,
-    /// Active faults, with the time at which each is healed.
-    active_faults: Vec<(Mono, Fault, String)>,
+    active_faults: Vec<ActiveFault>,
     /// Background writers on the hosts' disks.
     writers: BTreeMap<String, Job>,
+    /// This round's disturbances, except the operator's, with their start times.
+    disturbances: Vec<(u64, Disturbance)>,
     audit_state: AuditState,
     report: Report,
 }
 
-impl ChaosTest<'_> {
+impl<'a> ChaosTest<'a> {
     fn print_progress(&self, text: &str) -> io::Result<()> {
-        print_progress_line(self.args.json, self.started, text)
+        self.progress.print(text)
     }
 
     fn record_violation(&mut self, what: String) -> io::Result<()> {
@@ -321,196 +336,169 @@ impl ChaosTest<'_> {
         Ok(())
     }
 
-    fn random_below(&mut self, n: u64) -> u64 {
-        self.rng.random_range(0..n)
+    /// Returns the longest interruption that must have no effect, or 0 if the timing profile is too
+    /// fast for a loaded machine to guarantee anything.
+    fn tolerance_ms(&self) -> u64 {
+        match self.args.profile.as_deref().and_then(Timing::profile) {
+            Some(Timing::FAST) => 0,
+            Some(Timing::WAN) => self.world.loss_timeout_ms - 2_000,
+            _ => self.world.loss_timeout_ms - 1_000,
+        }
     }
 
     fn run(&mut self) -> Result<(), HarnessError> {
-        let end = self.started.plus(self.args.minutes * 60_000);
-        while Mono::now() < end && self.report.should_continue(self.args.rounds) {
-            self.run_round()?;
+        for host in self.lab.names() {
+            self.start_service_manager(&host)?;
         }
-        self.report.seconds = Mono::now().since(self.started) / 1000;
+        let end = self.progress.started.plus(self.args.minutes * 60_000);
+        while Mono::now() < end && self.report.should_continue(self.args.rounds) {
+            let position = self.report.rounds as usize % ROUNDS.len();
+            if position == 0 && self.report.rounds > 0 {
+                self.replace_world()?;
+            }
+            if position == 0 && self.report.violations.is_empty() {
+                self.load_world()?;
+            }
+            if self.report.violations.is_empty() {
+                self.run_round(ROUNDS[position])?;
+                self.audit_round()?;
+                self.report.rounds += 1;
+            }
+        }
+        self.report.seconds = Mono::now().since(self.progress.started) / 1000;
         Ok(())
     }
 
-    fn run_round(&mut self) -> Result<(), HarnessError> {
-        let until = Mono::now().plus(self.args.round * 1000);
-        let stop = AtomicBool::new(false);
-        let client = self.client;
+    /// Stops and deletes all resources, and generates the next configuration.
+    fn replace_world(&mut self) -> Result<(), HarnessError> {
+        let stop_all = ["configure", "property", "stop-all-resources=true"];
+        self.cluster.crm_on_any_host(&stop_all)?;
+        if let Some(problem) = self.wait_until(Self::check_all_stopped)? {
+            return Ok(self.record_violation(format!("after stop-all-resources: {problem}"))?);
+        }
+        self.cluster.crm_on_any_host(&["configure", "erase"])?;
+        self.operator.forget_cibs();
+        let number = self.report.configurations.values().sum::<u32>() + 1;
+        self.world = generate_world(self.args, self.lab, &mut self.rng, number);
+        Ok(())
+    }
+
+    /// Loads the configuration and waits until it runs.
+    fn load_world(&mut self) -> Result<(), HarnessError> {
+        let (device, delay_ms) = (self.world.device, self.world.device_delay_ms);
+        self.lab.switch.set_behaviour(DeviceBehaviour {
+            delay: Duration::from_millis(delay_ms),
+            is_exclusive: device == Device::Busy,
+            is_fabric: device == Device::Fabric,
+        });
+        let (name, text) = (value_name(&device), self.world.to_crm());
+        self.print_progress(&format!(
+            "configuration with fence device {name} ({delay_ms} ms):\n{}",
+            text.trim_end()
+        ))?;
+        *self.report.configurations.entry(name).or_default() += 1;
+        self.cluster.load(&text)?;
+        match self.wait_until(Self::check_convergence)? {
+            Some(problem) => self.record_violation(format!("before any fault: {problem}"))?,
+            None => self.forget_history(),
+        }
+        Ok(())
+    }
+
+    /// Plans and executes a round, then heals all faults and waits for the operator to finish.
+    fn run_round(&mut self, intensity: Intensity) -> Result<(), HarnessError> {
+        let number = self.report.rounds + 1;
+        let kind = match intensity {
+            Intensity::Tolerable => "short interruptions",
+            Intensity::OneHost => "faults on one host",
+            Intensity::AllHosts => "faults on all hosts",
+        };
+        self.print_progress(&format!("round {number}: {kind}"))?;
+        let planner = Planner {
+            world: &self.world,
+            faults: &self.supported_faults,
+            actions: self.args.actions(),
+            round_ms: self.args.round * 1000,
+            tolerance_ms: self.tolerance_ms(),
+        };
+        let steps = planner.plan(&mut self.rng, intensity);
+        let (client, stop) = (self.client, AtomicBool::new(false));
         thread::scope(|scope| {
             let writer = scope.spawn(|| client.run(&stop));
-            let mut next = Mono::now().plus(500 + self.random_below(2_000));
-            let injected = loop {
-                let now = Mono::now();
-                if now >= until {
-                    break Ok(());
-                }
-                if now >= next {
-                    if let Err(e) = self.inject_random_fault(now) {
-                        break Err(e);
-                    }
-                    next = now.plus(200 + self.random_below(5_000));
-                }
-                if let Err(e) = self.supervise_hosts(now) {
-                    break Err(e);
-                }
-                thread::sleep(TICK);
-            };
+            let mut threads = Vec::new();
+            let done = self.execute(scope, steps, &mut threads);
             stop.store(true, Ordering::Relaxed);
-            let wrote = writer
-                .join()
-                .map_err(|_| io::Error::other("the client panicked"));
-            injected.and_then(|()| Ok(wrote?))
-        })?;
-        self.settle()?;
-        self.report.rounds += 1;
-        Ok(())
-    }
-
-    /// Heals all faults, waits for the cluster to recover fully, and audits it.
-    fn settle(&mut self) -> Result<(), HarnessError> {
-        let since = Mono::now();
-        for (_, fault, host) in std::mem::take(&mut self.active_faults) {
-            self.heal(fault, &host)?;
-        }
-        while self.lab.names().iter().any(|host| !self.is_healthy(host)) {
-            self.supervise_hosts(Mono::now())?;
-            thread::sleep(TICK);
-        }
-        self.client.revert_operator_commands()?;
-        let problem = self.audit(since);
-        let took_ms = Mono::now().since(since);
-        self.report.slowest_settling_ms = self.report.slowest_settling_ms.max(took_ms);
-        let number = self.report.rounds + 1;
-        match problem? {
-            Some(problem) => {
-                self.record_violation(format!("round {number}: {problem}"))?;
-                self.dump_logs()?;
+            done?;
+            self.heal_due_faults(Mono(u64::MAX))?;
+            while !threads.is_empty() || !writer.is_finished() {
+                self.tick(&mut threads)?;
             }
-            None => self.print_progress(&format!(
-                "round {number}: settled and audited in {took_ms} ms"
-            ))?,
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
-    /// Whether the host is powered on and its daemon is running.
-    fn is_healthy(&self, host: &str) -> bool {
-        let daemon = self.cluster.daemon(host);
-        self.lab.is_on(host) && daemon.is_some_and(|daemon| self.lab.is_running(&daemon))
-    }
-
-    /// Heals the faults whose time is up. Also powers hosts on and restarts daemons, as an
-    /// administrator and systemd would.
-    fn supervise_hosts(&mut self, now: Mono) -> Result<(), HarnessError> {
-        for host in self.lab.names() {
-            if self.has_disk_fault(&host) {
-                self.disk_failed_at.insert(host, now);
+    fn execute<'scope>(
+        &mut self,
+        scope: &'scope Scope<'scope, '_>,
+        steps: Vec<(u64, Step)>,
+        threads: &mut Vec<OperatorThread<'scope>>,
+    ) -> Result<(), HarnessError>
+    where
+        'a: 'scope,
+    {
+        let start = Mono::now();
+        for (at_ms, step) in steps {
+            while Mono::now() < start.plus(at_ms) {
+                self.tick(threads)?;
             }
-        }
-        let (due, rest) = std::mem::take(&mut self.active_faults)
-            .into_iter()
-            .partition(|(end, ..)| *end <= now);
-        self.active_faults = rest;
-        for (_, fault, host) in due {
-            self.heal(fault, &host)?;
-        }
-        for host in self.lab.names() {
-            if !self.lab.is_on(&host) {
-                self.exited_since.remove(&host);
-                let since = *self.off_since.entry(host.clone()).or_insert(now);
-                if now.since(since) >= 1_500 {
-                    self.off_since.remove(&host);
-                    self.print_progress(&format!("powering on {host}"))?;
-                    self.lab.boot(&host)?;
-                    if !self.has_disk_fault(&host) {
-                        self.free_disk(&host);
+            match step {
+                Step::Inject(injection) => self.inject(injection)?,
+                Step::Operate(it) if it.action == Action::Reload => self.reload(&it.host)?,
+                Step::Operate(operation) => {
+                    let (operator, world) = (self.operator, self.world.clone());
+                    let action = operation.action;
+                    if action == Action::Replace {
+                        self.supervision.being_replaced = Some(operation.host.clone());
                     }
-                    self.start(&host)?;
-                }
-            } else if !self.is_healthy(&host) {
-                let was_killed = self.killed_by_test.contains(&host);
-                if !self.exited_since.contains_key(&host) && !was_killed {
-                    self.classify_daemon_exit(now, &host)?;
-                }
-                let since = *self.exited_since.entry(host.clone()).or_insert(now);
-                // Same restart delay as in our systemd unit.
-                if now.since(since) >= if was_killed { 100 } else { 1_000 } {
-                    self.start(&host)?;
+                    let handle = scope.spawn(move || operator.run(&world, &operation));
+                    threads.push(OperatorThread { action, handle });
                 }
             }
+        }
+        while Mono::now() < start.plus(self.args.round * 1000) {
+            self.tick(threads)?;
         }
         Ok(())
     }
 
-    /// Classifies a daemon exit that the test did not cause.
-    fn classify_daemon_exit(&mut self, now: Mono, host: &str) -> io::Result<()> {
-        let log = self.log_tail(host, 12);
-        if log.contains("resources in time: killed it") {
-            // The daemon was paused or starved, so the guard acted as designed.
-            self.report.guard_acted += 1;
-            return self.print_progress(&format!("{host}: the guard killed the daemon"));
+    /// One iteration of the main loop: supervises the hosts and collects finished operator actions.
+    fn tick(&mut self, threads: &mut Vec<OperatorThread<'_>>) -> Result<(), HarnessError> {
+        thread::sleep(TICK);
+        let finished = threads.extract_if(.., |it| it.handle.is_finished());
+        let finished: Vec<OperatorThread<'_>> = finished.collect();
+        // A daemon that the operator stopped must be seen while its host is still being replaced.
+        self.supervise_hosts()?;
+        for OperatorThread { action, handle } in finished {
+            if action == Action::Replace {
+                self.supervision.being_replaced = None;
+            }
+            match handle.join() {
+                Ok(Err(HarnessError::Cluster(e))) => {
+                    self.record_violation(format!("a removed node could not join again: {e}"))?;
+                }
+                Ok(done) => done?,
+                Err(panic) => std::panic::resume_unwind(panic),
+            }
         }
-        // Also accept a disk fault that ended recently. The daemon takes a moment to exit, so the
-        // disk may be healed before the exit is seen.
-        let failed_at = self.disk_failed_at.get(host);
-        if failed_at.is_some_and(|at| now.since(*at) < 2_000) {
-            return self.print_progress(&format!(
-                "{host}: the daemon exited because disk writes failed"
-            ));
-        }
-        self.record_violation(format!("the daemon on {host} exited unexpectedly:\n{log}"))
-    }
-
-    fn start(&mut self, host: &str) -> Result<(), HarnessError> {
-        self.exited_since.remove(host);
-        self.killed_by_test.remove(host);
-        match self.cluster.start_daemon(host) {
-            // The host lost power again in the meantime.
-            Err(_) if !self.lab.is_on(host) => Ok(()),
-            done => Ok(done?),
-        }
-    }
-
-    fn has_disk_fault(&self, host: &str) -> bool {
-        let mut active = self.active_faults.iter();
-        active.any(|(_, fault, at)| fault.fails_disk_writes() && at == host)
-    }
-
-    fn log_tail(&self, host: &str, lines: usize) -> String {
-        let log = std::fs::read_to_string(self.lab.log(host, "daemon")).unwrap_or_default();
-        let all: Vec<&str> = log.lines().collect();
-        all[all.len().saturating_sub(lines)..].join("\n")
-    }
-
-    /// Prints the tail of each host's log. Also saves the full logs, because the cause of a failure
-    /// may lie long before the tail.
-    fn dump_logs(&self) -> io::Result<()> {
-        let log_dir = std::env::temp_dir().join(format!("systole-chaos-{}", self.args.seed));
-        std::fs::create_dir_all(&log_dir)?;
-        for host in self.lab.names() {
-            let end = self.log_tail(&host, 40);
-            writeln!(io::stderr(), "--- end of the log of {host}:\n{end}")?;
-            let whole = log_dir.join(format!("{host}.log"));
-            std::fs::copy(self.lab.log(&host, "daemon"), whole)?;
-        }
-        writeln!(io::stderr(), "--- full logs are in {}", log_dir.display())
+        Ok(())
     }
 
     fn print_report(mut self) -> Result<bool, HarnessError> {
-        let cut = |(_, text): &(u64, String)| text.ends_with("has no power");
-        self.report.fenced = self.lab.switch_log().iter().filter(|one| cut(one)).count();
+        self.report.fenced = self.lab.switch.completed_fencings();
         let (acknowledged, in_doubt) = self.client.write_counts();
         self.report.writes_acknowledged = acknowledged;
         self.report.writes_in_doubt = in_doubt;
+        self.report.actions = self.operator.accepted();
         self.report.print(self.args.json)
-    }
-
-    fn signal(&self, host: &str, signal: Signal) -> Result<(), HarnessError> {
-        match self.cluster.signal_daemon(host, signal) {
-            Err(_) if !self.lab.is_on(host) => Ok(()),
-            done => Ok(done?),
-        }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{COMMAND_TIMEOUT, RealCluster};
-use crate::chaos::audit::UsageSample;
+use crate::chaos::report::UsageSample;
 use crate::xml::{Element, Limits, parse};
 
 /// OCF exit codes for an active resource: running or promoted. // rules/cluster §14

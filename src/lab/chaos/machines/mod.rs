@@ -24,7 +24,8 @@ use rand::{RngExt, SeedableRng};
 
 use self::remote_shell::RemoteShell;
 use super::faults::Fault;
-use super::{Args, HarnessError, Report, TICK};
+use super::report::{Progress, Report};
+use super::{Args, HarnessError, TICK};
 use crate::clock::Mono;
 
 /// Timeout for a command on a machine.
@@ -198,7 +199,8 @@ impl<'a> RealCluster<'a> {
     }
 
     fn print_progress(&self, text: &str) -> io::Result<()> {
-        super::print_progress_line(self.args.json, self.started, text)
+        let (json, started) = (self.args.json, self.started);
+        Progress { json, started }.print(text)
     }
 
     fn run_on(&self, host: &str, argv: &[&str]) -> Result<String, HarnessError> {
