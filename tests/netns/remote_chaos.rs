@@ -1,5 +1,6 @@
-//! `systole lab chaos --on`: injects faults into an existing cluster from outside. Lab hosts stand
-//! in for the machines, and an `nsenter` script for ssh.
+//! `systole lab chaos`: a short run in its own lab, and one with `--on`, which injects faults into
+//! an existing cluster from outside. There, lab hosts stand in for the machines, and an `nsenter`
+//! script for ssh.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -11,10 +12,49 @@ use systole::demo::lab::Lab;
 
 use crate::cluster::{Stage, on_stage_of};
 
-pub(crate) const SCENARIOS: &[crate::Scenario] = &[(
-    "remote_chaos::injects_faults_into_an_existing_cluster",
-    injects_faults_into_an_existing_cluster,
-)];
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    (
+        "remote_chaos::injects_faults_into_an_existing_cluster",
+        injects_faults_into_an_existing_cluster,
+    ),
+    (
+        "chaos::a_generated_configuration_survives_faults_and_an_operator",
+        a_generated_configuration_survives_faults_and_an_operator,
+    ),
+];
+
+/// One round of short interruptions, and one of faults that make the cluster recover services.
+// rules/safety S1, S2, S5, S16
+fn a_generated_configuration_survives_faults_and_an_operator() {
+    let output = Command::new(env!("CARGO_BIN_EXE_systole"))
+        .args([
+            "lab",
+            "chaos",
+            "--json",
+            "--seed",
+            "7",
+            "--devices",
+            "power",
+        ])
+        .args(["--rounds", "2", "--round", "12", "--max-stop", "1"])
+        .args(["--only", "cut,cut-all,pause,power-off,stop-fails"])
+        .args(["--actions", "maintenance,push-cib,voters,standby,replace"])
+        // The command creates its own namespaces inside those of this scenario.
+        .env_remove("SYSTOLE_LAB_INSIDE")
+        .output()
+        .unwrap();
+    let progress = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{progress}");
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["violations"], serde_json::json!([]), "{progress}");
+    assert_eq!(report["rounds"], 2, "{progress}");
+    for count in ["writes_acknowledged", "stops"] {
+        assert!(report[count].as_u64() > Some(0), "{count}: {progress}");
+    }
+    let power_offs = report["faults"]["power-off"].as_u64();
+    assert!(power_offs > Some(0), "{progress}");
+    assert_ne!(report["actions"], serde_json::json!({}), "{progress}");
+}
 
 fn injects_faults_into_an_existing_cluster() {
     for program in ["nft", "nsenter"] {
