@@ -78,7 +78,8 @@ const ROUNDS: [Intensity; 3] = [
                   --seed 7 --hosts 5\n  systole lab chaos --minutes 2 --no-fencing --only \
                   power-off,pause\n  systole lab chaos --disks /var/tmp --only \
                   power-off,storage-stall\n  systole lab chaos \
-                  --devices fabric,none --actions reload,replace\n  systole lab chaos --list\n  systole lab chaos --on \
+                  --devices fabric,none --actions reload,replace\n  systole lab chaos --list\n  \
+                  systole lab chaos --on \
                   h1,h2,h3 --minutes 30\n  systole lab chaos --on h1,h2,h3 --only power-off,cut \
                   --reach \"ssh -l admin {} sudo\"\n\nExit status 0: every audit passed. 1: an \
                   audit failed; the seed and the violation are printed.\nAll effects stay inside \
