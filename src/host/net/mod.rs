@@ -4,13 +4,16 @@
 //!
 //! Outputs: current kernel state; netlink requests; ARP and NDP frames.
 //!
-//! Side effects: netlink, packet sockets, `nft`, interface sysctls under `/proc/sys/net`.
+//! Side effects: netlink, packet sockets, `nft`, interface sysctls under `/proc/sys/net`; `recovery`
+//! writes state files and runs cluster tools.
 
+pub(crate) mod events;
 pub mod garp;
 pub mod lease;
 pub mod link;
 mod ndp;
 pub mod nft;
+pub(crate) mod recovery;
 mod types;
 
 pub(crate) use types::broadcast_of;

@@ -5,7 +5,7 @@
 //!
 //! Outputs: an exit status, the exit reason on standard error, meta-data on standard output.
 //!
-//! Side effects: enters network namespaces on request; spawns this binary.
+//! Side effects: enters network namespaces on request; spawns this binary and cluster tools.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -21,8 +21,10 @@ use serde::{Deserialize, Serialize};
 use crate::terms::OcfExit;
 
 mod metadata;
+mod tool;
 
 pub use metadata::{OcfMetadata, Parameter, parameter};
+pub(crate) use tool::run_tool;
 
 /// The environment of an action.
 pub type Env = BTreeMap<String, String>;

@@ -7,11 +7,12 @@ use std::time::Duration;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease;
 use super::param::{self, VrrpParams};
-use super::{attribute, link, no_accept, recovery, speaker, vmac};
+use super::{attribute, link, no_accept, speaker, vmac};
 use crate::clock::Mono;
 use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
+use crate::net::recovery::{LinkRecovery, WATCH_ACTION};
 use crate::ocf::{self, Env, OcfError};
 use crate::terms::OcfExit;
 
@@ -39,11 +40,12 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 let result = speaker::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
-            recovery::WATCH_ACTION => {
+            WATCH_ACTION => {
                 let param = param::parse_params(env)?;
-                ocf::detach_session();
-                let result = recovery::watch(env, &param).await;
-                result.map_err(|e| OcfError::error(format!("failed to watch the link: {e}")))
+                let is_usable = |snapshot: &NetworkSnapshot, _: &str| {
+                    link::find_fault(&param, snapshot).is_none()
+                };
+                recovery(env).watch(is_usable).await
             }
             _ => monitor(env).await,
         }
@@ -51,20 +53,29 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     Ok(OcfExit::OK)
 }
 
+fn recovery(env: &Env) -> LinkRecovery<'_> {
+    LinkRecovery::new("vrrp", env)
+}
+
+/// Records a link fault. The watcher checks all interfaces of the speaker, so none is named.
+fn record_link_fault(env: &Env) {
+    recovery(env).record_fault("");
+}
+
 async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     let param = param::parse_params(env)?;
     let snapshot = read_network().await?;
     check_tools(&param)?;
-    check_interfaces_exist(&param, &snapshot).inspect_err(|_| recovery::record_fault(env))?;
+    check_interfaces_exist(&param, &snapshot).inspect_err(|_| record_link_fault(env))?;
     if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         return response.error.map_or(Ok(query_status(env).await?), Err);
     }
     // If an earlier action failed on a link that is still unusable, fail at once: waiting for the
     // link would delay the move to another node.
-    if recovery::is_waiting(env)
+    if recovery(env).is_waiting()
         && let Some(fault) = link::find_fault(&param, &snapshot)
     {
-        recovery::record_fault(env);
+        record_link_fault(env);
         return Err(OcfError::error(format!("fault: {fault}")));
     }
     await_address_expiry(&param).await?;
@@ -97,7 +108,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
 /// cleaned up when the link returns.
 fn fault_error(env: &Env, response: SpeakerResponse) -> OcfError {
     if response.is_link_fault {
-        recovery::record_fault(env);
+        record_link_fault(env);
     }
     OcfError::error(response.text)
 }
@@ -192,14 +203,7 @@ async fn migrate_from(env: &Env) -> Result<(), OcfError> {
 async fn stop(env: &Env) -> Result<(), OcfError> {
     stop_speaker(env, &SpeakerRequest::Stop).await?;
     attribute::remove(env).await;
-    // A failed stop would escalate to fencing, so only warn.
-    if let Err(error) = recovery::spawn_watcher(env) {
-        drop(writeln!(
-            io::stderr(),
-            "WARNING: failed to watch the link: {error}; run `crm resource cleanup` when the link \
-             is back up"
-        ));
-    }
+    recovery(env).spawn_watcher();
     Ok(())
 }
 

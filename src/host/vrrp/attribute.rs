@@ -3,7 +3,6 @@
 //! slow and must not run at the election's priority.
 
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -11,11 +10,9 @@ use tokio::sync::watch;
 use super::control::resource_name;
 use super::status::SpeakerState;
 use crate::clock::Mono;
-use crate::ocf::Env;
-use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
+use crate::ocf::{Env, run_tool};
+use crate::process::ProcessOutput;
 
-/// Timeout of a cluster tool.
-const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The detailed status, which no rule reads, is refreshed after this many state updates.
 const STATUS_REFRESH_EVERY: u32 = 12;
@@ -100,26 +97,6 @@ async fn run_attrd_updater(env: &Env, prefix: &str, args: &[&str]) -> Option<Pro
 }
 
 /// Returns the resource name without an instance number: clone instances share one name.
-pub(super) fn base_name(env: &Env) -> &str {
+fn base_name(env: &Env) -> &str {
     resource_name(env).split(':').next().unwrap_or_default()
-}
-
-/// Runs a cluster tool. Returns `None` unless it succeeds.
-pub(super) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<ProcessOutput> {
-    let path = env
-        .get("PATH")
-        .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
-    let tool = path
-        .split(':')
-        .map(|dir| Path::new(dir).join(name))
-        .find(|tool| tool.is_file())?;
-    let mut spec = ProcessSpec::new(tool).timeout(UPDATE_TIMEOUT);
-    for word in args {
-        spec = spec.arg(word);
-    }
-    for (name, value) in env {
-        spec = spec.env(name, value);
-    }
-    let output = run(spec, std::future::pending()).await;
-    (output.how == ProcessExit::Exited(0)).then_some(output)
 }

@@ -13,7 +13,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          backup, contested or fault.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["speak", super::recovery::WATCH_ACTION],
+    own: &["speak", crate::net::recovery::WATCH_ACTION],
 };
 
 /// Parameters that identify the virtual router come first; changing one restarts the speaker. The

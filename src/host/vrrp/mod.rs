@@ -27,7 +27,6 @@ mod link;
 mod no_accept;
 mod notify;
 mod probe;
-mod recovery;
 mod socket;
 mod speaker;
 mod sync_group;

@@ -12,7 +12,7 @@ use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::io::unix::AsyncFd;
 
 use super::param::VrrpParams;
-use super::timer::register_fd;
+use crate::net::events::register_fd;
 use crate::net::garp::Mac;
 use crate::net::{LinkInfo, NetworkSnapshot};
 

@@ -10,8 +10,8 @@ use tokio::io::unix::AsyncFd;
 
 use super::packet::{AH, Advert, Checksum, Datagram, Ipv4HeaderFields, TRAFFIC_CLASS, VRRP};
 use super::param::VrrpParams;
-use super::timer::register_fd;
 use crate::net::LinkInfo;
+use crate::net::events::register_fd;
 
 /// `IPPROTO_RAW`: packets are sent with their IP header.
 const IPPROTO_RAW: i32 = 255;

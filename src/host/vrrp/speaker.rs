@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::announce::AnnounceSchedule;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease::{self, AddressManager};
-use super::link::{LinkEvents, check_links, no_source_fault};
+use super::link::{check_links, no_source_fault};
 use super::machine::{Effect, Event, Machine, State, SyncGroupState};
 use super::notify::{self, NotifyEvent, ScriptNotifier};
 use super::packet::{Advert, Checksum};
@@ -23,6 +23,7 @@ use super::timer::BootTimer;
 use super::validate::{AcceptedAdvert, AdvertValidator, RejectedAdvert};
 use super::{attribute, no_accept, vmac};
 use crate::clock::{boot_us, wall_s};
+use crate::net::events::LinkEvents;
 use crate::net::{LinkInfo, garp};
 use crate::ocf::{Env, OcfError};
 

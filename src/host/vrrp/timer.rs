@@ -1,8 +1,8 @@
-//! Readiness and timer wake-ups. The timer includes time spent in system suspend, so a host that
+//! Timer wake-ups. The timer includes time spent in system suspend, so a host that
 //! resumes detects immediately that it is late.
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
@@ -10,14 +10,7 @@ use rustix::time::{
 };
 use tokio::io::unix::AsyncFd;
 
-/// Registers a descriptor with the runtime for readiness notifications.
-#[expect(
-    deprecated,
-    reason = "the argument owns its descriptor, and the alternative needs `unsafe`"
-)]
-pub(super) fn register_fd<T: AsRawFd>(owner: T) -> io::Result<AsyncFd<T>> {
-    AsyncFd::new(owner)
-}
+use crate::net::events::register_fd;
 
 /// A `timerfd` timer.
 pub(super) struct BootTimer(AsyncFd<OwnedFd>);

@@ -1,0 +1,29 @@
+//! Calls the cluster's command-line tools from an agent.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::Env;
+use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
+
+const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs a cluster tool. Returns `None` unless it succeeds.
+pub(crate) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<ProcessOutput> {
+    let path = env
+        .get("PATH")
+        .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
+    let tool = path
+        .split(':')
+        .map(|dir| Path::new(dir).join(name))
+        .find(|tool| tool.is_file())?;
+    let mut spec = ProcessSpec::new(tool).timeout(TOOL_TIMEOUT);
+    for word in args {
+        spec = spec.arg(word);
+    }
+    for (name, value) in env {
+        spec = spec.env(name, value);
+    }
+    let output = run(spec, std::future::pending()).await;
+    (output.how == ProcessExit::Exited(0)).then_some(output)
+}
