@@ -13,6 +13,7 @@ use super::plan::{self, AddressPlacement, Health};
 use crate::clock::Mono;
 use crate::net::garp::{self, PacketSocket};
 use crate::net::link::{self, LinkError, RouteNetlink};
+use crate::net::recovery::{LinkRecovery, WATCH_ACTION};
 use crate::net::{NetworkChange, NetworkSnapshot};
 use crate::ocf::{self, Env, OcfError, is_probe};
 use crate::terms::OcfExit;
@@ -43,7 +44,10 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     runtime.block_on(async {
         match action {
             "start" => start(env, &param).await,
-            "stop" => stop(env, &param).await,
+            "stop" => stop(env, &param)
+                .await
+                .inspect(|_| recovery(env).spawn_watcher()),
+            WATCH_ACTION => recovery(env).watch(has_carrier).await.map(|()| OcfExit::OK),
             "validate-all" => validate(&param).await,
             // Only announcement parameters are reloadable; the announcer reads them when it starts.
             "reload" | "reload-agent" => start(env, &param).await,
@@ -65,6 +69,16 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     })
 }
 
+fn recovery(env: &Env) -> LinkRecovery<'_> {
+    LinkRecovery::new("IPaddr2", env)
+}
+
+/// Whether an interface has carrier. One that does not exist has none.
+fn has_carrier(snapshot: &NetworkSnapshot, interface: &str) -> bool {
+    let link = snapshot.find_link(interface);
+    link.is_some_and(|link| link.up && link.carrier)
+}
+
 async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
     let netlink = RouteNetlink::connect()?;
     let snapshot = read_network_state(&netlink, param).await?;
@@ -73,7 +87,12 @@ async fn start(env: &Env, param: &VipParams) -> Result<OcfExit, OcfError> {
         .iter()
         .any(|step| matches!(step, NetworkChange::Add(_)));
     if param.address.check_link {
-        await_carrier(&netlink, &snapshot, placement, &steps).await?;
+        let carrier = await_carrier(&netlink, &snapshot, placement, &steps).await;
+        if carrier.is_err() {
+            // A failed start bans the resource from this node, but only until the link returns.
+            recovery(env).record_fault(&snapshot.link(placement.link).name);
+        }
+        carrier?;
     }
     if adds && param.announce.check_duplicate {
         refuse_duplicate(param, &snapshot, placement)?;

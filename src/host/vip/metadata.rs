@@ -1,5 +1,6 @@
 //! OCF metadata of the agent.
 
+use crate::net::recovery::WATCH_ACTION;
 use crate::ocf::{OcfMetadata, Parameter, parameter};
 
 pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
@@ -9,7 +10,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          using netlink and raw frames without helper programs.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["announce", "hold", "keep", "forward"],
+    own: &["announce", "hold", "keep", "forward", WATCH_ACTION],
 };
 
 const NONE: Option<&str> = None;
