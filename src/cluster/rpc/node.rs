@@ -439,7 +439,7 @@ pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let text = read_text_file(path)?;
     let mut unknown = Vec::new();
     let settings = toml::Deserializer::parse(&text).map_err(bad)?;
-    let parsed = serde_ignored::deserialize(settings, |name| unknown.push(name.to_string()));
+    let parsed = serde_ignored::deserialize(settings, |name| unknown.push(setting_name(&name)));
     for name in unknown {
         tracing::warn!(
             path = %path.display(),
@@ -448,6 +448,11 @@ pub(super) fn load_toml<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
         );
     }
     parsed.map_err(bad)
+}
+
+/// Returns a setting's dotted key. `Path` itself prints an optional table as an extra `?` component.
+fn setting_name(path: &serde_ignored::Path<'_>) -> String {
+    path.to_string().replace("?.", "")
 }
 
 /// Reads a text file.
@@ -479,6 +484,15 @@ pub(super) fn file_error(action: &'static str, path: &Path, e: &std::io::Error) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn misplaced_setting_is_named_by_its_key() {
+        let text = toml::Deserializer::parse("[metrics]\nprofile = \"fast\"\n").unwrap();
+        let mut unknown = Vec::new();
+        let _: Settings =
+            serde_ignored::deserialize(text, |name| unknown.push(setting_name(&name))).unwrap();
+        assert_eq!(unknown, ["metrics.profile"]);
+    }
 
     /// Returns settings in which every key is set. Keys that have a default are set to that
     /// default.
