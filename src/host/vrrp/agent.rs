@@ -144,12 +144,7 @@ async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
             .snapshot(None)
             .await
             .map_err(|e| OcfError::error(e.to_string()))?;
-        let local = snapshot.addresses.iter().find(|local| {
-            param
-                .all_addresses()
-                .any(|configured| configured.ip == local.ip)
-        });
-        match local {
+        match lease::find_present(param.all_addresses(), &snapshot) {
             None => return Ok(()),
             Some(local) if Mono::now() >= deadline => {
                 let name = &snapshot.link(local.link).name;
@@ -235,8 +230,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     while Mono::now() < deadline {
         let snapshot = netlink.snapshot(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;
-        let is_ours = |ip| ours.iter().any(|address| address.ip == ip);
-        if !snapshot.addresses.iter().any(|local| is_ours(local.ip)) {
+        if lease::find_present(ours.iter(), &snapshot).is_none() {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -7,7 +7,7 @@ use super::param::VirtualAddress;
 pub(super) use crate::net::lease::MAX_EXPIRY_MS;
 use crate::net::lease::RENEW_MS;
 use crate::net::link::{LinkError, RouteNetlink, promotes_secondaries};
-use crate::net::{NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
+use crate::net::{AddressInfo, NetworkChange, NetworkSnapshot, NewAddress, broadcast_of};
 
 /// Renewal interval.
 pub(super) const RENEW_INTERVAL_US: u64 = RENEW_MS * 1000;
@@ -87,6 +87,21 @@ impl AddressManager {
             .apply(&NetworkChange::Remove { link, ip, prefix })
             .await
     }
+}
+
+/// Finds one of `addresses` on this host. A copy on the loopback interface does not count unless
+/// the address belongs there: a director that is also a real server has such a copy permanently.
+pub(super) fn find_present<'a, 's>(
+    mut addresses: impl Iterator<Item = &'a VirtualAddress>,
+    snapshot: &'s NetworkSnapshot,
+) -> Option<&'s AddressInfo> {
+    addresses.find_map(|address| {
+        let mut copies = snapshot.addresses.iter().filter(|it| it.ip == address.ip);
+        copies.find(|copy| {
+            let link = snapshot.link(copy.link);
+            !link.loopback || address.dev.as_ref() == Some(&link.name)
+        })
+    })
 }
 
 /// Pairs each address with its interface index. Enables `promote_secondaries`, so that the expiry

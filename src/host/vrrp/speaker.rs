@@ -403,11 +403,10 @@ impl Speaker {
         // As on start, reject a newly configured address that is already on this host: another
         // program or resource owns it.
         if let Ok(snapshot) = self.address_manager.snapshot().await {
-            let is_new = |ip: std::net::IpAddr| {
-                param.all_addresses().any(|a| a.ip == ip)
-                    && !self.param.all_addresses().any(|a| a.ip == ip)
-            };
-            if let Some(local) = snapshot.addresses.iter().find(|local| is_new(local.ip)) {
+            let is_new = |new: &&VirtualAddress| self.param.all_addresses().all(|a| a.ip != new.ip);
+            if let Some(local) =
+                lease::find_present(param.all_addresses().filter(is_new), &snapshot)
+            {
                 let reason = format!(
                     "address {} is already on interface {}; remove it, because the VRRP speaker \
                      adds it itself",
