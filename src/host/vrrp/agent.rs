@@ -66,13 +66,17 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     let param = param::parse_params(env)?;
     let snapshot = read_network().await?;
     check_tools(&param)?;
-    check_interfaces_exist(&param, &snapshot).inspect_err(|_| record_link_fault(env))?;
+    // In a pair, the speaker itself waits for a missing interface.
+    if !param.is_pair {
+        check_interfaces_exist(&param, &snapshot).inspect_err(|_| record_link_fault(env))?;
+    }
     if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         return response.error.map_or(Ok(query_status(env).await?), Err);
     }
     // If an earlier action failed on a link that is still unusable, fail at once: waiting for the
     // link would delay the move to another node.
-    if recovery(env).is_waiting()
+    if !param.is_pair
+        && recovery(env).is_waiting()
         && let Some(fault) = link::find_fault(&param, &snapshot)
     {
         record_link_fault(env);
@@ -87,7 +91,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
             return Err(startup_error(&mut child));
         }
         match request_speaker(env, &SpeakerRequest::Status).await? {
-            Some(response) if response.state != "fault" => return Ok(response),
+            Some(response) if !has_failed(env, &response) => return Ok(response),
             Some(response) if Mono::now() >= deadline => {
                 stop_speaker(env, &SpeakerRequest::Stop).await?;
                 return Err(fault_error(env, response));
@@ -102,6 +106,12 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
+}
+
+/// Whether the speaker's state is a failure of the resource, after which the cluster tries another
+/// node. A host of a pair has no other node.
+fn has_failed(env: &Env, response: &SpeakerResponse) -> bool {
+    response.state == "fault" && !param::is_pair(env)
 }
 
 /// Returns the error for a speaker in the fault state. If a link is the cause, the failure is
@@ -270,7 +280,7 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
             OcfExit::NOT_RUNNING,
             "the VRRP speaker has exited",
         )),
-        Some(response) if response.state == "fault" => Err(fault_error(env, response)),
+        Some(response) if has_failed(env, &response) => Err(fault_error(env, response)),
         Some(response) => {
             // This output is for operators; the cluster uses the attribute.
             drop(writeln!(io::stdout(), "{}", response.text));

@@ -8,8 +8,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::control::resource_name;
+use super::daemon_contact::DaemonContact;
 use super::status::SpeakerState;
-use crate::clock::Mono;
+use crate::clock::{Mono, boot_us};
 use crate::ocf::{Env, run_tool};
 use crate::process::ProcessOutput;
 
@@ -20,11 +21,15 @@ const STATUS_REFRESH_EVERY: u32 = 12;
 const STATUS_MIN_INTERVAL_MS: u64 = 1000;
 const ATTRD_UPDATER: &str = "attrd_updater";
 
-/// Starts the thread, which publishes the latest status until the sender is dropped.
+/// Starts the thread, which publishes the latest status until the sender is dropped. Each accepted
+/// update is recorded in `contact`.
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerState>> {
+pub(super) fn spawn_publisher(
+    env: &Env,
+    contact: DaemonContact,
+) -> io::Result<watch::Sender<SpeakerState>> {
     let env = env.clone();
     let (sender, mut statuses) = watch::channel(SpeakerState::default());
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -39,7 +44,10 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerStat
                 while changed.is_ok() {
                     let status = statuses.borrow_and_update().clone();
                     // Refresh periodically, since a restarted daemon has lost the attribute.
-                    let _ = run_attrd_updater(&env, "", &["-U", &status.state]).await;
+                    let updated = run_attrd_updater(&env, "", &["-U", &status.state]).await;
+                    if updated.is_some() {
+                        contact.record(boot_us());
+                    }
                     let value = status.value();
                     updates += 1;
                     let is_new = value != published;

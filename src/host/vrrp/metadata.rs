@@ -184,6 +184,23 @@ const PARAMETERS: &[Parameter] = &[
          vrrp_sync_group.",
     ).reloadable(),
     parameter(
+        "pair",
+        "boolean",
+        Some("false"),
+        "Speaker of one host of a pair",
+        "Set by systole pair, whose cluster has no other node for the speaker. If true, a fault \
+         does not fail the resource: the speaker keeps running, and rejoins the election when the \
+         fault ends. A daemon that has not responded for 15 seconds also counts as a fault.",
+    ).reloadable(),
+    parameter(
+        "fault",
+        "string",
+        None,
+        "Reason to stay out of the election",
+        "While this is set, the speaker is in the fault state and reports this text. Use it with \
+         pair=true, in a parameter set whose rule reads the result of a check.",
+    ).reloadable(),
+    parameter(
         "accept",
         "boolean",
         Some("true"),
@@ -373,8 +390,8 @@ mod tests {
                 let parsed = param::parse_params(&env(Some((name, default)))).unwrap();
                 assert_eq!(parsed, plain, "default of {name}");
             }
-            // Any text is a valid interface, resource or user name, or password.
-            if !["interface", "auth_pass", "together", "notify_user"].contains(name) {
+            // Any text is a valid interface, resource or user name, password or fault.
+            if !["interface", "auth_pass", "together", "notify_user", "fault"].contains(name) {
                 let error = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");
                 assert!(error.reason.starts_with(&prefix), "{}", error.reason);

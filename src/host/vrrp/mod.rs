@@ -22,6 +22,7 @@ pub mod validate;
 mod announce;
 mod attribute;
 mod control;
+mod daemon_contact;
 mod lease;
 mod link;
 mod no_accept;
@@ -39,4 +40,17 @@ use crate::ocf;
 pub fn called_as(args: &[String]) -> Option<u8> {
     let rest = ocf::called_as("vrrp", args)?;
     Some(ocf::main(&metadata::AGENT_METADATA, rest, agent::run))
+}
+
+/// Checks a speaker's parameters without looking at the host.
+///
+/// # Errors
+/// Names the invalid parameter and gives a hint.
+#[doc(hidden)]
+pub fn check_parameters<'a>(
+    parameters: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<(), String> {
+    let env = parameters.map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.to_owned()));
+    let parsed = param::parse_params(&env.collect());
+    parsed.map(drop).map_err(|error| error.reason)
 }

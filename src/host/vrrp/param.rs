@@ -79,6 +79,10 @@ pub(super) struct VrrpParams {
     pub(super) accept: bool,
     /// Other resources in the sync group.
     pub(super) sync_group: Vec<String>,
+    /// Whether the cluster is one host of a pair, so that no other node can run this speaker.
+    pub(super) is_pair: bool,
+    /// A fault that the configuration imposes, typically through a rule on a check's result.
+    pub(super) fault: Option<String>,
     pub(super) garp: GarpSettings,
     pub(super) notify: NotifyConfig,
 }
@@ -187,6 +191,8 @@ pub(super) fn parse_params(env: &Env) -> Result<VrrpParams, OcfError> {
         startup_delay_ms: raw.number("startup_delay", 0, 0, 1000)? * 1000,
         accept: raw.boolean("accept", true)?,
         sync_group: parse_sync_group(&raw)?,
+        is_pair: raw.boolean("pair", false)?,
+        fault: raw.text("fault").map(str::to_owned),
         garp: GarpSettings {
             count: raw.number("arp_count", 5, 0, 10_000)?,
             interval_ms: raw.number("arp_interval", 200, 1, 3_600_000)?.into(),
@@ -212,6 +218,11 @@ pub(super) fn addresses_to_remove(env: &Env) -> Vec<VirtualAddress> {
 /// Whether rules for `accept=false` may have been installed.
 pub(super) fn may_have_drop_rules(env: &Env) -> bool {
     RawParams(env).boolean("accept", true) == Ok(false)
+}
+
+/// Whether the resource has `pair=true`, even if other parameters are invalid.
+pub(super) fn is_pair(env: &Env) -> bool {
+    RawParams(env).boolean("pair", false) == Ok(true)
 }
 
 impl VrrpParams {

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::announce::AnnounceSchedule;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
+use super::daemon_contact::DaemonContact;
 use super::lease::{self, AddressManager};
 use super::link::{check_links, no_source_fault};
 use super::machine::{Effect, Event, Machine, State, SyncGroupState};
@@ -51,7 +52,8 @@ enum WakeReason {
 /// # Errors
 /// Fails if the control socket or netlink cannot be opened.
 pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
-    let attribute = attribute::spawn_publisher(env)?;
+    let daemon = DaemonContact::new(boot_us());
+    let attribute = attribute::spawn_publisher(env, daemon.clone())?;
     let notifier = ScriptNotifier::start(env, log)?;
     // Raise the priority only now, so that the helper threads and their tools do not inherit it.
     if let Err(error) = crate::process::set_realtime_priority() {
@@ -60,12 +62,16 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
     lock_memory(env);
     let link_events = LinkEvents::open()?;
     let mut terminated = signal(SignalKind::terminate())?;
-    let mut speaker = Speaker::new(env.clone(), param, attribute, notifier)?;
+    let mut speaker = Speaker::new(env.clone(), param, attribute, notifier, daemon)?;
     if speaker.param.drops_packets() {
         let applied = no_accept::apply_rules(env, &speaker.param).await;
         applied.map_err(io::Error::other)?;
     }
     speaker.check_interface().await;
+    // A speaker is created in the fault state, so a fault at startup is not a change of state.
+    if speaker.param.is_pair && (speaker.is_link_fault || speaker.param.fault.is_some()) {
+        speaker.notify(NotifyEvent::Fault);
+    }
     // Listen only after the first interface check, so that clients get a meaningful state.
     let mut requests = control::listen(env)?;
     let (member_tx, mut member_rx) = mpsc::channel(16);
@@ -92,6 +98,10 @@ pub(super) async fn run(env: &Env, param: VrrpParams) -> io::Result<()> {
             }
         };
         speaker.handle(wake_reason).await;
+        let is_running = *speaker.machine.state() != State::Ended;
+        if is_running && speaker.fault.is_none() && speaker.imposed_fault().is_some() {
+            speaker.check_interface().await;
+        }
         speaker.publish_member_state();
     }
     speaker.shut_down(requests).await;
@@ -118,6 +128,7 @@ struct Speaker {
     attribute: watch::Sender<SpeakerState>,
     status_tracker: SpeakerStatusTracker,
     notifier: ScriptNotifier,
+    daemon: DaemonContact,
     /// Whether this speaker is handing over to another speaker of the cluster.
     is_moving: bool,
     /// Whether this speaker was master when it stopped. If so, a backup notification is due.
@@ -149,6 +160,7 @@ impl Speaker {
         param: VrrpParams,
         attribute: watch::Sender<SpeakerState>,
         notifier: ScriptNotifier,
+        daemon: DaemonContact,
     ) -> io::Result<Self> {
         let unknown = if param.is_v4 {
             std::net::Ipv4Addr::UNSPECIFIED.into()
@@ -166,6 +178,7 @@ impl Speaker {
             fault: None,
             is_link_fault: false,
             notifier,
+            daemon,
             is_moving: false,
             was_master: false,
             machine: Machine::new(param.settings(unknown)),
@@ -355,7 +368,10 @@ impl Speaker {
     async fn handle_request(&mut self, request: SpeakerRequest) -> SpeakerResponse {
         let mut error = None;
         match request {
-            SpeakerRequest::Status => self.check_interface().await,
+            SpeakerRequest::Status => {
+                self.daemon.record(boot_us());
+                self.check_interface().await;
+            }
             SpeakerRequest::Reload(env) => error = self.reload(env).await.err(),
             SpeakerRequest::Inherit => {
                 self.sync_group.start_move_grace(boot_us());
@@ -459,10 +475,17 @@ impl Speaker {
             .unwrap_or_default()
     }
 
-    /// Checks whether the interface is usable, and opens it.
+    /// Returns a fault that does not come from an interface.
+    fn imposed_fault(&self) -> Option<String> {
+        let unresponsive = || self.daemon.fault(boot_us()).filter(|_| self.param.is_pair);
+        self.param.fault.clone().or_else(unresponsive)
+    }
+
+    /// Checks whether the speaker can take part in the election, and opens the interface.
     async fn check_interface(&mut self) {
         self.recheck_us = None;
         let opened = self.open_interface().await;
+        let opened = opened.and_then(|()| self.imposed_fault().map_or(Ok(()), Err));
         self.fault = opened.as_ref().err().cloned();
         match opened.and_then(|()| self.sync_group.fault().map_or(Ok(()), Err)) {
             Ok(()) => {
