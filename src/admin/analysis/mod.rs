@@ -10,6 +10,7 @@ pub mod events;
 pub mod explain;
 pub mod fencing_attempts;
 pub mod forecast;
+pub mod pair;
 pub(crate) mod pending_ops;
 pub mod problems;
 pub mod quorum;

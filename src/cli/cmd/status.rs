@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     access,
-    analysis::{problems, service, takeover},
+    analysis::{pair, problems, service, takeover},
     args::{StatusArgs, StatusKeyword},
     cib::Cib,
     clock,
@@ -275,7 +275,9 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
             .iter()
             .map(|it| format!("  * {it}")),
     );
-    if let Some(line) = protection_summary(cib, facts) {
+    if pair::is_enabled(cib) {
+        lines.push(format!("  * Pair mode: {}", pair::DESCRIPTION));
+    } else if let Some(line) = protection_summary(cib, facts) {
         lines.push(format!("  * {line}"));
     }
     let nodes = facts.nodes.len();

@@ -5,9 +5,11 @@
 //! apply log entries identically, whatever its release. A whole CIB is upgraded from its schema to
 //! the newest one, and rejected if invalid. If a whole configuration lists different nodes, its
 //! node list is replaced with this cluster's. Any other write that would exclude a member is
-//! rejected.
+//! rejected. So is a write that breaks the rules of pair mode.
 
 use std::collections::BTreeMap;
+
+use systole_admin::analysis::pair;
 
 use super::{Service, live_status};
 use crate::cib::config::chains;
@@ -16,6 +18,7 @@ use crate::cib::schema::{self, SchemaStrictness};
 use crate::cib::status::node_state::NodeState;
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::outcome::Failure;
+use crate::raft::State;
 use crate::rpc::AdminRequest;
 use crate::terms::{CrmExit, NodeId, NodeName};
 use crate::xml::{self, Element};
@@ -23,6 +26,7 @@ use crate::xml::{self, Element};
 impl Service {
     /// Checks a request and returns it, rewritten if necessary.
     pub(super) fn admit(&self, mut request: AdminRequest) -> Result<AdminRequest, Failure> {
+        let needs_confirmation = matches!(request, AdminRequest::Try { .. });
         let (AdminRequest::Write { command, .. } | AdminRequest::Try { command, .. }) =
             &mut request
         else {
@@ -52,8 +56,47 @@ impl Service {
             }
         }
         check_dependency_chains(&state.cib, command, state.schema_strictness())?;
+        check_pair_mode(&state, command, needs_confirmation)?;
         Ok(request)
     }
+}
+
+/// Rejects a write that breaks the rules of pair mode.
+fn check_pair_mode(
+    state: &State,
+    command: &Command,
+    needs_confirmation: bool,
+) -> Result<(), Failure> {
+    fn names_option(root: &Element) -> bool {
+        let mut attributes = root.descendants().flat_map(Element::attrs);
+        attributes.any(|(_, value)| value == pair::OPTION)
+    }
+    fn sets_option(command: &Command) -> bool {
+        match &command.op {
+            Op::CommitTransaction(parts) => parts.iter().any(sets_option),
+            _ => command.input.as_ref().is_some_and(names_option),
+        }
+    }
+    // Skip the dry run in clusters that have never used the mode.
+    let has_option = || state.cib.section("crm_config").is_some_and(names_option);
+    if command.is_status_only() || !(has_option() || sets_option(command)) {
+        return Ok(());
+    }
+    let Some(after) = dry_run_cib(&state.cib, command, state.schema_strictness()) else {
+        return Ok(()); // The write will be rejected anyway, with its own error.
+    };
+    let refusal = |why: &str| (CrmExit::UNSAFE, format!("nothing was changed: {why}"));
+    // A rollback does not pass through this check, so it must never cross a change of the mode.
+    if (needs_confirmation || state.trial.is_some())
+        && pair::is_enabled(&state.cib) != pair::is_enabled(&after)
+    {
+        return Err(refusal(
+            "pair mode cannot be turned on or off while a change may be rolled back. Omit \
+             --confirm-within, and confirm or revert any earlier change first",
+        ));
+    }
+    let membership = pair::Membership::classify(state.members.values(), state.two_node);
+    pair::check_change(&state.cib, &after, membership).map_err(|why| refusal(&why))
 }
 
 /// Rejects a write that makes a dependency chain longer than the scheduler supports.

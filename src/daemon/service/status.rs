@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use systole_admin::analysis::pair;
+
 use super::Service;
 use crate::rpc::ClusterStatus;
 
@@ -91,6 +93,7 @@ impl Service {
             "disk_free_mib": crate::diagnostics::free_mib(self.executor.agent_environment()),
             "watchdog": *self.shared.watchdog.lock().expect("lock is not poisoned"),
             "two_node": self.two_node_status(),
+            "pair_mode": pair::is_enabled(&self.raft.local().cib),
             "level": self.level_status(),
             "voters": self.raft.voters().into_iter().flatten().collect::<BTreeSet<_>>(),
             "fencing": { "history": *self.fencer.history() },

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{DoctorInput, Finding, Severity};
 use crate::{
+    analysis::pair,
     balance::config::{self, Check, CheckKind},
     policy::{RscIdx, facts::Facts},
     show::virtual_server::{
@@ -40,6 +41,10 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
             continue;
         }
         seen.push(&it.xml_id);
+    }
+    // The master of a pair normally hears no adverts, and cannot use IPaddr2.
+    if pair::is_enabled(input.cib) {
+        found.retain(|finding| finding.kind != "no-outsiders");
     }
     found
 }

@@ -10,6 +10,7 @@ pub mod inspection;
 mod load_balancer;
 mod nodes;
 pub(crate) mod packages;
+mod pair;
 mod prerequisites;
 mod sbd;
 mod stop_budgets;
@@ -77,6 +78,7 @@ pub fn run_all_checks(input: &DoctorInput<'_>) -> Vec<Finding> {
     found.extend(prerequisites::findings(input));
     found.extend(sbd::findings(input));
     found.extend(load_balancer::findings(input));
+    found.extend(pair::findings(input));
     found.sort_by_key(|it| it.severity);
     found
 }

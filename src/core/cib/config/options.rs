@@ -527,6 +527,15 @@ pub const OPTIONS: &[ClusterOption] = &[
         "Upper limit for the cluster level. Keeping the level low allows upgraded nodes to be \
          downgraded to the previous release; see `crm cluster status`",
     )),
+    option(
+        "pair-mode",
+        Boolean,
+        "false",
+        Systole,
+        "Whether this one-node cluster shares its addresses with a second host over VRRP. A \
+         network partition can give two masters, so resources that hold data are rejected. Set by \
+         `systole pair`",
+    ),
 ];
 
 /// Finds an option by its current or former name.
