@@ -145,6 +145,29 @@ pub fn describe_blocking_nodes(cib: &Cib) -> Vec<String> {
     by_node.into_iter().map(line).collect()
 }
 
+/// Returns one line for each node that has stopped responding but still counts as online, with what
+/// the recovery of its resources waits for.
+pub fn describe_unresponsive_nodes(facts: &Facts, cluster: &ClusterStatus) -> Vec<String> {
+    let line = |entry: &serde_json::Value| {
+        let mut members = cluster.members.iter();
+        let name = &members.find(|it| entry["id"] == it.id.0)?.name;
+        let node = facts.node_by_name(name.as_str())?;
+        let left_s = entry["lease_left_ms"].as_u64()?.div_ceil(1000);
+        let awaited = match (facts.options.fencing_enabled, left_s) {
+            (true, _) => "it to be declared lost and fenced".to_owned(),
+            (false, 0) => "its resources' stop budgets to pass".to_owned(),
+            (false, _) => format!(
+                "its run lease to end, in about {left_s} s at most (leases last longer shortly \
+                 after a daemon has started)"
+            ),
+        };
+        (cluster.quorate && facts.nodes[node].online)
+            .then(|| format!("NOT RESPONDING: {name}. Recovery waits for {awaited}"))
+    };
+    let entries = cluster.more["unresponsive"].as_array().into_iter();
+    entries.flatten().filter_map(line).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

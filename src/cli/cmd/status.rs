@@ -261,6 +261,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     if let Some(cluster) = cluster {
         let lost = show::lost_paths(cluster).into_iter();
         lines.extend(lost.map(|text| format!("  * PATH DOWN to {text}")));
+        let unresponsive = takeover::describe_unresponsive_nodes(facts, cluster);
+        lines.extend(unresponsive.iter().map(|text| format!("  * {text}")));
         lines.extend(hung_disk_warning(cluster).map(|text| format!("  * {text}")));
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());

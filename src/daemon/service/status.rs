@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use systole_admin::analysis::pair;
 
 use super::Service;
+use crate::clock::Mono;
 use crate::rpc::ClusterStatus;
 
 impl Service {
@@ -69,6 +70,13 @@ impl Service {
             .iter()
             .map(ToString::to_string)
             .collect();
+        let now = Mono::now();
+        let unresponsive: Vec<_> = view
+            .lease_ends
+            .iter()
+            .filter(|(id, _)| view.unheard.contains(id))
+            .map(|(id, end)| serde_json::json!({"id": id, "lease_left_ms": end.since(now)}))
+            .collect();
         status.quorate = view.held;
         status.more = serde_json::json!({
             "alone": self.is_isolated(),
@@ -79,6 +87,7 @@ impl Service {
                 "longest_pause_ms": view.longest_pause_ms,
             },
             "peers": peers,
+            "unresponsive": unresponsive,
             "coordinator": {
                 "busy": coordinator.busy,
                 "transition": coordinator.transition,
