@@ -59,6 +59,13 @@ enum Command {
         systole join --name host2 --address 192.0.2.12:5405 -          asks for the token\n  \
         ssh host1 systole token | systole join --name host2 --address 192.0.2.12:5405 -")]
     Join(daemon::JoinArgs),
+    /// Replace keepalived on one of two hosts that have neither a witness nor a fence device
+    #[command(after_help = "Examples:\n  systole pair --dry-run\n  \
+        systole init && systole pair          on each host, the backup first\n\n\
+        Each host is a one-node cluster, and the two elect a master over VRRP. As with keepalived,\n\
+        a network partition can give two masters, so resources that hold data are rejected.\n\
+        The command stops and disables keepalived. Run it again after editing the file.")]
+    Pair(cli::cmd::pair::PairArgs),
     /// Run resources for a cluster on a machine that is not a member (a remote node)
     #[command(
         args_conflicts_with_subcommands = true,
@@ -316,6 +323,7 @@ fn main() -> ExitCode {
         Command::Init(init) => daemon::init(&init),
         Command::Token(token) => daemon::token(&token),
         Command::Join(join) => daemon::join(&join),
+        Command::Pair(pair) => cli::cmd::pair::main(&pair),
         Command::Remote(remote) => match remote.command {
             Some(RemoteCommand::Join(join)) => daemon::remote::join(&join),
             None => daemon::remote::run(&remote.options),

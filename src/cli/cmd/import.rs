@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::{
+    analysis::pair::{self, Membership},
     args, blocks, decode,
     failure::Failure,
-    import::{self, BlockSyntaxError, ConversionResult, ImportContext, ImportResult, Source},
+    import::{self, BlockSyntaxError, ImportContext, ImportResult, Source},
+    language::{Mode, parse_all},
     rpc::Paths,
     scheduler_inputs,
     shell::Shell,
@@ -38,24 +40,23 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
     for word in &import.files {
         sources.push(read_source(word, import.kind)?);
     }
-    let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let alerts = Paths::from_env().data.join("agents/alert");
+    let (hostname, alerts) = (hostname(), alerts_directory());
+    let mut membership = Membership::Single;
     let (mut existing, mut voters, mut is_upgrading) = (None, 0, false);
     if applies {
         existing = Some(shell.session()?.document.clone());
         if let (_, Some(cluster)) = shell.access.whole()? {
             voters = cluster.members.iter().filter(|it| it.role.votes()).count();
+            let is_two_node = cluster.more["two_node"]["on"] == true;
+            membership = Membership::classify(cluster.members.iter(), is_two_node);
             is_upgrading = may_have_older_agents(&cluster.more["level"]) && stays_held_back(shell)?;
         }
     }
     let context = ImportContext {
-        local_host: hostname.trim(),
-        alerts: &alerts.to_string_lossy(),
         is_mixed: import.mixed,
-        include: &read_includes,
-        read_program: &read_program,
         existing: existing.as_ref(),
         has_third_vote: voters > 2,
+        ..local_context(&hostname, &alerts)
     };
     let imported = import::import(&sources, &context).map_err(import_failure)?;
     if is_upgrading && imported.has_keepalived_resources() && !options.dry_run && !shell.force {
@@ -69,7 +70,7 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         ));
     }
     if applies {
-        return apply(shell, import, imported);
+        return apply(shell, import, imported, membership);
     }
     let text = imported.text().map_err(import_failure)?;
     if options.json {
@@ -78,6 +79,31 @@ pub fn run(shell: &mut Shell, import: &args::ImportArgs) -> Result<(), Failure> 
         shell.print_line(&text)
     } else {
         shell.print_line(&format!("{}\n{text}", as_comments(&imported)))
+    }
+}
+
+pub(super) fn hostname() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    name.unwrap_or_default().trim().to_owned()
+}
+
+/// Returns the directory of the built-in alert agents.
+pub(super) fn alerts_directory() -> String {
+    let directory = Paths::from_env().data.join("agents/alert");
+    directory.to_string_lossy().into_owned()
+}
+
+/// Returns the context of a plain import that reads included files and scripts on this host.
+pub(super) fn local_context<'a>(local_host: &'a str, alerts: &'a str) -> ImportContext<'a> {
+    ImportContext {
+        local_host,
+        alerts,
+        is_mixed: false,
+        pair: None,
+        include: &read_includes,
+        read_program: &read_program,
+        existing: None,
+        has_third_vote: false,
     }
 }
 
@@ -109,6 +135,7 @@ fn apply(
     shell: &mut Shell,
     import_args: &args::ImportArgs,
     mut imported: ImportResult,
+    membership: Membership,
 ) -> Result<(), Failure> {
     let nodes = shell.session()?.document.nodes();
     for node in imported.keep_nodes(&nodes) {
@@ -124,6 +151,22 @@ fn apply(
     let superseded = imported
         .apply_to(&mut session.document)
         .map_err(import_failure)?;
+    let has_addresses = imported.has_keepalived_resources();
+    if has_addresses && membership == Membership::Redundant && pair::is_enabled(&session.base) {
+        let statement = parse_all(&format!("property {}=false", pair::OPTION));
+        let ended = statement.and_then(|objects| session.document.put_all(objects, Mode::Update));
+        ended.expect("setting a cluster option cannot fail");
+        shell.note(
+            "This import ends pair mode, because the cluster now survives the loss of a node.",
+        );
+    }
+    if has_addresses && membership == Membership::WithoutMajority {
+        shell.warn(
+            "this cluster cannot fail over: if either host is lost or stopped, the other loses \
+             quorum and releases the addresses. Add a witness (`systole token --role witness`), or \
+             use pair mode instead (`systole pair`); see docs/two-nodes.md",
+        );
+    }
     if !superseded.removed.is_empty() {
         let names = superseded.removed.join(" ");
         shell.warn(&format!(
@@ -143,7 +186,7 @@ fn apply(
     super::commit::commit(shell, &import_args.how, false)
 }
 
-fn import_failure(error: BlockSyntaxError) -> Failure {
+pub(super) fn import_failure(error: BlockSyntaxError) -> Failure {
     let failure = Failure::new(CrmExit::DATA, error.to_string());
     match error.cure {
         Some(hint) => failure.with_hint(hint),
@@ -152,7 +195,10 @@ fn import_failure(error: BlockSyntaxError) -> Failure {
 }
 
 /// Reads a `[NODE=]FILE` argument. The name of an existing file is never split at `=`.
-fn read_source(word: &str, kind: Option<import::ImportFormat>) -> Result<Source, Failure> {
+pub(super) fn read_source(
+    word: &str,
+    kind: Option<import::ImportFormat>,
+) -> Result<Source, Failure> {
     let (node, file) = match word.split_once('=') {
         Some((node, file)) if !Path::new(word).exists() => (Some(node.to_owned()), file),
         _ => (None, word),
@@ -262,12 +308,8 @@ fn as_comments(imported: &ImportResult) -> String {
         }
         out.push_str("#\n");
     }
-    let (warnings, others): (Vec<_>, Vec<_>) = imported.notes.iter().partition(|note| {
-        matches!(
-            note.verdict,
-            ConversionResult::Warning(_) | ConversionResult::NoEquivalent(_)
-        )
-    });
+    let notes = imported.notes.iter();
+    let (warnings, others): (Vec<_>, Vec<_>) = notes.partition(|note| note.verdict.is_problem());
     // Quoted input may contain a line break, which would end the comment.
     let comment =
         |note: &import::Note| format!("#   {}\n", note.to_string().replace(['\n', '\r'], " "));

@@ -22,6 +22,8 @@ pub mod history_inspect;
 pub mod import;
 pub(crate) mod maintenance;
 pub mod node;
+#[doc(hidden)]
+pub mod pair;
 mod plan;
 pub(crate) mod ra;
 pub mod resource;

@@ -145,6 +145,22 @@ impl ImportBuilder {
         Ok(())
     }
 
+    /// Adds a meta attribute to each primitive whose agent type is selected.
+    pub(super) fn add_meta_attribute(
+        &mut self,
+        is_selected: impl Fn(&str) -> bool,
+        name: &str,
+        value: &str,
+    ) {
+        for element in self.objects.iter_mut().map(|object| &mut object.element) {
+            if element.is("primitive") && element.get("type").is_some_and(&is_selected) {
+                let pair = Element::new("nvpair").with("name", name);
+                let meta = element.child_or_new("meta_attributes");
+                meta.push(pair.with("value", value));
+            }
+        }
+    }
+
     /// Notes that a file was read as Latin-1 because a line is not valid UTF-8.
     pub(super) fn note_guessed_encoding(&mut self, at: &SourceLocation) {
         let new =

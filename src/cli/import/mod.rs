@@ -18,7 +18,7 @@ mod reload;
 
 pub(crate) use draft::ImportResult;
 pub(crate) use kind::ImportFormat;
-pub(crate) use note::{BlockSyntaxError, ConversionResult, Note};
+pub(crate) use note::{BlockSyntaxError, Note};
 
 use crate::blocks::Include;
 use crate::language::Document;
@@ -40,6 +40,13 @@ pub(crate) struct Source {
     pub(crate) node: Option<String>,
 }
 
+/// Settings for an import that configures one host of a pair (`systole pair`).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PairSettings {
+    /// Whether a backup probes for the addresses before it takes them.
+    pub(crate) probes: bool,
+}
+
 /// Context supplied by the caller.
 pub(crate) struct ImportContext<'a> {
     /// The local host name, used for files that name no node.
@@ -48,6 +55,8 @@ pub(crate) struct ImportContext<'a> {
     pub(crate) alerts: &'a str,
     /// Whether other hosts still run keepalived, so that VRRP is required.
     pub(crate) is_mixed: bool,
+    /// Set if the result is for one host of a pair, which also uses VRRP.
+    pub(crate) pair: Option<PairSettings>,
     /// Resolves an include pattern to files.
     pub(crate) include: Include<'a>,
     /// Returns the first bytes of a program file on this host, or `None` if the program is not

@@ -28,6 +28,11 @@ impl ConversionResult {
         }
     }
 
+    /// Whether the item will not work as it did.
+    pub(crate) fn is_problem(&self) -> bool {
+        matches!(self, Self::Warning(_) | Self::NoEquivalent(_))
+    }
+
     /// Returns the explanation.
     pub(crate) fn text(&self) -> &str {
         match self {

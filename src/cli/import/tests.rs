@@ -23,6 +23,7 @@ pub(super) fn default_context() -> ImportContext<'static> {
         local_host: "here",
         alerts: "/agents",
         is_mixed: false,
+        pair: None,
         include: &no_includes,
         read_program: &|_| Some(String::new()),
         existing: None,

@@ -81,22 +81,14 @@ pub(super) fn read(
                 let new = format!("{dir}: the files referenced there must exist on every node");
                 builder.note_converted(at, "${_PWD}", new);
             }
-            let mut read = read::read(&tree.items, &host.name, context.is_mixed, builder)?;
+            let uses_vrrp = context.is_mixed || context.pair.is_some();
+            let mut read = read::read(&tree.items, &host.name, uses_vrrp, builder)?;
             read.is_local = host.name == context.local_host;
             hosts.push(read);
             assigned.push((host.name, &source.file));
         }
     }
-    for (id, at) in condition_ids
-        .iter()
-        .filter(|(id, _)| !used_ids.contains(*id))
-    {
-        let text = format!(
-            "no imported node has this name or id, so these lines are left out; to assign them to \
-             a node, import NODE:{id}=FILE"
-        );
-        builder.note_no_equivalent(at, format!("lines with @{id}"), text);
-    }
+    note_unused_conditions(&condition_ids, &used_ids, context, builder);
     scripts::inspect(&hosts, context, builder);
     let paths = assigned.iter().map(|(_, file)| file);
     let mut files: Vec<&str> = paths.filter_map(|it| it.rsplit('/').next()).collect();
@@ -108,6 +100,37 @@ pub(super) fn read(
     }
     let recorded = context.existing.map(|_| files.as_slice());
     builder.with_marks(recorded, |builder| write::write(&hosts, context, builder))
+}
+
+/// Reports the `@ID` lines that apply to none of the imported nodes.
+fn note_unused_conditions(
+    condition_ids: &BTreeMap<String, SourceLocation>,
+    used_ids: &BTreeSet<String>,
+    context: &ImportContext<'_>,
+    builder: &mut ImportBuilder,
+) {
+    let is_any_used = condition_ids.keys().any(|id| used_ids.contains(id));
+    for (id, at) in condition_ids
+        .iter()
+        .filter(|(id, _)| !used_ids.contains(*id))
+    {
+        let what = format!("lines with @{id}");
+        if context.pair.is_none() {
+            let text = format!(
+                "no imported node has this name or id, so these lines are left out; to assign \
+                 them to a node, import NODE:{id}=FILE"
+            );
+            builder.note_no_equivalent(at, what, text);
+        } else if is_any_used || condition_ids.len() == 1 {
+            builder.note_not_needed(at, what, "they apply to the other host");
+        } else {
+            let text = format!(
+                "none of the file's @ lines names this host; if keepalived runs with -i {id} here, \
+                 use --config-id {id}"
+            );
+            builder.note_warning(at, what, text);
+        }
+    }
 }
 
 /// A node that a file applies to, and how that was determined.

@@ -16,7 +16,7 @@ pub(super) type NamedParams = BTreeMap<&'static str, String>;
 #[derive(Debug, Default)]
 pub(super) struct HostConfig {
     pub(super) name: String,
-    /// Whether VRRP is used because another host still runs keepalived.
+    /// Whether VRRP is used because another host still runs keepalived, or in pair mode.
     pub(super) is_mixed: bool,
     /// Whether this is the host running the import.
     pub(super) is_local: bool,

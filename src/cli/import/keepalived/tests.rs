@@ -1,5 +1,6 @@
 mod keywords;
 mod mixed;
+mod pair;
 mod reload;
 mod servers;
 mod tracks;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! instance, sync group   a primitive, or a group of several; a location with each host's priority
-//!                        in mixed mode: a VRRP speaker, which sets the addresses itself
+//!                        in mixed and pair mode: a VRRP speaker, which sets the addresses itself
 //! script, interface      a clone that maintains a node attribute; a location rule on it
 //! virtual server         a clone, started before the address
 //! notify                 a clone that reports the state of its host
@@ -15,6 +15,7 @@ mod check;
 mod fifo_reader;
 mod ids;
 mod notify;
+mod pair;
 mod params;
 mod placement;
 mod server;
@@ -64,12 +65,17 @@ pub(super) fn write(
     for unit in &units {
         let foreign = written.clone();
         let (name, primitives) = match is_mixed {
-            true => speaker::write_speakers(unit, &mut written, builder)?,
+            true => speaker::write_speakers(unit, context.pair, &mut written, builder)?,
             false => vip::write_vip_resources(unit, &mut written, &mut ids, builder)?,
         };
-        placement::write_priorities(unit, &name, hosts, &mut timers, builder)?;
-        placement::write_master_bonus(unit, &name, builder)?;
-        checks.write_location_rules(unit, &name, builder)?;
+        checks.add_unit(unit, &name);
+        if context.pair.is_some() {
+            pair::write_location(unit, &name, builder)?;
+        } else {
+            placement::write_priorities(unit, &name, hosts, &mut timers, builder)?;
+            placement::write_master_bonus(unit, &name, builder)?;
+            check::write_location_rules(unit, &name, builder)?;
+        }
         if !is_mixed {
             let resources = notify::UnitResources {
                 name: &name,
@@ -89,6 +95,11 @@ pub(super) fn write(
     let clones = server::write(hosts, &placed, &mut subjects, builder)?;
     fifo_reader::write(hosts, &placed, &notifiers, &clones, alerts, builder)?;
     alert::write_mail_alert(hosts, &subjects, alerts, builder)?;
+    if context.pair.is_some() {
+        return units
+            .first()
+            .map_or(Ok(()), |unit| pair::write_options(unit.at, builder));
+    }
     if let Some(at) = units.first().map(|unit| unit.at) {
         disable_fencing_without_device(at, hosts, context, builder)?;
     }
@@ -236,7 +247,9 @@ fn disable_fencing_without_device(
                 "{names} cannot tell which of them is isolated, so neither takes over when the \
                  other fails. Add a small third host as a witness: run `systole token --role \
                  witness --short`, then `systole join` on the witness. Alternatively, give both \
-                 hosts a fence device and run `crm cluster two-node on`"
+                 hosts a fence device and run `crm cluster two-node on`. With neither, run \
+                 `systole pair` on each host instead of this import; like keepalived, a pair can \
+                 have two masters during a network partition"
             ),
         );
         builder.prepend_step(

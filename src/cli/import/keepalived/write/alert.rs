@@ -65,7 +65,12 @@ pub(super) fn speaker_notify_params(
             "user" => "notify_user",
             other => other,
         };
-        (key, value)
+        // keepalived searches `PATH` for a program, but the speaker needs an absolute path.
+        let is_script = !matches!(key, "notify_fifo" | "notify_user");
+        match is_script && !value.trim_start_matches(['\'', '"']).starts_with('/') {
+            true => (key, format!("/usr/bin/env {value}")),
+            false => (key, value),
+        }
     };
     let mut params: Params = script_params(host, notify).into_iter().map(named).collect();
     let reads_names = |(key, _): &(&str, String)| matches!(*key, "notify" | "notify_fifo");

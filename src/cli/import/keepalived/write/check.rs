@@ -101,34 +101,72 @@ fn write_score_offset(
     )
 }
 
-impl<'m> Checks<'m> {
-    /// Generates the location rules of a failover unit. Checks that are identical on all its hosts
-    /// need no host condition.
-    pub(super) fn write_location_rules(
-        &mut self,
-        unit: &FailoverUnit<'m>,
-        name: &str,
-        builder: &mut ImportBuilder,
-    ) -> Result<(), BlockSyntaxError> {
-        let hosts = unit.hosts();
-        let mut found: Vec<(&'m TrackedCheck, Vec<(&'m str, &'m Track)>)> = Vec::new();
-        for (host, track) in unit.tracks() {
-            if !track.is_implicit {
-                self.explicit.insert(&track.check);
+/// A check, and how each host tracks it.
+type CheckTracks<'m> = (&'m TrackedCheck, Vec<(&'m str, &'m Track)>);
+
+/// Groups the tracks of a failover unit by check. Only a host's first track of a check counts.
+fn tracks_by_check<'m>(unit: &FailoverUnit<'m>) -> Vec<CheckTracks<'m>> {
+    let mut found: Vec<CheckTracks<'m>> = Vec::new();
+    for (host, track) in unit.tracks() {
+        let at = found.iter().position(|(check, _)| **check == track.check);
+        let at = at.unwrap_or_else(|| {
+            found.push((&track.check, Vec::new()));
+            found.len() - 1
+        });
+        let per_host = &mut found[at].1;
+        if !per_host.iter().any(|(known, _)| *known == host) {
+            per_host.push((host, track));
+        }
+    }
+    found
+}
+
+/// Generates the location rules of a failover unit. Checks that are identical on all its hosts need
+/// no host condition.
+pub(super) fn write_location_rules(
+    unit: &FailoverUnit<'_>,
+    name: &str,
+    builder: &mut ImportBuilder,
+) -> Result<(), BlockSyntaxError> {
+    let hosts = unit.hosts();
+    let found = tracks_by_check(unit);
+    let tracks: Vec<_> = found.iter().flat_map(|(_, it)| it).copied().collect();
+    write_score_offset(unit, name, &tracks, builder)?;
+    for (check, per_host) in found {
+        let first = per_host[0].1;
+        let uniform = per_host.len() == hosts.len()
+            && per_host
+                .iter()
+                .all(|(_, track)| rules(track) == rules(first));
+        for (host, track) in &per_host {
+            for (suffix, rule) in rules(track) {
+                let mut location = format!("{name}-if-{}{suffix}", result_attribute(check));
+                let mut host_condition = String::new();
+                if !uniform {
+                    location.push_str(&format!("-{host}"));
+                    host_condition = format!(" and #uname eq {}", value_text(host));
+                }
+                let location = unique_id(&location, builder);
+                builder.add_statement(
+                    &track.at,
+                    &format!("location {location} {name} rule {rule}{host_condition}"),
+                )?;
             }
-            let at = found.iter().position(|(check, _)| **check == track.check);
-            let at = at.unwrap_or_else(|| {
-                found.push((&track.check, Vec::new()));
-                found.len() - 1
-            });
-            let per_host = &mut found[at].1;
-            if !per_host.iter().any(|(known, _)| *known == host) {
-                per_host.push((host, track));
+            if uniform {
+                break;
             }
         }
-        let tracks: Vec<_> = found.iter().flat_map(|(_, it)| it).copied().collect();
-        write_score_offset(unit, name, &tracks, builder)?;
-        for (check, per_host) in found {
+    }
+    Ok(())
+}
+
+impl<'m> Checks<'m> {
+    /// Records the checks that a failover unit tracks. `name` is its top-level resource.
+    pub(super) fn add_unit(&mut self, unit: &FailoverUnit<'m>, name: &str) {
+        let explicit = unit.tracks().filter(|(_, track)| !track.is_implicit);
+        self.explicit
+            .extend(explicit.map(|(_, track)| &track.check));
+        for (check, per_host) in tracks_by_check(unit) {
             let first = per_host[0].1;
             let (_, tracking_hosts) = self
                 .checks
@@ -137,30 +175,7 @@ impl<'m> Checks<'m> {
             tracking_hosts.extend(per_host.iter().map(|(host, _)| *host));
             let dependents = self.dependents.entry(check).or_default();
             dependents.push(name.to_owned());
-            let uniform = per_host.len() == hosts.len()
-                && per_host
-                    .iter()
-                    .all(|(_, track)| rules(track) == rules(first));
-            for (host, track) in &per_host {
-                for (suffix, rule) in rules(track) {
-                    let mut location = format!("{name}-if-{}{suffix}", result_attribute(check));
-                    let mut host_condition = String::new();
-                    if !uniform {
-                        location.push_str(&format!("-{host}"));
-                        host_condition = format!(" and #uname eq {}", value_text(host));
-                    }
-                    let location = unique_id(&location, builder);
-                    builder.add_statement(
-                        &track.at,
-                        &format!("location {location} {name} rule {rule}{host_condition}"),
-                    )?;
-                }
-                if uniform {
-                    break;
-                }
-            }
         }
-        Ok(())
     }
 
     /// Makes `resource` depend on the same checks as the resource `unit`, so that it also waits for

@@ -1,10 +1,11 @@
-//! Generates the resources of a failover unit in mixed mode, where some host still runs keepalived.
-//! The whole cluster acts as one VRRP router through a speaker (`ocf:systole:vrrp`), which sets the
-//! addresses itself while it is master.
+//! Generates the resources of a failover unit in mixed mode, where some host still runs keepalived,
+//! and in pair mode. The whole cluster acts as one VRRP router through a speaker
+//! (`ocf:systole:vrrp`), which sets the addresses itself while it is master.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crate::import::PairSettings;
 use crate::import::draft::ImportBuilder;
 use crate::import::handover::HeldAddress;
 use crate::import::keepalived::merge::Router;
@@ -13,7 +14,7 @@ use crate::import::note::{BlockSyntaxError, SourceLocation};
 
 use super::check::result_attribute;
 use super::params::{Params, format_pairs, format_per_host};
-use super::{FailoverUnit, alert, placement, unique_id, vip};
+use super::{FailoverUnit, alert, pair, placement, unique_id, vip};
 
 /// Suffix of speaker resource names.
 const SPEAKER_SUFFIX: &str = "-vrrp";
@@ -25,6 +26,7 @@ const MAX_WEIGHTED_CHECKS: usize = 4;
 /// names.
 pub(super) fn write_speakers(
     unit: &FailoverUnit<'_>,
+    pair: Option<PairSettings>,
     written: &mut BTreeSet<HeldAddress>,
     builder: &mut ImportBuilder,
 ) -> Result<(String, Vec<String>), BlockSyntaxError> {
@@ -47,7 +49,7 @@ pub(super) fn write_speakers(
     let stickiness = placement::stickiness(unit, builder);
     for (router, speaker) in &speakers {
         for (host, it) in &router.per_host {
-            note_unsupported_settings(host, it, builder);
+            note_unsupported_settings(host, it, pair.is_some(), builder);
         }
         for (address, per_host) in vip::distinct_addresses(router) {
             let ip = address.ip;
@@ -74,11 +76,15 @@ pub(super) fn write_speakers(
                     params.push(("together", together.join(" ")));
                 }
                 params.extend(notify_params(unit, host, it, is_last, builder));
+                if let Some(settings) = pair {
+                    pair::add_speaker_params(settings, &mut params);
+                }
                 (host.name.as_str(), params)
             })
             .collect();
+        let faults = pair.map(|_| pair::fault_params(unit)).unwrap_or_default();
         let body = format!(
-            "ocf:systole:vrrp {}{degraded_params}",
+            "ocf:systole:vrrp {}{degraded_params}{faults}",
             format_per_host(&params)
         );
         let stickiness_meta = match all.len() {
@@ -276,7 +282,12 @@ fn format_address(address: &Address, it: &Instance) -> String {
 }
 
 /// Reports settings that a speaker does not support, and required settings that are missing.
-fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut ImportBuilder) {
+fn note_unsupported_settings(
+    host: &HostConfig,
+    it: &Instance,
+    is_pair: bool,
+    builder: &mut ImportBuilder,
+) {
     for (is_missing, what, hint) in [
         (
             it.nic.is_none(),
@@ -310,14 +321,31 @@ fn note_unsupported_settings(host: &HostConfig, it: &Instance, builder: &mut Imp
             (address.preferred_lft.is_some(), "preferred_lft"),
         ];
         for (_, word) in more.iter().filter(|(has, _)| *has) {
-            let text = "the VRRP speaker ignores this flag; it takes effect when you import \
-                 again without --mixed";
+            let text = match is_pair {
+                true => "the VRRP speaker ignores this flag; a cluster with a witness supports it",
+                false => {
+                    "the VRRP speaker ignores this flag; it takes effect when you import \
+                     again without --mixed"
+                }
+            };
             builder.note_no_equivalent(&address.at, *word, text);
         }
     }
+    if is_pair && it.dont_track_primary {
+        let text = "the VRRP speaker releases the addresses while its interface is down";
+        builder.note_warning(&it.at, "dont_track_primary", text);
+    }
     if let Some(namespace) = &host.globals.namespace {
-        let text = "the VRRP speaker runs in the daemon's network namespace: stop keepalived first, then \
-             import without --mixed";
+        let text = match is_pair {
+            true => {
+                "the VRRP speaker runs in the daemon's network namespace; a cluster with a \
+                 witness supports other namespaces"
+            }
+            false => {
+                "the VRRP speaker runs in the daemon's network namespace: stop keepalived \
+                 first, then import without --mixed"
+            }
+        };
         builder.note_no_equivalent(&it.at, format!("net_namespace {namespace}"), text);
     }
 }
@@ -346,8 +374,8 @@ fn weighted_priorities(
         let is_number = matches!(track.check, TrackedCheck::File(..));
         if is_number || checks.len() == MAX_WEIGHTED_CHECKS {
             let text = match is_number {
-                true => "a tracked file moves the VRRP speaker between cluster nodes but does not \
-                     affect its priority"
+                true => "the number in a tracked file does not affect the VRRP priority: use \
+                     weight 0, or a vrrp_script"
                     .to_owned(),
                 false => {
                     format!(
@@ -358,7 +386,7 @@ fn weighted_priorities(
             builder.note_no_equivalent(
                 &track.at,
                 track.check.name(),
-                format!("{text}; hosts that run keepalived do not see this check's result"),
+                format!("{text}; other VRRP routers do not see this check's result"),
             );
             continue;
         }

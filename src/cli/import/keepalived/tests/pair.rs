@@ -1,0 +1,43 @@
+//! Tests of the import for one host of a pair.
+
+use super::*;
+use crate::import::{ImportResult, PairSettings};
+
+fn import_for(node: &str, conf: &str) -> ImportResult {
+    let context = ImportContext {
+        pair: Some(PairSettings { probes: false }),
+        ..default_context()
+    };
+    let source = keepalived_source(Some(node), "k.conf", conf);
+    import(&[source], &context).unwrap_or_else(|error| panic!("{error}"))
+}
+
+#[test]
+fn checks_change_the_speaker_instead_of_moving_it() {
+    let text = text(&import_for("lb2", BOTH));
+    for part in [
+        "priority=100",
+        "pair=true ask=false higher_prio_send_advert=true",
+        "params rule check-proxy eq 0 priority=80",
+        "params rule carrier-eth1 eq 0 fault=",
+        "failure-timeout=30s",
+        "pair-mode=true",
+    ] {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+    assert!(!text.contains("-if-"), "{text}");
+}
+
+#[test]
+fn lines_of_other_hosts_are_a_problem_only_if_none_names_this_host() {
+    let verdicts_on = |node| verdicts(&import_for(node, BOTH), "lines with @lb");
+    assert!(matches!(&verdicts_on("lb1")[..], [only] if only.ends_with("not needed")));
+    assert!(matches!(&verdicts_on("other")[..], [first, _] if first.ends_with("warning")));
+}
+
+#[test]
+fn notify_scripts_are_searched_in_the_path() {
+    let conf = BOTH.replace("/usr/local/bin/came now", "came now");
+    let text = text(&import_for("lb1", &conf));
+    assert!(text.contains("/usr/bin/env came now"), "{text}");
+}
