@@ -41,6 +41,7 @@ mod login;
 mod masking;
 mod metrics;
 mod outages;
+mod pair;
 mod paths;
 mod recovery;
 #[path = "../suite/released.rs"]
@@ -75,6 +76,7 @@ fn scenarios() -> Vec<Scenario> {
         vrrp::SCENARIOS,
         vrrp_sync_groups::SCENARIOS,
         keepalived_tutorials::SCENARIOS,
+        pair::SCENARIOS,
         balance_status::SCENARIOS,
         service::SCENARIOS,
         cluster::SCENARIOS,

@@ -16,6 +16,10 @@ use crate::upgrade::{await_our_level, becomes};
 
 pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     (
+        "takeover::status_says_what_recovery_waits_for",
+        status_says_what_recovery_waits_for,
+    ),
+    (
         "takeover::short_interruptions_stop_and_fence_nothing",
         short_interruptions_stop_and_fence_nothing,
     ),
@@ -258,4 +262,21 @@ fn upgrade_causes_no_resource_action(commit: &str) {
         .unwrap();
     it.settle();
     assert_eq!(it.read("actions"), before);
+}
+
+/// A node that crashes shortly after the daemons' start counts as online for several seconds.
+fn status_says_what_recovery_waits_for() {
+    crate::cluster::on_stage_of(3, false, |stage| {
+        let lost = stage.active();
+        let survivor = if lost == "host1" { "host2" } else { "host1" };
+        stage.lab.crash(&lost).unwrap();
+        let line = format!("NOT RESPONDING: {lost}. Recovery waits for");
+        let is_shown = || {
+            let status = stage.cluster.crm(survivor, &["status"]);
+            status.is_ok_and(|status| status.contains(&line))
+        };
+        stage.cluster.wait("the notice", 20_000, is_shown).unwrap();
+        let is_over = || stage.cluster.online(survivor).len() == 2 && !is_shown();
+        stage.cluster.wait("the loss", 30_000, is_over).unwrap();
+    });
 }

@@ -21,6 +21,10 @@ pub(crate) const SCENARIOS: &[crate::Scenario] = &[
     ),
     ("vip::ipv6", ipv6),
     (
+        "vip::starts_when_the_carrier_returns",
+        starts_when_the_carrier_returns,
+    ),
+    (
         "vip::address_expires_without_daemon_and_guard",
         address_expires_without_daemon_and_guard,
     ),
@@ -274,4 +278,25 @@ fn address_expires_without_daemon_and_guard() {
         .wait("the address to move", 30_000, is_elsewhere)
         .unwrap();
     println!("on two hosts for {} ms", lab.overlap_us(VIP) / 1000);
+}
+
+/// A start without carrier bans the node, but no cleanup is needed when the carrier returns.
+fn starts_when_the_carrier_returns() {
+    let lab = lab(1);
+    let cluster = Cluster::bootstrap(&lab, None).unwrap();
+    cluster.await_all_online(30_000).unwrap();
+    lab.cut("host1").unwrap();
+    let configuration = format!(
+        "property stonith-enabled=false\n\
+         primitive vip ocf:systole:IPaddr2 params ip={VIP} nic=eth0 cidr_netmask=24\n"
+    );
+    cluster.load(&configuration).unwrap();
+    let is_banned = || {
+        let status = cluster.crm("host1", &["status", "inactive"]).unwrap();
+        status.contains("has no link") && status.contains("Stopped")
+    };
+    cluster.wait("a failed start", 30_000, is_banned).unwrap();
+    lab.heal("host1").unwrap();
+    let is_up = || lab.holders(VIP) == ["host1"];
+    cluster.wait("the address", 30_000, is_up).unwrap();
 }

@@ -1,0 +1,485 @@
+//! Pair mode (`systole pair`): two one-node clusters that replace two keepalived hosts. Observed by a
+//! client that probes every 5 ms, and by the kernels' record of which host holds the address.
+
+use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use systole::clock::boot_us;
+use systole::demo::cluster::{Cluster, Prober};
+use systole::demo::lab::{CLIENT, Lab, Output};
+use systole::demo::prober::ProbeReply;
+
+use crate::cluster::lab_of;
+use crate::vrrp::{has_partner, keepalived, shell};
+
+pub(crate) const SCENARIOS: &[crate::Scenario] = &[
+    ("pair::replaces_keepalived", replaces_keepalived),
+    ("pair::restores_keepalived", restores_keepalived),
+    ("pair::survives_either_host", survives_either_host),
+    ("pair::follows_checks_and_links", follows_checks_and_links),
+    ("pair::heals_a_partition", heals_a_partition),
+    ("pair::needs_its_daemon", needs_its_daemon),
+    ("pair::refuses_data", refuses_data),
+    ("pair::gains_a_witness", gains_a_witness),
+    ("pair::is_offered_to_two_voters", is_offered_to_two_voters),
+];
+
+const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
+const HOSTS: [&str; 2] = ["host1", "host2"];
+const UNSAFE: i32 = 107;
+/// The longest gap that a client may see. It leaves room for a busy machine, but is shorter than
+/// keepalived's usual failover.
+const GAP_MS: f64 = 3000.0;
+/// Short adverts keep the scenarios short, with enough margin for a busy machine.
+const FAST: &str = "version 3\n advert_int 0.3";
+
+/// Returns one keepalived.conf for both hosts. `/run/sick` fails the check, and `/run/weak` lowers
+/// the priority.
+fn conf(lab: &Lab, more: &str) -> String {
+    let notify = script(lab, "notify", "echo \"$3\" >> /run/notified");
+    format!(
+        "vrrp_script sick {{\n script \"/usr/bin/test ! -e /run/sick\"\n interval 1\n timeout 5\n}}\n\
+         vrrp_script weak {{\n script \"/usr/bin/test ! -e /run/weak\"\n interval 1\n timeout 5\n weight -60\n}}\n\
+         vrrp_instance VI_1 {{\n interface eth0\n virtual_router_id 51\n@host1 priority 150\n@host2 priority 100\n \
+         {more}\n virtual_ipaddress {{\n {VIP}/24\n }}\n track_script {{\n sick\n weak\n }}\n notify {notify}\n}}\n"
+    )
+}
+
+/// Creates a shell script in the `PATH` of the tools, and returns its path.
+fn script(lab: &Lab, name: &str, text: &str) -> String {
+    let path = lab.bin().join(name);
+    std::fs::write(&path, format!("#!/bin/sh\n{text}\n")).unwrap();
+    std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
+    path.display().to_string()
+}
+
+/// Two hosts with a one-node cluster each, and a client.
+struct Pair<'a> {
+    lab: &'a Lab,
+    /// Runs the daemons and tools.
+    nodes: Cluster<'a>,
+    client: Prober<'a>,
+    file: String,
+}
+
+impl<'a> Pair<'a> {
+    /// Runs `systole init` on both hosts.
+    fn init(lab: &'a Lab, conf: &str) -> Self {
+        let nodes = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
+        for host in HOSTS {
+            nodes.systole(host, &["init"]).unwrap();
+            nodes.start_daemon(host).unwrap();
+        }
+        Self::with_nodes(nodes, conf)
+    }
+
+    fn with_nodes(nodes: Cluster<'a>, conf: &str) -> Self {
+        let lab = nodes.lab;
+        let file = lab.dir().join("keepalived.conf").display().to_string();
+        std::fs::write(&file, conf).unwrap();
+        let client = Prober::start(lab, VIP).unwrap();
+        Self {
+            lab,
+            nodes,
+            client,
+            file,
+        }
+    }
+
+    /// Runs both commands on both hosts, and waits until host1 is master.
+    fn start(lab: &'a Lab) -> Self {
+        let pair = Self::init(lab, &conf(lab, FAST));
+        for host in HOSTS {
+            pair.succeeds(host, "systole pair FILE");
+        }
+        pair.await_master("host1");
+        pair
+    }
+
+    /// Runs a shell command with the tools' environment. `FILE` stands for the keepalived.conf.
+    fn run(&self, host: &str, line: &str) -> Output {
+        let line = line.replace("FILE", &self.file);
+        self.nodes.run(host, &["sh", "-c", &line]).unwrap()
+    }
+
+    fn succeeds(&self, host: &str, line: &str) -> String {
+        let output = self.run(host, line);
+        assert_eq!(output.code, 0, "{line} on {host}: {output:?}");
+        output.out
+    }
+
+    fn fails(&self, host: &str, line: &str, code: i32, reason: &str) {
+        let output = self.run(host, line);
+        assert!(
+            output.code == code && output.err.contains(reason),
+            "{line} on {host}: {output:?}"
+        );
+    }
+
+    fn wait(&self, what: &str, condition: impl Fn() -> bool) {
+        let result = self.nodes.wait(what, 30_000, condition);
+        result.unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    /// Waits until the client's replies come from `host`, and no other kernel has the address.
+    fn await_master(&self, host: &str) {
+        let since_us = boot_us();
+        self.wait(&format!("{host} to be the only master"), || {
+            let is_reply = |it: &ProbeReply| it.at_us > since_us && it.who == host;
+            self.lab.holders(VIP) == [host]
+                && self.client.record().answers.last().is_some_and(is_reply)
+        });
+    }
+
+    fn await_status(&self, host: &str, text: &str) {
+        self.wait(&format!("`{text}` in the status of {host}"), || {
+            std::thread::sleep(Duration::from_millis(100));
+            self.run(host, "crm status").out.contains(text)
+        });
+    }
+
+    /// Waits until the last state passed to the notify script is `state`.
+    fn await_notified(&self, host: &str, state: &str) {
+        self.wait(&format!("the notification {state} on {host}"), || {
+            self.run(host, "tail -n 1 /run/notified").out.trim() == state
+        });
+    }
+
+    /// Causes an event, waits until `master` serves, and checks the longest gap that the client saw.
+    fn expect(&self, event: &str, master: &str, limit_ms: f64, act: impl FnOnce()) {
+        let since_us = boot_us();
+        act();
+        self.await_master(master);
+        let gap_ms = self.client.record().longest_gap(since_us, boot_us()).ms();
+        println!("pair: {event}: {master} answers, after a gap of {gap_ms:.0} ms");
+        assert!(gap_ms < limit_ms, "{event}: a gap of {gap_ms} ms");
+    }
+
+    /// Causes an event on host2, and checks that host1 holds the address throughout.
+    fn expect_no_effect(&self, event: &str, act: impl FnOnce()) {
+        let holds = self.lab.address_holds("host1", VIP);
+        self.expect(event, "host1", GAP_MS, || {
+            act();
+            // Longer than the master down interval, and than a cluster takes to drop an address.
+            std::thread::sleep(Duration::from_secs(2));
+        });
+        assert_eq!(self.lab.address_holds("host1", VIP), holds, "{event}");
+    }
+
+    fn boot(&self, host: &str) {
+        self.lab.boot(host).unwrap();
+        self.nodes.start_daemon(host).unwrap();
+    }
+}
+
+/// host1 runs keepalived under a mock systemd, host2 without systemd.
+fn replaces_keepalived() {
+    if !has_partner() {
+        return;
+    }
+    let lab = lab_of(2, false);
+    let conf = conf(&lab, "advert_int 1");
+    let master = keepalived(&lab, "host1", &conf);
+    let backup = keepalived(&lab, "host2", &conf);
+    let systemctl = "echo \"$1\" >> /run/systemctl.log\ncase $1 in\n\
+         stop) kill \"$(cat /run/keepalived.pid)\"; while [ -e /run/keepalived.pid ]; do sleep 0.02; done ;;\n\
+         is-active) [ -e /run/keepalived.pid ] ;;\nesac";
+    script(&lab, "systemctl", systemctl);
+    shell(&lab, "host1", "mkdir -p /run/systemd/system");
+    crate::vrrp::until("keepalived is master", Duration::from_secs(15), || {
+        lab.holders(VIP) == ["host1"]
+    });
+    let pair = Pair::init(&lab, &conf);
+    pair.await_master("host1");
+
+    // A file that would not work is rejected while keepalived still runs.
+    let edited = |edit: &str| format!("sed '{edit}' FILE > /run/edited; systole pair /run/edited");
+    pair.fails(
+        "host2",
+        &edited("s,/usr/bin/test,/missing,"),
+        UNSAFE,
+        "--force",
+    );
+    pair.fails(
+        "host2",
+        &edited("s/advert_int 1/version 3\\nadvert_int 50/"),
+        78,
+        "advert_int",
+    );
+    assert!(lab.is_running(&backup));
+
+    pair.expect_no_effect("the backup is replaced", || {
+        let output = pair.succeeds("host2", "systole pair FILE");
+        assert!(output.contains("backup of 10.77.0.1"), "{output}");
+    });
+    pair.expect("the master is replaced", "host1", GAP_MS, || {
+        pair.succeeds("host1", "systole pair FILE");
+    });
+    assert!(!lab.is_running(&master) && !lab.is_running(&backup));
+    let calls = shell(&lab, "host1", "cat /run/systemctl.log");
+    assert!(calls.ends_with("disable\nstop\n"), "{calls}");
+
+    // Repeating the command works like a reload.
+    pair.expect("the priority is lowered", "host2", GAP_MS, || {
+        pair.succeeds("host1", &edited("s/priority 150/priority 50/"));
+    });
+}
+
+/// If the speaker does not start, the configuration and keepalived's unit are put back.
+fn restores_keepalived() {
+    let lab = lab_of(2, false);
+    let pair = Pair::init(&lab, &conf(&lab, FAST));
+    script(&lab, "systemctl", "echo \"$1\" >> /run/systemctl.log");
+    pair.await_status("host1", "Online: [ host1 ]");
+    pair.succeeds(
+        "host1",
+        "mkdir -p /run/systemd/system && crm node standby host1",
+    );
+    let before = pair.succeeds("host1", "crm configure show");
+    pair.fails("host1", "systole pair FILE", 1, "VI_1-vrrp was not started");
+    assert_eq!(pair.succeeds("host1", "crm configure show"), before);
+    let calls = shell(&lab, "host1", "cat /run/systemctl.log");
+    assert!(calls.ends_with("disable\nstop\nenable\nstart\n"), "{calls}");
+}
+
+fn survives_either_host() {
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+    let stop = |host| drop(pair.succeeds(host, "systole stop"));
+    pair.expect_no_effect("the backup is stopped", || stop("host2"));
+    pair.nodes.start_daemon("host2").unwrap();
+    pair.await_status("host2", "backup of 10.77.0.1");
+    pair.expect("the master is stopped", "host2", GAP_MS, || stop("host1"));
+    pair.await_notified("host1", "STOP");
+    let start = || pair.nodes.start_daemon("host1").unwrap();
+    pair.expect("the master is started", "host1", GAP_MS, start);
+    pair.expect_no_effect("the backup is lost", || lab.crash("host2").unwrap());
+
+    lab.crash("host1").unwrap();
+    pair.expect("the backup boots alone", "host2", 30_000.0, || {
+        pair.boot("host2")
+    });
+    pair.expect("the master boots", "host1", GAP_MS, || pair.boot("host1"));
+    pair.expect("the master is lost", "host2", GAP_MS, || {
+        lab.crash("host1").unwrap()
+    });
+    pair.await_notified("host2", "MASTER");
+}
+
+fn follows_checks_and_links() {
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+    let on_host1 = |line| drop(shell(&lab, "host1", line));
+    pair.expect("a check fails", "host2", GAP_MS, || {
+        on_host1("touch /run/sick")
+    });
+    pair.await_notified("host1", "FAULT");
+    pair.await_status("host1", "vrrp_script sick reports a failure");
+
+    // A host that starts with a failing check never takes the address.
+    let holds = lab.address_holds("host1", VIP);
+    pair.succeeds("host1", "systole stop");
+    pair.await_notified("host1", "STOP");
+    pair.nodes.start_daemon("host1").unwrap();
+    pair.await_notified("host1", "FAULT");
+    assert_eq!(lab.address_holds("host1", VIP), holds);
+    pair.expect("the check recovers", "host1", GAP_MS, || {
+        on_host1("rm /run/sick")
+    });
+
+    pair.expect("a weighted check fails", "host2", GAP_MS, || {
+        on_host1("touch /run/weak")
+    });
+    pair.await_notified("host1", "BACKUP");
+    pair.expect("it recovers", "host1", GAP_MS, || on_host1("rm /run/weak"));
+
+    pair.expect("the cable is cut", "host2", GAP_MS, || {
+        lab.cut("host1").unwrap()
+    });
+    pair.await_notified("host1", "FAULT");
+    pair.expect("the cable is back", "host1", GAP_MS, || {
+        lab.heal("host1").unwrap()
+    });
+    let status = pair.succeeds("host1", "crm status");
+    assert!(!status.contains("Failed"), "{status}");
+}
+
+fn heals_a_partition() {
+    if !crate::has_programs(&["ip", "nft"]) {
+        return;
+    }
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+
+    // If only the adverts are lost, the probe finds the master.
+    let filter = "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; \
+         add rule ip t c ip protocol 112 drop'";
+    shell(&lab, "host2", filter);
+    pair.await_status("host2", "contested");
+    assert_eq!(lab.address_holds("host2", VIP), []);
+    shell(&lab, "host2", "nft delete table ip t");
+    pair.await_status("host2", "backup of 10.77.0.1");
+
+    // Isolated bridge ports reach the client, but not each other.
+    let isolate = |state| {
+        for port in HOSTS {
+            let args = [
+                "link",
+                "set",
+                "dev",
+                port,
+                "type",
+                "bridge_slave",
+                "isolated",
+                state,
+            ];
+            let mut ip = std::process::Command::new("ip");
+            ip.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+            assert!(ip.args(args).status().unwrap().success());
+        }
+    };
+    isolate("on");
+    let cached = || shell(&lab, CLIENT, &format!("ip neighbour show {VIP}"));
+    pair.wait("two masters, with the client on host2", || {
+        lab.holders(VIP) == HOSTS && cached().contains(":02 ")
+    });
+    let healed_us = boot_us();
+    pair.expect("the partition heals", "host1", GAP_MS, || isolate("off"));
+    let overlap = lab.overlaps(VIP).pop().unwrap();
+    let late_ms = (overlap.from_us + overlap.for_us).saturating_sub(healed_us) / 1000;
+    println!("pair: one master {late_ms} ms after the partition has healed");
+    assert!(late_ms < 1500, "{overlap:?}");
+    pair.await_notified("host2", "BACKUP");
+}
+
+/// A host whose checks no longer run must not stay master.
+fn needs_its_daemon() {
+    if !crate::has_programs(&["pgrep"]) {
+        return;
+    }
+    let lab = lab_of(2, false);
+    let pair = Pair::start(&lab);
+    let signal = |signal| pair.nodes.signal_daemon("host1", signal).unwrap();
+    pair.expect("the daemon hangs", "host2", GAP_MS, || signal(Signal::STOP));
+    pair.await_notified("host1", "BACKUP");
+    signal(Signal::KILL);
+    pair.nodes.start_daemon("host1").unwrap();
+    pair.await_master("host1");
+
+    pair.expect(
+        "the daemon and its guard are killed",
+        "host2",
+        GAP_MS,
+        || {
+            signal(Signal::STOP);
+            shell(&lab, "host1", "kill -KILL $(pgrep -f '[s]ystole guard')");
+            signal(Signal::KILL);
+        },
+    );
+    pair.await_notified("host1", "FAULT");
+    pair.nodes.start_daemon("host1").unwrap();
+    pair.await_master("host1");
+}
+
+fn refuses_data() {
+    let lab = lab_of(2, false);
+    let pair = Pair::init(&lab, &conf(&lab, FAST));
+    let data = "primitive fs ocf:heartbeat:Filesystem params device=/dev/null directory=/run/fs \
+         fstype=xfs meta target-role=Stopped";
+    let xml = "<primitive id=\"fs\" class=\"ocf\" provider=\"heartbeat\" type=\"Filesystem\"/>";
+    let refusal = "pair mode does not allow `fs`";
+    pair.wait("the daemon", || pair.nodes.online("host1") == ["host1"]);
+    pair.succeeds(
+        "host1",
+        &format!("crm --force configure {data} && systole backup /run/backup"),
+    );
+    for line in ["systole pair FILE", "crm configure property pair-mode=true"] {
+        pair.fails("host1", line, UNSAFE, refusal);
+    }
+    pair.succeeds("host1", "crm configure delete fs && systole pair FILE");
+
+    let before = pair.succeeds("host1", "crm configure show");
+    for line in [
+        format!("crm --force configure {data}"),
+        format!("echo '{data}' | crm --force configure load replace -"),
+        format!("systole cibadmin --create --scope resources --xml-text '{xml}'"),
+        "systole restore --replace --yes /run/backup".to_owned(),
+    ] {
+        pair.fails("host1", &line, UNSAFE, refusal);
+    }
+    pair.fails(
+        "host1",
+        "crm import --apply --quiet host1=FILE",
+        UNSAFE,
+        "systole pair",
+    );
+    let service =
+        "crm configure primitive app ocf:systole:process params command=/bin/sleep args=600";
+    pair.fails("host1", service, UNSAFE, "stateless=true");
+    assert_eq!(pair.succeeds("host1", "crm configure show"), before);
+    pair.succeeds("host1", &format!("{service} meta stateless=true"));
+
+    for (line, text) in [
+        ("crm status", "Pair mode: "),
+        ("crm status --json", "\"pair_mode\": true"),
+        ("crm doctor", "two masters"),
+    ] {
+        let output = pair.run("host1", line);
+        assert!(output.out.contains(text), "{line}: {output:?}");
+    }
+}
+
+/// Follows the procedure in docs/two-nodes.md.
+fn gains_a_witness() {
+    if !crate::has_programs(&["ip"]) {
+        return;
+    }
+    let lab = lab_of(3, false);
+    let pair = Pair::start(&lab);
+    pair.expect("the witness is added", "host1", 10_000.0, || {
+        let token = pair.succeeds("host1", "systole token --role witness --short");
+        pair.succeeds("host3", &format!("systole join {}", token.trim()));
+        pair.nodes.start_daemon("host3").unwrap();
+        let token = pair.succeeds("host1", "systole token --short");
+        let join = format!("systole stop && systole join --rejoin {}", token.trim());
+        pair.succeeds("host2", &join);
+        pair.nodes.start_daemon("host2").unwrap();
+        pair.await_status("host1", "Votes: host1, host3 (witness), host2\n");
+        for line in [
+            "crm --wait import --apply host1=FILE host2=FILE",
+            "crm configure delete VI_1-vrrp",
+            "crm --wait resource cleanup",
+        ] {
+            pair.succeeds("host1", line);
+        }
+    });
+    let status = pair.succeeds("host2", "crm status");
+    assert!(
+        !status.contains("Pair mode") && !status.contains("Failed"),
+        "{status}"
+    );
+
+    // An isolated master now releases the address before the other host takes it.
+    let overlaps = lab.overlaps(VIP);
+    pair.expect("the master is isolated", "host2", 30_000.0, || {
+        assert!(lab.block_inbound("host1", true));
+    });
+    assert_eq!(lab.overlaps(VIP), overlaps);
+}
+
+/// An import into two nodes without a third vote succeeds, as in earlier releases, but warns.
+fn is_offered_to_two_voters() {
+    let lab = lab_of(2, false);
+    let nodes = Cluster::bootstrap(&lab, None).unwrap();
+    nodes.await_all_online(30_000).unwrap();
+    nodes.await_level(30_000).unwrap();
+    let pair = Pair::with_nodes(nodes, &conf(&lab, FAST));
+    pair.fails("host1", "systole pair FILE", UNSAFE, "one-node cluster");
+    let output = pair.run("host1", "crm import --apply --quiet FILE");
+    assert!(
+        output.code == 0 && output.err.contains("`systole pair`"),
+        "{output:?}"
+    );
+}
