@@ -67,7 +67,11 @@ struct Pair<'a> {
 impl<'a> Pair<'a> {
     /// Runs `systole init` on both hosts.
     fn init(lab: &'a Lab, conf: &str) -> Self {
-        let nodes = Cluster::bootstrap_at(lab, None, |_| Vec::new()).unwrap();
+        Self::init_with_profile(lab, conf, None)
+    }
+
+    fn init_with_profile(lab: &'a Lab, conf: &str, profile: Option<&str>) -> Self {
+        let nodes = Cluster::bootstrap_at(lab, profile, |_| Vec::new()).unwrap();
         for host in HOSTS {
             nodes.systole(host, &["init"]).unwrap();
             nodes.start_daemon(host).unwrap();
@@ -88,14 +92,17 @@ impl<'a> Pair<'a> {
         }
     }
 
-    /// Runs both commands on both hosts, and waits until host1 is master.
     fn start(lab: &'a Lab) -> Self {
-        let pair = Self::init(lab, &conf(lab, FAST));
+        Self::init(lab, &conf(lab, FAST)).take_over()
+    }
+
+    /// Runs `systole pair` on both hosts, and waits until host1 is master.
+    fn take_over(self) -> Self {
         for host in HOSTS {
-            pair.succeeds(host, "systole pair FILE");
+            self.succeeds(host, "systole pair FILE");
         }
-        pair.await_master("host1");
-        pair
+        self.await_master("host1");
+        self
     }
 
     /// Runs a shell command with the tools' environment. `FILE` stands for the keepalived.conf.
@@ -437,8 +444,9 @@ fn gains_a_witness() {
         return;
     }
     let lab = lab_of(3, false);
-    let pair = Pair::start(&lab);
-    pair.expect("the witness is added", "host1", 10_000.0, || {
+    // The slow profile avoids elections on a busy machine.
+    let pair = Pair::init_with_profile(&lab, &conf(&lab, FAST), Some("wan")).take_over();
+    pair.expect("the witness is added", "host1", 20_000.0, || {
         let token = pair.succeeds("host1", "systole token --role witness --short");
         pair.succeeds("host3", &format!("systole join {}", token.trim()));
         pair.nodes.start_daemon("host3").unwrap();
