@@ -138,10 +138,10 @@ fn await_daemon(shell: &mut Shell) -> Result<(Cib, ClusterStatus), Failure> {
     let deadline = Mono::now().plus(DAEMON_TIMEOUT_MS);
     loop {
         let failure = match shell.access.whole() {
-            Ok((cib, Some(cluster))) if cluster.quorate && cluster.leader.is_some() => {
+            Ok((cib, Some(cluster))) if is_ready(&cib, &cluster) => {
                 return Ok((cib, cluster));
             }
-            Ok(_) => Failure::new(CrmExit::QUORUM, "this node's cluster has no quorum")
+            Ok(_) => Failure::new(CrmExit::QUORUM, "this node has no quorum, or is not online")
                 .with_hint("a pair needs a one-node cluster on each host; see docs/two-nodes.md"),
             Err(failure) if failure.exit == CrmExit::DISCONNECTED => failure,
             Err(failure) => return Err(failure),
@@ -151,6 +151,12 @@ fn await_daemon(shell: &mut Shell) -> Result<(Cib, ClusterStatus), Failure> {
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// Whether the cluster can start resources. A new daemon has quorum before it has applied its log.
+fn is_ready(cib: &Cib, cluster: &ClusterStatus) -> bool {
+    let is_member = cluster.members.iter().any(|it| it.id == cluster.me);
+    cluster.quorate && is_member && facts_of(cib).nodes.iter().any(|node| node.online)
 }
 
 /// Returns the name of this node, which must be the only one that runs resources.
