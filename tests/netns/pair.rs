@@ -35,15 +35,24 @@ const GAP_MS: f64 = 3000.0;
 /// Short adverts keep the scenarios short, with enough margin for a busy machine.
 const FAST: &str = "version 3\n advert_int 0.3";
 
+/// Returns the scenario's name, for use in resource names. Concurrent labs share the cgroups of
+/// resources with the same name, so one scenario's guard would kill the processes of another.
+fn scenario() -> String {
+    std::env::var(crate::SCENARIO)
+        .unwrap()
+        .replace("pair::", "")
+}
+
 /// Returns one keepalived.conf for both hosts. `/run/sick` fails the check, and `/run/weak` lowers
 /// the priority.
 fn conf(lab: &Lab, more: &str) -> String {
+    let name = scenario();
     let notify = script(lab, "notify", "echo \"$3\" >> /run/notified");
     format!(
-        "vrrp_script sick {{\n script \"/usr/bin/test ! -e /run/sick\"\n interval 1\n timeout 5\n}}\n\
-         vrrp_script weak {{\n script \"/usr/bin/test ! -e /run/weak\"\n interval 1\n timeout 5\n weight -60\n}}\n\
-         vrrp_instance VI_1 {{\n interface eth0\n virtual_router_id 51\n@host1 priority 150\n@host2 priority 100\n \
-         {more}\n virtual_ipaddress {{\n {VIP}/24\n }}\n track_script {{\n sick\n weak\n }}\n notify {notify}\n}}\n"
+        "vrrp_script sick_{name} {{\n script \"/usr/bin/test ! -e /run/sick\"\n interval 1\n timeout 5\n}}\n\
+         vrrp_script weak_{name} {{\n script \"/usr/bin/test ! -e /run/weak\"\n interval 1\n timeout 5\n weight -60\n}}\n\
+         vrrp_instance {name} {{\n interface eth0\n virtual_router_id 51\n@host1 priority 150\n@host2 priority 100\n \
+         {more}\n virtual_ipaddress {{\n {VIP}/24\n }}\n track_script {{\n sick_{name}\n weak_{name}\n }}\n notify {notify}\n}}\n"
     )
 }
 
@@ -245,7 +254,7 @@ fn restores_keepalived() {
         "mkdir -p /run/systemd/system && crm node standby host1",
     );
     let before = pair.succeeds("host1", "crm configure show");
-    pair.fails("host1", "systole pair FILE", 1, "VI_1-vrrp was not started");
+    pair.fails("host1", "systole pair FILE", 1, "-vrrp was not started");
     assert_eq!(pair.succeeds("host1", "crm configure show"), before);
     let calls = shell(&lab, "host1", "cat /run/systemctl.log");
     assert!(calls.ends_with("disable\nstop\nenable\nstart\n"), "{calls}");
@@ -283,7 +292,7 @@ fn follows_checks_and_links() {
         on_host1("touch /run/sick")
     });
     pair.await_notified("host1", "FAULT");
-    pair.await_status("host1", "vrrp_script sick reports a failure");
+    pair.await_status("host1", "fault: vrrp_script sick_");
 
     // A host that starts with a failing check never takes the address.
     let holds = lab.address_holds("host1", VIP);
@@ -457,7 +466,7 @@ fn gains_a_witness() {
         pair.await_status("host1", "Votes: host1, host3 (witness), host2\n");
         for line in [
             "crm --wait import --apply host1=FILE host2=FILE",
-            "crm configure delete VI_1-vrrp",
+            "crm configure delete gains_a_witness-vrrp",
             "crm --wait resource cleanup",
         ] {
             pair.succeeds("host1", line);
