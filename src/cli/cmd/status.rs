@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     access,
-    analysis::{problems, service, takeover},
+    analysis::{pair, problems, service, takeover},
     args::{StatusArgs, StatusKeyword},
     cib::Cib,
     clock,
@@ -266,6 +266,8 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
     if let Some(cluster) = cluster {
         let lost = show::lost_paths(cluster).into_iter();
         lines.extend(lost.map(|text| format!("  * PATH DOWN to {text}")));
+        let unresponsive = takeover::describe_unresponsive_nodes(facts, cluster);
+        lines.extend(unresponsive.iter().map(|text| format!("  * {text}")));
         lines.extend(hung_disk_warning(cluster).map(|text| format!("  * {text}")));
         lines.extend(full_disk_warning(cluster).map(|text| format!("  * {text}")));
         let watchdog = show::LocalWatchdog::from_status(cluster).and_then(|it| it.problem());
@@ -280,7 +282,9 @@ fn summary(cib: &Cib, facts: &Facts, cluster: Option<&ClusterStatus>) -> Vec<Str
             .iter()
             .map(|it| format!("  * {it}")),
     );
-    if let Some(line) = protection_summary(cib, facts) {
+    if pair::is_enabled(cib) {
+        lines.push(format!("  * Pair mode: {}", pair::DESCRIPTION));
+    } else if let Some(line) = protection_summary(cib, facts) {
         lines.push(format!("  * {line}"));
     }
     let nodes = facts.nodes.len();

@@ -7,11 +7,12 @@ use std::time::Duration;
 use super::control::{self, SpeakerRequest, SpeakerResponse};
 use super::lease;
 use super::param::{self, VrrpParams};
-use super::{attribute, link, no_accept, recovery, speaker, vmac};
+use super::{attribute, link, no_accept, speaker, vmac};
 use crate::clock::Mono;
 use crate::net::NetworkSnapshot;
 use crate::net::link::RouteNetlink;
 use crate::net::nft::Nft;
+use crate::net::recovery::{LinkRecovery, WATCH_ACTION};
 use crate::ocf::{self, Env, OcfError};
 use crate::terms::OcfExit;
 
@@ -39,11 +40,12 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
                 let result = speaker::run(env, param).await;
                 result.map_err(|e| OcfError::error(format!("the VRRP speaker failed: {e}")))
             }
-            recovery::WATCH_ACTION => {
+            WATCH_ACTION => {
                 let param = param::parse_params(env)?;
-                ocf::detach_session();
-                let result = recovery::watch(env, &param).await;
-                result.map_err(|e| OcfError::error(format!("failed to watch the link: {e}")))
+                let is_usable = |snapshot: &NetworkSnapshot, _: &str| {
+                    link::find_fault(&param, snapshot).is_none()
+                };
+                recovery(env).watch(is_usable).await
             }
             _ => monitor(env).await,
         }
@@ -51,20 +53,33 @@ pub(super) fn run(action: &str, env: &Env) -> Result<OcfExit, OcfError> {
     Ok(OcfExit::OK)
 }
 
+fn recovery(env: &Env) -> LinkRecovery<'_> {
+    LinkRecovery::new("vrrp", env)
+}
+
+/// Records a link fault. The watcher checks all interfaces of the speaker, so none is named.
+fn record_link_fault(env: &Env) {
+    recovery(env).record_fault("");
+}
+
 async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     let param = param::parse_params(env)?;
     let snapshot = read_network().await?;
     check_tools(&param)?;
-    check_interfaces_exist(&param, &snapshot).inspect_err(|_| recovery::record_fault(env))?;
+    // In a pair, the speaker itself waits for a missing interface.
+    if !param.is_pair {
+        check_interfaces_exist(&param, &snapshot).inspect_err(|_| record_link_fault(env))?;
+    }
     if let Some(response) = request_speaker(env, &SpeakerRequest::Reload(env.clone())).await? {
         return response.error.map_or(Ok(query_status(env).await?), Err);
     }
     // If an earlier action failed on a link that is still unusable, fail at once: waiting for the
     // link would delay the move to another node.
-    if recovery::is_waiting(env)
+    if !param.is_pair
+        && recovery(env).is_waiting()
         && let Some(fault) = link::find_fault(&param, &snapshot)
     {
-        recovery::record_fault(env);
+        record_link_fault(env);
         return Err(OcfError::error(format!("fault: {fault}")));
     }
     await_address_expiry(&param).await?;
@@ -76,7 +91,7 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
             return Err(startup_error(&mut child));
         }
         match request_speaker(env, &SpeakerRequest::Status).await? {
-            Some(response) if response.state != "fault" => return Ok(response),
+            Some(response) if !has_failed(env, &response) => return Ok(response),
             Some(response) if Mono::now() >= deadline => {
                 stop_speaker(env, &SpeakerRequest::Stop).await?;
                 return Err(fault_error(env, response));
@@ -93,11 +108,17 @@ async fn start(env: &Env) -> Result<SpeakerResponse, OcfError> {
     }
 }
 
+/// Whether the speaker's state is a failure of the resource, after which the cluster tries another
+/// node. A host of a pair has no other node.
+fn has_failed(env: &Env, response: &SpeakerResponse) -> bool {
+    response.state == "fault" && !param::is_pair(env)
+}
+
 /// Returns the error for a speaker in the fault state. If a link is the cause, the failure is
 /// cleaned up when the link returns.
 fn fault_error(env: &Env, response: SpeakerResponse) -> OcfError {
     if response.is_link_fault {
-        recovery::record_fault(env);
+        record_link_fault(env);
     }
     OcfError::error(response.text)
 }
@@ -133,12 +154,7 @@ async fn await_address_expiry(param: &VrrpParams) -> Result<(), OcfError> {
             .snapshot(None)
             .await
             .map_err(|e| OcfError::error(e.to_string()))?;
-        let local = snapshot.addresses.iter().find(|local| {
-            param
-                .all_addresses()
-                .any(|configured| configured.ip == local.ip)
-        });
-        match local {
+        match lease::find_present(param.all_addresses(), &snapshot) {
             None => return Ok(()),
             Some(local) if Mono::now() >= deadline => {
                 let name = &snapshot.link(local.link).name;
@@ -192,14 +208,7 @@ async fn migrate_from(env: &Env) -> Result<(), OcfError> {
 async fn stop(env: &Env) -> Result<(), OcfError> {
     stop_speaker(env, &SpeakerRequest::Stop).await?;
     attribute::remove(env).await;
-    // A failed stop would escalate to fencing, so only warn.
-    if let Err(error) = recovery::spawn_watcher(env) {
-        drop(writeln!(
-            io::stderr(),
-            "WARNING: failed to watch the link: {error}; run `crm resource cleanup` when the link \
-             is back up"
-        ));
-    }
+    recovery(env).spawn_watcher();
     Ok(())
 }
 
@@ -231,8 +240,7 @@ async fn stop_speaker(env: &Env, request: &SpeakerRequest) -> Result<(), OcfErro
     while Mono::now() < deadline {
         let snapshot = netlink.snapshot(None).await;
         let snapshot = snapshot.map_err(|e| OcfError::error(e.to_string()))?;
-        let is_ours = |ip| ours.iter().any(|address| address.ip == ip);
-        if !snapshot.addresses.iter().any(|local| is_ours(local.ip)) {
+        if lease::find_present(ours.iter(), &snapshot).is_none() {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -272,7 +280,7 @@ async fn monitor(env: &Env) -> Result<(), OcfError> {
             OcfExit::NOT_RUNNING,
             "the VRRP speaker has exited",
         )),
-        Some(response) if response.state == "fault" => Err(fault_error(env, response)),
+        Some(response) if has_failed(env, &response) => Err(fault_error(env, response)),
         Some(response) => {
             // This output is for operators; the cluster uses the attribute.
             drop(writeln!(io::stdout(), "{}", response.text));

@@ -3,19 +3,17 @@
 //! slow and must not run at the election's priority.
 
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
 use super::control::resource_name;
+use super::daemon_contact::DaemonContact;
 use super::status::SpeakerState;
-use crate::clock::Mono;
-use crate::ocf::Env;
-use crate::process::{ProcessExit, ProcessOutput, ProcessSpec, run};
+use crate::clock::{Mono, boot_us};
+use crate::ocf::{Env, run_tool};
+use crate::process::ProcessOutput;
 
-/// Timeout of a cluster tool.
-const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The detailed status, which no rule reads, is refreshed after this many state updates.
 const STATUS_REFRESH_EVERY: u32 = 12;
@@ -23,11 +21,15 @@ const STATUS_REFRESH_EVERY: u32 = 12;
 const STATUS_MIN_INTERVAL_MS: u64 = 1000;
 const ATTRD_UPDATER: &str = "attrd_updater";
 
-/// Starts the thread, which publishes the latest status until the sender is dropped.
+/// Starts the thread, which publishes the latest status until the sender is dropped. Each accepted
+/// update is recorded in `contact`.
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerState>> {
+pub(super) fn spawn_publisher(
+    env: &Env,
+    contact: DaemonContact,
+) -> io::Result<watch::Sender<SpeakerState>> {
     let env = env.clone();
     let (sender, mut statuses) = watch::channel(SpeakerState::default());
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -42,7 +44,10 @@ pub(super) fn spawn_publisher(env: &Env) -> io::Result<watch::Sender<SpeakerStat
                 while changed.is_ok() {
                     let status = statuses.borrow_and_update().clone();
                     // Refresh periodically, since a restarted daemon has lost the attribute.
-                    let _ = run_attrd_updater(&env, "", &["-U", &status.state]).await;
+                    let updated = run_attrd_updater(&env, "", &["-U", &status.state]).await;
+                    if updated.is_some() {
+                        contact.record(boot_us());
+                    }
                     let value = status.value();
                     updates += 1;
                     let is_new = value != published;
@@ -100,26 +105,6 @@ async fn run_attrd_updater(env: &Env, prefix: &str, args: &[&str]) -> Option<Pro
 }
 
 /// Returns the resource name without an instance number: clone instances share one name.
-pub(super) fn base_name(env: &Env) -> &str {
+fn base_name(env: &Env) -> &str {
     resource_name(env).split(':').next().unwrap_or_default()
-}
-
-/// Runs a cluster tool. Returns `None` unless it succeeds.
-pub(super) async fn run_tool(env: &Env, name: &str, args: &[&str]) -> Option<ProcessOutput> {
-    let path = env
-        .get("PATH")
-        .map_or("/usr/sbin:/usr/bin:/sbin:/bin", |p| p);
-    let tool = path
-        .split(':')
-        .map(|dir| Path::new(dir).join(name))
-        .find(|tool| tool.is_file())?;
-    let mut spec = ProcessSpec::new(tool).timeout(UPDATE_TIMEOUT);
-    for word in args {
-        spec = spec.arg(word);
-    }
-    for (name, value) in env {
-        spec = spec.env(name, value);
-    }
-    let output = run(spec, std::future::pending()).await;
-    (output.how == ProcessExit::Exited(0)).then_some(output)
 }

@@ -13,7 +13,7 @@ pub(super) const AGENT_METADATA: OcfMetadata = OcfMetadata {
          backup, contested or fault.",
     parameters: PARAMETERS,
     actions: ACTIONS,
-    own: &["speak", super::recovery::WATCH_ACTION],
+    own: &["speak", crate::net::recovery::WATCH_ACTION],
 };
 
 /// Parameters that identify the virtual router come first; changing one restarts the speaker. The
@@ -182,6 +182,23 @@ const PARAMETERS: &[Parameter] = &[
          master or none is, and a fault in one puts all of them in the fault state. Each must list \
          the others, and a resource group keeps them on one node. keepalived calls it \
          vrrp_sync_group.",
+    ).reloadable(),
+    parameter(
+        "pair",
+        "boolean",
+        Some("false"),
+        "Speaker of one host of a pair",
+        "Set by systole pair, whose cluster has no other node for the speaker. If true, a fault \
+         does not fail the resource: the speaker keeps running, and rejoins the election when the \
+         fault ends. A daemon that has not responded for 15 seconds also counts as a fault.",
+    ).reloadable(),
+    parameter(
+        "fault",
+        "string",
+        None,
+        "Reason to stay out of the election",
+        "While this is set, the speaker is in the fault state and reports this text. Use it with \
+         pair=true, in a parameter set whose rule reads the result of a check.",
     ).reloadable(),
     parameter(
         "accept",
@@ -373,8 +390,8 @@ mod tests {
                 let parsed = param::parse_params(&env(Some((name, default)))).unwrap();
                 assert_eq!(parsed, plain, "default of {name}");
             }
-            // Any text is a valid interface, resource or user name, or password.
-            if !["interface", "auth_pass", "together", "notify_user"].contains(name) {
+            // Any text is a valid interface, resource or user name, password or fault.
+            if !["interface", "auth_pass", "together", "notify_user", "fault"].contains(name) {
                 let error = param::parse_params(&env(Some((name, "nonsense")))).unwrap_err();
                 let prefix = format!("parameter {name}: 'nonsense' is ");
                 assert!(error.reason.starts_with(&prefix), "{}", error.reason);
