@@ -329,7 +329,6 @@ fn option_that_cannot_limit_a_change_is_rejected() {
     for line in [
         "cibadmin --erase --force --scope=constraints",
         "crm_standby n2 -v on",
-        "crm_attribute -N n1 -n a -v 1 -l rebot",
     ] {
         assert_eq!(changed_cib(line), (CrmExit::USAGE, None), "{line}");
     }

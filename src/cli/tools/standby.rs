@@ -52,7 +52,9 @@ pub fn run(tool: &mut Tool, args: &[String]) -> Result<(), Failure> {
     }
     let query = action == AttributeAction::Query;
     // The argument is probably a node name, and ignoring it would change the local node instead.
-    if let Some(word) = parser.free.first().filter(|_| node.is_none() && !query) {
+    if let Some(word) = parser.free.first().filter(|_| node.is_none() && !query)
+        && local_node(&mut *tool.access).ok().as_ref() != Some(word)
+    {
         return Err(Failure::usage(format!("unexpected argument {word:?}"))
             .with_hint("nothing was changed; name the node with --node"));
     }

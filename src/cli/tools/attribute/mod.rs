@@ -220,6 +220,17 @@ impl NameSelector {
     }
 }
 
+/// The values of `--lifetime` that [`section`] knows.
+const LIFETIMES: [&str; 7] = [
+    "reboot",
+    "status",
+    "transient",
+    "forever",
+    "nodes",
+    "permanent",
+    "",
+];
+
 /// Returns the selected section, under the name shown in the output.
 fn section(options: &AttributeArgs) -> &str {
     let lifetime = match options.lifetime.as_deref() {
@@ -233,8 +244,6 @@ fn section(options: &AttributeArgs) -> &str {
         // Only nodes have utilization attributes.
         _ if options.utilization => "nodes",
         (_, Some(kind)) => kind,
-        // An unknown lifetime is rejected like an unknown section.
-        (Some(word), None) if !word.is_empty() => lifetime.unwrap_or_default(),
         (_, None) if options.node.is_some() => "nodes",
         _ => "crm_config",
     }
@@ -255,6 +264,14 @@ pub(super) fn execute_request(tool: &mut Tool, options: &AttributeArgs) -> Resul
         }
         _ => None,
     };
+    // Earlier releases accept any lifetime, so an unknown one is not an error.
+    if let Some(lifetime) = options.lifetime.as_deref()
+        && !LIFETIMES.contains(&lifetime.to_ascii_lowercase().as_str())
+    {
+        tool.warn(format!(
+            "--lifetime {lifetime:?} is neither reboot nor forever; using the section {section}"
+        ));
+    }
     if owner.is_none() && options.node.is_some() {
         tool.warn(format!("--node has no effect in the section {section}"));
     }
