@@ -86,8 +86,10 @@ pub(super) fn set(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fail
                 .collect();
         }
     }
+    let mut members = overriding_members(&cib, options, kind, &xml_id);
+    members.retain(|member| !owners.contains(member));
     let mut settings = Element::new("resource-settings");
-    for owner in owners {
+    for owner in members.into_iter().chain(owners) {
         let root = tool.access.cib()?.into_root();
         settings.push(set_pair(tool, &root, options, kind, &owner, value)?);
     }
@@ -100,7 +102,6 @@ pub(super) fn set(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Fail
 /// Deletes the attribute.
 pub(super) fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), Failure> {
     let id = options.require_resource()?;
-    let name = options.argument.as_str();
     let cib = tool.access.cib()?;
     let xml_id = xml_id(&cib, id)?;
     let kind = match options.kind {
@@ -110,15 +111,49 @@ pub(super) fn delete(tool: &mut Tool, options: &CrmResourceArgs) -> Result<(), F
         ResourceAttributeKind::Pairs(kind) => kind,
     };
     let owner = resource_to_modify(tool, &cib, options, kind, &xml_id, "delete")?;
+    for member in overriding_members(&cib, options, kind, &xml_id) {
+        delete_pair(tool, options, kind, &member)?;
+    }
+    delete_pair(tool, options, kind, &owner)
+}
+
+/// Returns the members of a top-level group that set the meta attribute themselves. Without
+/// `--force` they change with the group, because their values override the group's.
+fn overriding_members(
+    cib: &Cib,
+    options: &CrmResourceArgs,
+    kind: AttributeSetKind,
+    id: &str,
+) -> Vec<String> {
+    let group = cib
+        .section("resources")
+        .and_then(|all| all.child_by_id("group", id))
+        .filter(|_| kind == AttributeSetKind::Meta && !options.force);
+    let members = group.into_iter().flat_map(Element::children);
+    members
+        .filter(|member| member.is("primitive") && find_nvpair(member, options, kind).is_some())
+        .filter_map(|member| member.id().map(str::to_owned))
+        .collect()
+}
+
+/// Deletes one resource's nvpair, if it has one.
+fn delete_pair(
+    tool: &mut Tool,
+    options: &CrmResourceArgs,
+    kind: AttributeSetKind,
+    owner: &str,
+) -> Result<(), Failure> {
+    let name = options.argument.as_str();
+    let cib = tool.access.cib()?;
     let root = cib.root();
-    let (element, _) = object::find_resource_element(root, &owner)
-        .ok_or_else(|| unknown_resource_error(root, &owner))?;
+    let (element, _) = object::find_resource_element(root, owner)
+        .ok_or_else(|| unknown_resource_error(root, owner))?;
     let Some(pair) = find_nvpair(element, options, kind).and_then(Element::id) else {
         return Ok(());
     };
     let pair = pair.to_owned();
     let mut new = root.clone();
-    object::with_resource(&mut new, &owner, &mut |element| {
+    object::with_resource(&mut new, owner, &mut |element| {
         for set in element.children_mut().filter(|set| set.is(kind.tag())) {
             set.retain_children(|other| other.id() != Some(&pair));
         }

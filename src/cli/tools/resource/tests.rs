@@ -66,6 +66,23 @@ fn crm_resource_on(cib: &str, line: &str) -> (i32, String, Element) {
 }
 
 #[test]
+fn meta_attribute_of_a_group_changes_members_that_set_it() {
+    let group = r#"<group id="g"><primitive id="x" class="ocf" provider="pacemaker" type="Dummy">
+        <meta_attributes id="xm"><nvpair id="xr" name="target-role" value="Started"/></meta_attributes>
+        </primitive></group></resources>"#;
+    let cib = CIB.replace("</resources>", group);
+    for (line, expected) in [
+        ("-r g --meta -p target-role -v Stopped", Some("Stopped")),
+        ("-r g --meta -p target-role -v Stopped -f", Some("Started")),
+        ("-r g --meta -d target-role", None),
+    ] {
+        let (exit, _, after) = crm_resource_on(&cib, line);
+        let value = after.find_id("xr").and_then(|pair| pair.get("value"));
+        assert_eq!((exit, value), (0, expected), "{line}");
+    }
+}
+
+#[test]
 fn move_replaces_previous_move_constraint() {
     let (exit, output, after) = crm_resource("-M -r a -N n2");
     assert_eq!((exit, output.as_str()), (0, ""));
