@@ -173,7 +173,9 @@ impl Machine {
                 if now.index > self.index && !self.uses_overlay {
                     self.on_replicated_cib(now, now.index, now.cib.clone(), effects);
                 }
-                self.authority_inputs.caught_up = Some(term);
+                // The barrier of an earlier term may complete after that of the current one.
+                let caught_up = &mut self.authority_inputs.caught_up;
+                *caught_up = Some(term).max(*caught_up);
             }
             Event::TermSeen(term) => self.on_term_seen(term, effects),
             Event::Changed(index, cib) => {

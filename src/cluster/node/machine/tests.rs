@@ -412,3 +412,10 @@ fn in_two_node_mode_fencing_is_withdrawn_when_the_peer_has_restarted() {
     assert!(withdraws_after(TwoNodePhase::Together));
     assert!(!withdraws_after(TwoNodePhase::Alone));
 }
+
+#[test]
+fn late_barrier_of_an_earlier_term_does_not_depose_the_coordinator() {
+    let mut node = Node::new().into_leader();
+    node.step(Event::CaughtUp(Term(2)));
+    assert_eq!(node.machine.authority(), CommandAuthority::Leader(Term(4)));
+}
