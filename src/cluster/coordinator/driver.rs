@@ -83,8 +83,10 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
     tokio::spawn(async move {
         let mut machine = CoordinatorMachine::new(settings);
         let mut effects = Vec::new();
+        let mut stepped_at = Mono::now();
         loop {
-            let wake = machine.wake_at(Mono::now());
+            // A deadline that has passed since the last step began still needs a tick.
+            let wake = machine.wake_at(stepped_at);
             let event = tokio::select! {
                 biased;
                 event = events_in.recv() => match event {
@@ -93,7 +95,8 @@ pub fn spawn(settings: Settings, planner: Planner) -> (Handle, mpsc::UnboundedRe
                 },
                 () = sleep_until_deadline(wake) => Event::Tick,
             };
-            machine.step(Mono::now(), wall_s(), event, &mut effects);
+            stepped_at = Mono::now();
+            machine.step(stepped_at, wall_s(), event, &mut effects);
             for effect in effects.drain(..) {
                 if let Effect::Walked { result, took_ms } = &effect {
                     counts::TRANSITIONS.add([result]);

@@ -41,6 +41,7 @@ pub struct Machine {
     pub(super) tools: ToolRequests,
     next_op: u64,
     next_request_id: u64,
+    stepped_at: Mono,
 }
 
 impl Machine {
@@ -62,6 +63,7 @@ impl Machine {
             tools: ToolRequests::default(),
             next_op: 0,
             next_request_id: 0,
+            stepped_at: Mono(0),
         }
     }
 
@@ -95,6 +97,7 @@ impl Machine {
             out.push_effect(Effect::Changed);
         }
         self.next_request_id = next_request_id;
+        self.stepped_at = now.mono;
         self.assert_invariants(term);
     }
 
@@ -120,7 +123,8 @@ impl Machine {
     /// Returns the next time at which a timer expires.
     pub fn next_wake(&self, now: Mono) -> Option<Mono> {
         let operations = self.operations.iter().filter_map(Operation::next_wake);
-        let others = self.jobs.next_wake(now).into_iter();
+        // A job whose delay has ended since the last step still needs a tick.
+        let others = self.jobs.next_wake(now.min(self.stepped_at)).into_iter();
         operations.chain(others).chain(self.tools.next_wake()).min()
     }
 

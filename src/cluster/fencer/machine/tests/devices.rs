@@ -26,6 +26,15 @@ fn retries_pause_with_a_backoff() {
 }
 
 #[test]
+fn a_delay_that_ends_between_two_steps_still_wakes_the_fencer() {
+    let mut net = Network::new(&["h1", "h2"]);
+    let params = &[("pcmk_host_list", "h2"), ("pcmk_delay_base", "5s")];
+    net.configure(&["h1"], &[("f", params)], &[]);
+    net.fence("h1", "h2", Action::Off);
+    assert_eq!(net.nodes["h1"].next_wake(Mono(5_001)), Some(Mono(5_000)));
+}
+
+#[test]
 fn registering_a_level_again_appends_its_devices() {
     let mut net = Network::new(&["h1", "h2"]);
     net.configure(&["h1"], &[("a", ALL), ("b", ALL)], &[]);
