@@ -35,9 +35,9 @@ mod results;
 mod startup;
 
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
-use ownership_check::OwnershipCheck;
+use ownership_check::{OwnershipCheck, is_stop_or_demote};
 #[doc(hidden)]
-pub use startup::BOOT_ID_ATTRIBUTE;
+pub use startup::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 
 /// Delay before replanning after a policy engine panic, so that another node can take over.
 const PLAN_RETRY_MS: u64 = 5_000;
@@ -543,6 +543,7 @@ impl CoordinatorMachine {
         let fencing = t.execution.graph.fencing_timeout.ms;
         let deadline =
             |action: &Action| now.plus(dispatch::result_timeout_ms(action, cluster_delay, fencing));
+        let mut awaits_probe = None;
         loop {
             let State::Executing(t) = &mut self.state else {
                 return;
@@ -552,7 +553,13 @@ impl CoordinatorMachine {
                 cib: ownership_cib.as_ref(),
                 peers: &self.peers,
             };
-            let blocked = |action: &Action| !check.blockers(action).is_empty();
+            // Stops come first among the ready actions. Without quorum they must beat the guard.
+            let holds_stops = !limits.exempts_stops
+                && (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote)
+                && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
+            let blocked = |action: &Action| {
+                holds_stops && is_stop_or_demote(action) || !check.blockers(action).is_empty()
+            };
             let Some(action) =
                 t.execution
                     .begin_next(&limits, min_priority, &held, blocked, deadline)

@@ -27,7 +27,7 @@ pub use driver::{Handle, Planner, spawn};
 pub use join::state_of;
 pub use join::watched_sbd_disks;
 #[doc(hidden)]
-pub use machine::BOOT_ID_ATTRIBUTE;
+pub use machine::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 pub use machine::{CoordinatorMachine, Settings};
 pub use minority::{isolated_cib, with_all_resources_stopped, with_node_lost};
 pub(crate) use remote::remote_node_names;

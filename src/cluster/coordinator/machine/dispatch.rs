@@ -1,6 +1,5 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
-use super::startup::FENCED_BOOT_ID_ATTRIBUTE;
 use super::*;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};

@@ -96,12 +96,31 @@ impl<'a> OwnershipCheck<'a> {
             && state.is_some_and(join::is_bound_by_lease)
     }
 
+    /// Whether a probe is ready or in flight for a resource that the record shows on the probed
+    /// node. The policy engine takes a resource without history for stopped, as after a refresh, and
+    /// plans to restart what depends on it. Stops therefore wait for such a probe, whose result
+    /// aborts the transition if the resource is running.
+    pub(super) fn awaits_probe_of_owner(&self, execution: &GraphExecution) -> bool {
+        let open = execution.ready_actions().chain(execution.in_flight());
+        let probes = open.filter(|it| it.task == Verb::Monitor && it.interval_ms() == 0);
+        let probed: BTreeSet<(&str, &str)> = probes
+            .filter_map(|it| Some((&*it.node.as_ref()?.uuid, it.rsc.as_ref()?.id.base())))
+            .collect();
+        let mut owners =
+            (self.cib.filter(|_| !probed.is_empty()).into_iter()).flat_map(ownership::owners);
+        owners.any(|owner| probed.contains(&(owner.node_id(), owner.base_resource())))
+    }
+
     /// Whether the action is blocked by an entry that expires automatically.
     pub(super) fn is_blocked_until_expiry(&self, action: &Action) -> bool {
         self.blockers(action)
             .into_iter()
             .any(|owner| self.expires(owner))
     }
+}
+
+pub(super) fn is_stop_or_demote(action: &Action) -> bool {
+    matches!(action.task, Task::Resource(Verb::Stop | Verb::Demote))
 }
 
 fn meta_limit(action: &Action, names: &[&str]) -> Option<usize> {

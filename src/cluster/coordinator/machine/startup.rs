@@ -7,13 +7,7 @@ use crate::coordinator::ownership;
 use crate::coordinator::types::Startup;
 use crate::xml::Element;
 
-/// The `node_state` attribute that holds the node's boot id.
-#[doc(hidden)]
-pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
-
-/// The `node_state` attribute that holds the boot id at the time of fabric fencing, which cuts a
-/// node off from its storage but leaves it running.
-pub(super) const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
+pub use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
 
 impl Startup {
     /// Whether the node has certainly rebooted since this `node_state` was written.

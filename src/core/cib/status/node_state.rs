@@ -17,6 +17,15 @@ pub const CONNECTION_HOST: &str = "connection_host";
 /// there. The node is then probed for all resources, regardless of `enable-startup-probes`.
 pub const PROBE_ALL: &str = "probe-all";
 
+/// The `node_state` attribute that holds the node's boot id.
+#[doc(hidden)]
+pub const BOOT_ID_ATTRIBUTE: &str = "boot-id";
+
+/// The `node_state` attribute that holds the boot id at the time of fabric fencing, which cuts a
+/// node off from its storage but leaves it running.
+#[doc(hidden)]
+pub const FENCED_BOOT_ID_ATTRIBUTE: &str = "fenced-boot-id";
+
 /// Identifies a node by CIB id and name. For remote nodes, the id is the name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeIdentity {

@@ -253,3 +253,28 @@ fn boot_id_of_already_joined_node_is_recorded() {
     let state = crate::coordinator::state_of(&w.cib, H2).unwrap();
     assert_eq!(state.get(crate::coordinator::BOOT_ID_ATTRIBUTE), Some("77"));
 }
+
+/// After a refresh, the policy plans to restart what depends on the resource without history.
+#[test]
+fn stops_wait_for_the_probe_of_an_owned_resource() {
+    let tasks = |w: &World| -> Vec<String> {
+        let all = w.commands.iter();
+        all.map(|it| it.action.task.to_string()).collect()
+    };
+    // The probed node, the probe's result, and the commands before and after it.
+    for (node, rc, before, after) in [
+        (2, 0, &["monitor"][..], &["monitor"][..]),
+        (2, 7, &["monitor"], &["monitor", "stop"]),
+        (3, 7, &["stop", "monitor"], &["stop", "monitor"]),
+    ] {
+        let mut w = owned("false", STOPS);
+        let mut probe = run(1, "monitor", node, &[]);
+        let expected = ("CRM_meta_op_target_rc".into(), "7".into());
+        probe.action.attributes.push(expected);
+        w.plan(vec![probe, run(2, "stop", 1, &[])]);
+        assert_eq!(tasks(&w), before);
+        let probe = w.commands.iter().find(|it| it.action.task == Verb::Monitor);
+        w.result(&Arc::clone(probe.unwrap()), rc);
+        assert_eq!(tasks(&w), after);
+    }
+}
