@@ -15,7 +15,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cib::Cib;
-use crate::cib::status::node_state::{NodeIdentity, NodeState};
+use crate::cib::status::node_state::{
+    BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE, NodeIdentity, NodeState,
+};
 use crate::clock::Mono;
 use crate::terms::{NodeId, NodeName};
 
@@ -589,6 +591,7 @@ impl AttributeManager {
             .into_iter()
             .filter(|state| !state.remote && state.is_active())
             .map(|state| state.id)
+            .chain(fenced_dc(&self.cib).map(str::to_owned))
             .collect();
         let is_online = |id: &NodeId| {
             *id == self.me || self.witnesses.contains(id) || active.contains(&id.to_string())
@@ -808,6 +811,14 @@ impl AttributeManager {
 
 fn is_same_node(a: &NodeName, b: &NodeName) -> bool {
     a.as_str().eq_ignore_ascii_case(b.as_str())
+}
+
+/// Returns the ID of the DC if fabric fencing keeps it offline until it reboots. It is still the
+/// writer, so it needs the other nodes' values.
+fn fenced_dc(cib: &Cib) -> Option<&str> {
+    let id = cib.root().get("dc-uuid")?;
+    let state = cib.status()?.child_by_id("node_state", id)?;
+    (state.get(FENCED_BOOT_ID_ATTRIBUTE)? == state.get(BOOT_ID_ATTRIBUTE)?).then_some(id)
 }
 
 #[cfg(test)]

@@ -123,6 +123,22 @@ fn cib(online: &[u32]) -> Cib {
 }
 
 #[test]
+fn values_reach_a_dc_that_is_offline_after_fabric_fencing() {
+    for (boot, is_sent) in [(7, true), (8, false)] {
+        let text = format!(
+            "<cib dc-uuid='2'><configuration/><status><node_state id='2' uname='n2' in_ccm='0' \
+             crmd='0' join='down' boot-id='{boot}' fenced-boot-id='7'/></status></cib>"
+        );
+        let cib = Cib::parse(text, &crate::xml::Limits::CIB).unwrap();
+        let mut node = Node::new(1);
+        node.set("a", Some("1"));
+        let effects = node.step(Event::Cib(cib));
+        let is_for_dc = |effect: &Effect| matches!(effect, Effect::Send(NodeId(2), _));
+        assert_eq!(effects.iter().any(is_for_dc), is_sent, "boot {boot}");
+    }
+}
+
+#[test]
 fn update_is_acknowledged_after_write() {
     let mut node = Node::writer(1);
     let written = writes(&node.set("a", Some("1")));
