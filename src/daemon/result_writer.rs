@@ -206,3 +206,20 @@ pub(super) async fn write_until_done(raft: &Raft, write: ClientWrite) -> WriteRe
         }
     }
 }
+
+/// How long a write of the node state machine may take to be applied locally after its commit.
+const LOCAL_APPLY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Submits a write of the node state machine. It succeeds only once this node has applied it too: a
+/// follower gets the leader's response earlier, and would derive its guard's stop plan from an
+/// ownership record that lacks its own commitment.
+pub(super) async fn write_and_apply(raft: &Raft, write: ClientWrite) -> Result<(), String> {
+    let response = raft.write(write).await.map_err(|e| e.to_string())?;
+    response.outcome.message().map_or(Ok(()), Err)?;
+    let mut state = raft.watch();
+    let applied = state.wait_for(|state| state.index >= response.index);
+    match tokio::time::timeout(LOCAL_APPLY_TIMEOUT, applied).await {
+        Ok(Ok(_)) => Ok(()),
+        _ => Err("the write was committed, but this node has not applied it in time".into()),
+    }
+}

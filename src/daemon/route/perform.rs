@@ -8,6 +8,8 @@ use crate::clock::Mono;
 use crate::deliver;
 use crate::fencer;
 use crate::node::{Effect, Lease};
+use crate::raft::ClientWrite;
+use crate::result_writer::write_and_apply;
 use crate::rpc::PeerRequest;
 use crate::shared::RouterRequest;
 use crate::terms::{NodeName, Term};
@@ -103,14 +105,12 @@ impl Router {
             Effect::Write(id, term, command) => {
                 let (raft, router_requests) = (self.raft.clone(), self.router_requests.clone());
                 tokio::spawn(async move {
-                    let written = match term {
-                        Some(term) => raft.propose_in(term, command).await,
-                        None => raft.propose(command).await,
+                    let (client, seq) = raft.next_write();
+                    let write = ClientWrite {
+                        term,
+                        ..ClientWrite::cib(client, seq, command)
                     };
-                    let result = match written {
-                        Ok(response) => response.outcome.message().map_or(Ok(()), Err),
-                        Err(e) => Err(e.to_string()),
-                    };
+                    let result = write_and_apply(&raft, write).await;
                     let _ = router_requests.send(RouterRequest::Written(id, result));
                 });
             }
