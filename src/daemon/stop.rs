@@ -40,6 +40,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// This tolerates a gap between leases.
 const LEASE_GAP_LIMIT_MS: u64 = 5_000;
 
+/// How long the shutdown request may be missing from the CIB before it is written again. A join that
+/// is recorded after the request deletes it, with the node's other transient attributes.
+const MISSING_REQUEST_LIMIT_MS: u64 = 2_000;
+
 /// How long a node with no active resources must be idle before it exits.
 const IDLE_BEFORE_EXIT_MS: u64 = 10_000;
 
@@ -103,12 +107,21 @@ pub(super) async fn await_cluster_stop(raft: &Raft, me: NodeId, shared: &SharedS
 /// coordinator's permission to exit does not prove a cluster stop, since that permission may have
 /// been meant for the node's previous incarnation.
 fn is_cluster_stopping(cib: &Cib, me: NodeId) -> bool {
+    options::boolean(cib, "stop-all-resources") && has_shutdown_request(cib, me)
+}
+
+/// Whether the CIB has a shutdown request for this node.
+pub(super) fn has_shutdown_request(cib: &Cib, me: NodeId) -> bool {
     let state = cib.section("status");
     let state = state.and_then(|status| status.child_by_id("node_state", &me.to_string()));
     let attributes = state.and_then(|state| state.child("transient_attributes"));
     let mut pairs = attributes.into_iter().flat_map(Element::descendants);
-    options::boolean(cib, "stop-all-resources")
-        && pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+    pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
+}
+
+/// Returns the write that requests a node's shutdown.
+pub(super) fn shutdown_request(node: &NodeIdentity, now_s: i64) -> cib::Command {
+    attribute::set(node, None, "shutdown", Some(&now_s.to_string()))
 }
 
 /// The outcome of a shutdown.
@@ -122,55 +135,61 @@ pub(super) enum ShutdownOutcome {
 
 /// A snapshot of the node's state during shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct ShutdownSnapshot {
+pub(super) struct ShutdownSnapshot {
     /// Whether the cluster allows the exit, or the node has stopped everything itself.
-    may_exit: bool,
+    pub(super) may_exit: bool,
     /// Whether the node holds a run lease, which means that the cluster can reach it.
-    held: bool,
+    pub(super) held: bool,
+    /// Whether the local CIB lacks this node's shutdown request.
+    pub(super) is_request_missing: bool,
     /// Resources that are active here and should be stopped.
-    active: Vec<String>,
+    pub(super) active: Vec<String>,
     /// Operations in progress.
-    running: Vec<String>,
+    pub(super) running: Vec<String>,
     /// Whether an operation is running or queued.
-    busy: bool,
+    pub(super) busy: bool,
 }
 
 /// The next step of the shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum ShutdownStep {
+pub(super) enum ShutdownStep {
     /// Check again.
     Wait,
     /// The cluster is unreachable: stop resources locally.
     StopLocally,
+    /// Write the shutdown request again.
+    RepeatRequest,
     /// Exit.
     Exit(ShutdownOutcome),
 }
 
 /// The state of a shutdown in progress.
 #[derive(Debug)]
-struct ShutdownProgress {
+pub(super) struct ShutdownProgress {
     until: Mono,
     /// Whether the node stops its resources itself.
-    stops_locally: bool,
+    pub(super) stops_locally: bool,
     /// Since when it has had no lease.
     no_lease_since: Option<Mono>,
+    request_missing_since: Option<Mono>,
     /// The time since which the node has been idle, and the resources that have been active since
     /// then.
     idle: Option<(Mono, Vec<String>)>,
 }
 
 impl ShutdownProgress {
-    fn new(now: Mono, timeout: Duration, stops_locally: bool) -> Self {
+    pub(super) fn new(now: Mono, timeout: Duration, stops_locally: bool) -> Self {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         Self {
             until: now.plus(timeout_ms),
             stops_locally,
             no_lease_since: None,
+            request_missing_since: None,
             idle: None,
         }
     }
 
-    fn next_step(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
+    pub(super) fn next_step(&mut self, now: Mono, snapshot: &ShutdownSnapshot) -> ShutdownStep {
         let outcome = match snapshot.active.is_empty() {
             true => ShutdownOutcome::Clean,
             false => ShutdownOutcome::Incomplete,
@@ -191,6 +210,12 @@ impl ShutdownProgress {
             self.idle = None;
             return ShutdownStep::StopLocally;
         }
+        let is_missing = snapshot.is_request_missing && snapshot.held && !self.stops_locally;
+        let since = self.request_missing_since.take().unwrap_or(now);
+        if is_missing && now.since(since) >= MISSING_REQUEST_LIMIT_MS {
+            return ShutdownStep::RepeatRequest;
+        }
+        self.request_missing_since = is_missing.then_some(since);
         if snapshot.busy {
             self.idle = None;
             return ShutdownStep::Wait;
@@ -273,10 +298,9 @@ impl GracefulShutdown<'_> {
         self.shutdown_handle
             .set_wait_reason("requesting a graceful shutdown from the cluster");
         let identity = NodeIdentity::new(self.me, self.name.clone());
-        let now_s = wall_s();
-        let request = attribute::set(&identity, None, "shutdown", Some(&now_s.to_string()));
-        let is_recorded =
-            is_cluster_stopping(&self.raft.local().cib, self.me) || self.write(request).await;
+        let request = shutdown_request(&identity, wall_s());
+        let is_recorded = is_cluster_stopping(&self.raft.local().cib, self.me)
+            || self.write(request.clone()).await;
         if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"
@@ -307,6 +331,10 @@ impl GracefulShutdown<'_> {
                          resources locally"
                     );
                     let _ = self.router_requests.send(RouterRequest::ShutDownLocally);
+                }
+                ShutdownStep::RepeatRequest => {
+                    // After a failed write, this step follows again.
+                    self.write(request.clone()).await;
                 }
                 ShutdownStep::Wait => {}
             }
@@ -373,6 +401,7 @@ impl GracefulShutdown<'_> {
         ShutdownSnapshot {
             may_exit,
             held: self.shared.held.load(Ordering::Acquire),
+            is_request_missing: !has_shutdown_request(&self.raft.local().cib, self.me),
             active,
             running: status.running.iter().map(ToString::to_string).collect(),
             busy: status.busy,
@@ -383,13 +412,13 @@ impl GracefulShutdown<'_> {
 /// Cache of the resources that are not stopped because they are unmanaged or in maintenance.
 /// Refreshed when the configuration changes.
 #[derive(Default)]
-struct UnmanagedCache {
+pub(super) struct UnmanagedCache {
     configuration: Option<Element>,
     names: Vec<String>,
 }
 
 impl UnmanagedCache {
-    fn names(&mut self, cib: &Cib, node: &NodeName) -> &[String] {
+    pub(super) fn names(&mut self, cib: &Cib, node: &NodeName) -> &[String] {
         let now = cib.configuration();
         let same = now.zip(self.configuration.as_ref());
         if !same.is_some_and(|(now, cached)| now.ptr_eq(cached)) {
@@ -461,6 +490,24 @@ mod tests {
             let names = cache.names(&cib, &node.into());
             assert_eq!(names.iter().any(|it| it == "web"), is_unmanaged, "{node}");
         }
+    }
+
+    #[test]
+    fn request_that_disappears_from_the_cib_is_repeated() {
+        let mut node = progress(false);
+        let mut step = |ms, is_request_missing| {
+            let state = ShutdownSnapshot {
+                is_request_missing,
+                ..snapshot(true, &["vip"], true)
+            };
+            node.next_step(Mono(ms), &state)
+        };
+        // The local CIB may lag behind the write.
+        assert_eq!(step(0, true), ShutdownStep::Wait);
+        assert_eq!(step(100, false), ShutdownStep::Wait);
+        assert_eq!(step(5_000, true), ShutdownStep::Wait);
+        assert_eq!(step(7_000, true), ShutdownStep::RepeatRequest);
+        assert_eq!(step(7_200, true), ShutdownStep::Wait);
     }
 
     #[test]
