@@ -65,8 +65,8 @@ pub(super) struct DiskFreezer {
 impl DiskFreezer {
     /// Starts the freezer. Must be called outside the lab's namespaces.
     pub(super) fn start() -> io::Result<Self> {
-        let path = env::temp_dir().join(format!("systole-lab-{}.socket", std::process::id()));
-        drop(fs::remove_file(&path)); // stale socket of an earlier process with our PID
+        let path =
+            env::temp_dir().join(format!("systole-lab-{:016x}.socket", rand::random::<u64>()));
         let listener = UnixListener::bind(&path)?;
         let lifeline = UnixStream::connect(&path)?;
         #[expect(
