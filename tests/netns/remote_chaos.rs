@@ -38,7 +38,10 @@ fn a_generated_configuration_survives_faults_and_an_operator() {
         ])
         .args(["--rounds", "2", "--round", "12", "--max-stop", "1"])
         .args(["--only", "cut,cut-all,pause,power-off,stop-fails"])
-        .args(["--actions", "maintenance,push-cib,voters,standby,replace"])
+        .args([
+            "--actions",
+            "maintenance,push-cib,voters,standby,replace,reload,cleanup",
+        ])
         // The command creates its own namespaces inside those of this scenario.
         .env_remove("SYSTOLE_LAB_INSIDE")
         .output()
