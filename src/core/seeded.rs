@@ -179,6 +179,14 @@ pub enum Bug {
     /// Takeover: a migration target is assumed to have been reset by a watchdog, although it never
     /// declared one.
     ResetAssumed,
+    /// Raft: a follower's acknowledgement counts before the entry is on the leader's disk.
+    LeaderDiskIgnored,
+    /// Voter changes: a leader that loses its vote does not hand over.
+    DemotedLeaderStays,
+    /// Voter changes: a node whose demotion is not committed votes only for logs as long as its own.
+    DemotedVoterRefuses,
+    /// Membership: a node can be removed while resources may be active on it.
+    OwnerRemoved,
 }
 
 impl Bug {
@@ -245,6 +253,14 @@ impl Bug {
         Self::AttributesDropped,
         Self::PlanWeakened,
         Self::BootUnrecorded,
+    ];
+
+    /// The bugs in replication and membership changes that only the production Raft code can have.
+    pub const MEMBERSHIP: [Self; 4] = [
+        Self::LeaderDiskIgnored,
+        Self::DemotedLeaderStays,
+        Self::DemotedVoterRefuses,
+        Self::OwnerRemoved,
     ];
 
     /// The bugs in two-node mode (no witness). The exhaustive search of interleavings must detect

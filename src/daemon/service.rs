@@ -4,11 +4,11 @@
 mod admission;
 mod agent_output;
 mod calls;
-mod cleanup;
-mod live_status;
+pub(super) mod cleanup;
+pub(super) mod live_status;
 mod members;
 pub(super) mod metrics;
-mod removal;
+pub(super) mod removal;
 mod scheduler_inputs;
 mod status;
 mod two_node;

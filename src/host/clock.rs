@@ -32,6 +32,10 @@ pub struct Mono(pub u64);
 impl Mono {
     /// Returns the current time.
     pub fn now() -> Self {
+        #[cfg(any(debug_assertions, feature = "simulation"))]
+        if let Some((mono, _)) = SIMULATED.get() {
+            return mono;
+        }
         let t = clock_gettime(ClockId::Boottime);
         Self(t.tv_sec as u64 * 1000 + t.tv_nsec as u64 / 1_000_000)
     }
@@ -72,6 +76,10 @@ pub fn set_wall_offset_s(seconds: i64) {
 
 /// Returns seconds since 1970, as used in the CIB.
 pub fn wall_s() -> i64 {
+    #[cfg(any(debug_assertions, feature = "simulation"))]
+    if let Some((_, wall_s)) = SIMULATED.get() {
+        return wall_s;
+    }
     clock_gettime(ClockId::Realtime).tv_sec + WALL_CLOCK_OFFSET_S.load(Ordering::Relaxed)
 }
 
@@ -107,4 +115,19 @@ pub fn boot_us() -> u64 {
 pub fn thread_us() -> u64 {
     let t = clock_gettime(ClockId::ThreadCPUTime);
     t.tv_sec as u64 * 1_000_000 + t.tv_nsec as u64 / 1000
+}
+
+#[cfg(any(debug_assertions, feature = "simulation"))]
+thread_local! {
+    static SIMULATED: std::cell::Cell<Option<(Mono, i64)>> = const { std::cell::Cell::new(None) };
+}
+
+/// Runs `work` with [`Mono::now`] and [`wall_s`] fixed at these values in this thread.
+#[cfg(any(debug_assertions, feature = "simulation"))]
+#[doc(hidden)]
+pub fn simulated<T>(mono: Mono, wall_s: i64, work: impl FnOnce() -> T) -> T {
+    let outer = SIMULATED.replace(Some((mono, wall_s)));
+    let result = work();
+    SIMULATED.set(outer);
+    result
 }

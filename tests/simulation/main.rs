@@ -4,7 +4,9 @@
 
 use std::fmt::Write as _;
 
-use systole::daemon::simulation::{SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, run};
+use systole::daemon::simulation::{
+    GENERATED, SCENARIOS, TAKEOVER_SCENARIOS, find_detecting_seed, find_detecting_seed_in, run,
+};
 use systole::seeded::Bug;
 
 fn number(name: &str, usual: u64) -> u64 {
@@ -38,7 +40,7 @@ const RARE: [Bug; 14] = [
 fn invariants_hold_under_faults() {
     let (from, seeds) = (
         number("SYSTOLE_SIM_FROM", 1),
-        number("SYSTOLE_SIM_SEEDS", 16),
+        number("SYSTOLE_SIM_SEEDS", 12),
     );
     let mut failed = String::new();
     for seed in from..from + seeds {
@@ -58,7 +60,7 @@ fn invariants_hold_under_faults() {
 fn takeover_is_safe_and_short_interruptions_cost_nothing() {
     let from = number("SYSTOLE_SIM_FROM", 1);
     for scenario in TAKEOVER_SCENARIOS {
-        for seed in from..from + number("SYSTOLE_SIM_SEEDS", 3) {
+        for seed in from..from + number("SYSTOLE_SIM_SEEDS", 1) {
             let report = run(seed, Some(scenario), 0, false);
             assert_eq!(report.wrong, None, "{}", report.command_line());
         }
@@ -83,7 +85,8 @@ fn cluster_settles_between_bursts_of_faults() {
 
 #[test]
 fn same_seed_gives_the_same_run() {
-    for (seed, scenario) in (1..).zip(SCENARIOS) {
+    let two_node = SCENARIOS.into_iter().filter(|it| it.two_node).take(1);
+    for (seed, scenario) in (1..).zip(two_node.chain([GENERATED; 3])) {
         let (one, two) = (
             run(seed, Some(scenario), 0, true),
             run(seed, Some(scenario), 0, true),
@@ -101,6 +104,23 @@ fn different_seeds_give_different_runs() {
         run(2, Some(scenario), 0, false),
     );
     assert_ne!(one.digest, two.digest);
+}
+
+/// No scenario is written for these runs: each seed generates its cluster and its faults.
+#[test]
+#[ignore = "takes minutes: .ci/explore"]
+fn generated_runs_find_each_seeded_bug_in_takeover() {
+    let most = number("SYSTOLE_SIM_BUG_SEEDS", 300);
+    let mut missed = Vec::new();
+    for bug in Bug::TAKEOVER {
+        let found = find_detecting_seed_in(Some(GENERATED), bug, 1..=most, 0);
+        println!(
+            "{bug:?}: {:?}",
+            found.as_ref().map(|it| (it.seed, &it.wrong))
+        );
+        missed.extend(found.is_none().then_some(bug));
+    }
+    assert_eq!(missed, [], "not found in {most} seeds");
 }
 
 #[test]

@@ -51,6 +51,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
         }
     };
     tokio::select! {
+        biased;
         () = work => {}
         _ = stop.wait_for(|stop| *stop) => {}
     }

@@ -12,6 +12,7 @@
 
 use super::handle::Inner;
 use super::type_config::{LogId, Membership};
+use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
 impl Inner {
@@ -21,7 +22,10 @@ impl Inner {
     pub(super) async fn credited_log(&self, candidate: Option<LogId>) -> Option<LogId> {
         let (me, metrics) = (self.me, self.metrics());
         let mut voters = metrics.membership_config.membership().voter_ids();
-        if voters.any(|id| id == me) {
+        if seeded(Bug::VoteForShortLog) {
+            return candidate.max(self.log.last());
+        }
+        if voters.any(|id| id == me) || seeded(Bug::DemotedVoterRefuses) {
             return candidate;
         }
         // Read the last log id first: if the log grows meanwhile, the candidate's log counts as

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::wake_order::in_order;
 use crate::clock::Mono;
 
 /// Shared handle to the disk progress.
@@ -43,7 +44,10 @@ impl DiskProgress {
     pub(crate) async fn wait_until_durable(&self, index: u64) {
         let mut state = self.state.subscribe();
         // The sender lives as long as `self`.
-        let _ = state.wait_for(|state| state.durable >= Some(index)).await;
+        in_order(async {
+            let _ = state.wait_for(|state| state.durable >= Some(index)).await;
+        })
+        .await;
     }
 
     /// Returns how long writes have been pending without progress, in milliseconds.

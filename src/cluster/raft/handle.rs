@@ -21,13 +21,14 @@ use super::log::Log;
 use super::machine::Machine;
 use super::network::{Acks, ConnectionFactory, Message, Reply, decode, encode, send_request};
 use super::state::State;
-use super::store::{Identity, Store};
+use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;
 use super::type_config::{RaftInstance, Request};
 use super::types::{
     Change, ClientWrite, ClusterChange, Error, Leadership, Level, Timing, Transport,
     TransportError, WriteResponse,
 };
+use super::wake_order::spawn_in_order;
 use crate::cib::Command;
 use crate::clock::Mono;
 use crate::counts;
@@ -139,18 +140,29 @@ impl Raft {
     /// Names the file that is corrupt or belongs to another node.
     pub async fn start(config: Config, transport: Arc<dyn Transport>) -> Result<Self, Error> {
         let identity = config.identity;
-        let me = identity.node;
         super::divergence::check_marker(&config)?;
         let dir = config.dir.clone();
         let opened =
             tokio::task::spawn_blocking(move || Store::open_with_contents(&dir, Some(&identity)));
-        let (store, contents) = opened.await.map_err(|e| Error::Stopped(e.to_string()))??;
+        let opened = opened.await.map_err(|e| Error::Stopped(e.to_string()))??;
+        Self::start_on(config, transport, opened, Uuid::new_v4()).await
+    }
+
+    /// Starts Raft on an open store. `client` is random; it identifies this daemon's writes.
+    pub(super) async fn start_on(
+        config: Config,
+        transport: Arc<dyn Transport>,
+        (store, contents): (Store, Contents),
+        client: Uuid,
+    ) -> Result<Self, Error> {
+        let identity = config.identity;
+        let me = identity.node;
         let mut log = Log::new(store.clone(), &contents);
         let stored_proof = contents.peer_dead.clone();
         let machine = Machine::new(store.clone(), contents)?;
         log.downgrade_leader_vote(me).await?;
 
-        let (two_node, effect_queue) = TwoNode::new(stored_proof);
+        let (two_node, effect_queue) = TwoNode::new(stored_proof, client);
         let ungated_transport = transport;
         let transport: Arc<dyn Transport> = Arc::new(two_node.gated_transport(&ungated_transport));
         let connections = ConnectionFactory {
@@ -190,7 +202,7 @@ impl Raft {
             store,
             transport,
             leadership: watch::Sender::new(Leadership::default()),
-            client: Uuid::new_v4(),
+            client,
             seq: AtomicU64::new(0),
             batch,
             leader_contact_ms: AtomicU64::new(Mono::now().0),
@@ -205,17 +217,15 @@ impl Raft {
         let raft = Self { inner };
         raft.inner.update_transport_members();
         raft.inner.update_voting_status();
-        tokio::spawn(super::two_node_driver::run(
-            Arc::clone(&raft.inner),
-            effect_queue,
-        ));
-        tokio::spawn(Arc::clone(&raft.inner).run_batcher(queue));
-        tokio::spawn(super::tasks::run(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::stop_on_disk_failure(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::log_disk_stalls(Arc::clone(&raft.inner)));
-        tokio::spawn(super::tasks::reconcile_members(Arc::clone(&raft.inner)));
-        tokio::spawn(super::compaction::run(Arc::clone(&raft.inner)));
-        tokio::spawn(level_upgrade::run_level_upgrade(Arc::clone(&raft.inner)));
+        let inner = || Arc::clone(&raft.inner);
+        spawn_in_order(super::two_node_driver::run(inner(), effect_queue));
+        spawn_in_order(inner().run_batcher(queue));
+        spawn_in_order(super::tasks::run(inner()));
+        spawn_in_order(super::tasks::stop_on_disk_failure(inner()));
+        spawn_in_order(super::tasks::log_disk_stalls(inner()));
+        spawn_in_order(super::tasks::reconcile_members(inner()));
+        spawn_in_order(super::compaction::run(inner()));
+        spawn_in_order(level_upgrade::run_level_upgrade(inner()));
         Ok(raft)
     }
 
@@ -306,6 +316,7 @@ impl Raft {
                 _ => deadline.min(Instant::now() + attempt_timeout),
             };
             let result = tokio::select! {
+                biased;
                 result = timeout_at(end, attempt) => result.ok(),
                 () = wait_for_new_leader(&mut leadership, leader) => None,
             };
@@ -364,6 +375,7 @@ impl Raft {
             };
             leadership.borrow_and_update();
             let index = tokio::select! {
+                biased;
                 result = timeout_at(deadline.min(Instant::now() + LEADER_ATTEMPT_TIMEOUT), attempt) => {
                     result.ok().flatten()
                 }
@@ -652,6 +664,7 @@ impl Inner {
         loop {
             if waiting.is_empty() {
                 tokio::select! {
+                    biased;
                     count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
                     _ = stop.wait_for(|stop| *stop) => return,
                 }
@@ -669,6 +682,7 @@ impl Inner {
             let core = self.core();
             let began = Instant::now();
             let written = tokio::select! {
+                biased;
                 written = core.client_write(Request(writes)) => written,
                 _ = stop.wait_for(|stop| *stop) => return,
             };

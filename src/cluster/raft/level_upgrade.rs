@@ -55,6 +55,7 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
             pause = INITIAL_LEVEL_POLL_INTERVAL;
         }
         tokio::select! {
+            biased;
             () = inner.poll_levels(&state) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
@@ -65,6 +66,7 @@ pub(super) async fn run_level_upgrade(inner: Arc<Inner>) {
             inner.propose_level_upgrade(change).await;
         }
         tokio::select! {
+            biased;
             () = tokio::time::sleep(pause) => pause = (2 * pause).min(LEVEL_POLL_INTERVAL),
             changed = leadership.changed() => if changed.is_err() { return },
             _ = stop.wait_for(|stop| *stop) => return,

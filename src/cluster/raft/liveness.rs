@@ -42,7 +42,8 @@ impl Raft {
     ///
     /// # Errors
     /// `Refused`, naming the voters that are down.
-    pub(crate) async fn check_majority_without(
+    #[doc(hidden)]
+    pub async fn check_majority_without(
         &self,
         state: &State,
         leaving: NodeId,

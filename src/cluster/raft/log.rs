@@ -18,6 +18,7 @@ use super::store::{Contents, Store, Write};
 use super::two_node::{TwoNodeRecord, next_term};
 use super::type_config::{Entry, LogId, StorageError, TypeConfig, Vote, membership_needs_peers};
 use super::types::Error;
+use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
@@ -68,7 +69,8 @@ impl Log {
             sizes: contents.sizes.clone(),
             ..Shared::default()
         };
-        let disk = DiskProgress::new(contents.log.map(|(_, last)| last));
+        // The last entry may have been purged; the snapshot that covers it is on disk then.
+        let disk = DiskProgress::new(contents.last.map(|last| last.index));
         Self {
             store,
             shared: Arc::new(Mutex::new(shared)),
@@ -343,7 +345,11 @@ impl RaftLogStorage<TypeConfig> for Log {
         // Reject commands from older terms before any other node can learn of the new term.
         self.highest_term
             .fetch_max(vote.leader_id.term, Ordering::SeqCst);
-        let result = self.store.write_wait(Write::Vote(*vote)).await;
+        let write = match seeded(Bug::ForgetVote) {
+            true => Write::Committed,
+            false => Write::Vote(*vote),
+        };
+        let result = self.store.write_wait(write).await;
         result.map_err(|e| storage_error(ErrorSubject::Vote, ErrorVerb::Write, &e))?;
         self.shared().vote = Some(*vote);
         Ok(())
@@ -400,7 +406,7 @@ impl RaftLogStorage<TypeConfig> for Log {
         let immediate = self
             .shared()
             .needs_peer_ack(self.store.identity().node, first);
-        let (immediate, deferred) = match immediate {
+        let (immediate, deferred) = match immediate || seeded(Bug::AckBeforeFsync) {
             true => (Some(callback), None),
             false => (None, Some(callback)),
         };

@@ -7,6 +7,7 @@ use openraft::{ChangeMembers, EmptyNode};
 
 use super::type_config::{Metrics, RaftInstance};
 use super::types::Member;
+use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
 /// Maximum lag, in entries, at which a learner may be promoted to voter.
@@ -57,7 +58,7 @@ pub(crate) fn next_step(
         .collect();
     // A leader that is losing its vote hands over first. This applies during and after a joint
     // configuration too: a node can be elected during its own demotion.
-    if !wanted.contains(&me) && !wanted.is_disjoint(&current) {
+    if !wanted.contains(&me) && !wanted.is_disjoint(&current) && !seeded(Bug::DemotedLeaderStays) {
         return Some(MembershipStep::HandOver);
     }
     if let Some(id) = members.keys().find(|id| !nodes.contains(id)) {

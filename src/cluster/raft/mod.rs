@@ -32,6 +32,9 @@ mod network;
 mod offline;
 mod ownership;
 mod records;
+#[cfg(any(debug_assertions, feature = "simulation"))]
+#[doc(hidden)]
+pub mod simulated;
 mod snapshot;
 mod state;
 mod store;
@@ -42,6 +45,7 @@ mod two_node_driver;
 mod type_config;
 mod types;
 mod voter_replacement;
+mod wake_order;
 mod write_order;
 
 #[cfg(test)]

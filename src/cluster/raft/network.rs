@@ -28,6 +28,7 @@ use super::two_node::Hello;
 use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
 use super::types::{ClientWrite, Level, Transport, TransportError, WriteResponse};
 use crate::clock::Mono;
+use crate::seeded::{Bug, seeded};
 use crate::terms::NodeId;
 
 /// Backoff before retrying an unreachable node.
@@ -318,6 +319,7 @@ impl PeerConnection {
             }
         };
         let reply = tokio::select! {
+            biased;
             ended = &mut large.task => ended,
             () = heartbeats => return (large.sent_at, None, Err(lost("heartbeats ended"))),
         };
@@ -425,6 +427,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
                 if let AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) =
                     response
                     && let Some(last) = last.or(prev_log_id)
+                    && !seeded(Bug::LeaderDiskIgnored)
                 {
                     self.log
                         .disk_progress()
@@ -442,6 +445,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             }
             Ok(Reply::Append(Err(e))) => Err(RemoteError::new(self.to, e).into()),
             Ok(other) => Err(self.unexpected_reply(&other).into()),
+            Err(_) if seeded(Bug::CommitAlone) => Ok(AppendEntriesResponse::Success),
             Err(e) => Err(Self::rpc_error(&e)),
         }
     }
@@ -468,6 +472,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
         let sent = tokio::time::timeout(option.hard_ttl(), self.request(&message, &bytes));
         let mut cancel = std::pin::pin!(cancel);
         let reply = tokio::select! {
+            biased;
             closed = &mut cancel => return Err(closed.into()),
             reply = sent => reply,
         };
@@ -475,6 +480,7 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             // Wait before returning the error: openraft would resend the snapshot immediately, and
             // the follower would reject it again.
             Ok(Ok(refused @ Reply::Refused(_))) => tokio::select! {
+                biased;
                 closed = cancel => Err(closed.into()),
                 () = tokio::time::sleep(REJECTED_SNAPSHOT_DELAY) => Err(self.unexpected_reply(&refused).into()),
             },

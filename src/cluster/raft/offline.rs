@@ -12,7 +12,7 @@ use super::state::{self, State};
 use super::store::{Contents, DATABASE_FILE, Store, TAIL_FILE, Write, disk_error};
 use super::type_config::{LogId, SnapshotMeta, StoredMembership, Vote, term_of};
 use super::types::Error;
-use crate::terms::Term;
+use crate::terms::{NodeId, Term};
 
 impl Store {
     /// Returns the state after the last entry in the log of the node in `dir`. Entries that are not
@@ -70,28 +70,39 @@ impl Store {
     pub(crate) fn import_state(dir: &Path, state: &State) -> Result<(), Error> {
         let store = Self::open(dir, None)?;
         let me = store.identity().node;
-        let id = LogId::new(CommittedLeaderId::new(1, me), 1);
-        let voters = Membership::new(
-            vec![BTreeSet::from([me])],
-            BTreeMap::from([(me, EmptyNode {})]),
-        );
+        let results = store.queue_initial_state(state, BTreeSet::from([me]));
+        store.close();
+        results.try_iter().collect()
+    }
+
+    /// Queues the writes that give an empty store this state and these voters. Returns the channel
+    /// on which their results arrive.
+    pub(super) fn queue_initial_state(
+        &self,
+        state: &State,
+        voters: BTreeSet<NodeId>,
+    ) -> mpsc::Receiver<Result<(), Error>> {
+        let first = voters.first().copied().unwrap_or_default();
+        let id = LogId::new(CommittedLeaderId::new(1, first), 1);
+        let nodes = voters.iter().chain(state.members.keys());
+        let nodes: BTreeMap<_, _> = nodes.map(|id| (*id, EmptyNode {})).collect();
+        let membership = Membership::new(vec![voters], nodes);
         let meta = SnapshotMeta {
             last_log_id: Some(id),
-            last_membership: StoredMembership::new(Some(id), voters),
+            last_membership: StoredMembership::new(Some(id), membership),
             snapshot_id: "1-1".into(),
         };
         let data = Arc::new(snapshot::save(state, &Dedup::default()));
-        store.set_committed(Some(id));
+        self.set_committed(Some(id));
         let (sender, results) = mpsc::channel();
         for write in [
-            Write::Vote(Vote::new(1, me)),
+            Write::Vote(Vote::new(1, first)),
             Write::Snapshot(meta, data),
             Write::Purge(id),
         ] {
             let sender = sender.clone();
-            store.write(write, Box::new(move |result| drop(sender.send(result))));
+            self.write(write, Box::new(move |result| drop(sender.send(result))));
         }
-        store.close();
-        results.try_iter().collect()
+        results
     }
 }

@@ -180,10 +180,15 @@ pub(super) fn drop_page_cache(path: &Path) -> std::io::Result<()> {
 /// Reads and verifies the whole file.
 pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
     drop_page_cache(path).map_err(|e| disk_error("read", path, &e))?;
-    let mut db = Database::builder()
+    let db = Database::builder()
         .set_cache_size(CACHE_BYTES)
         .open(path)
         .map_err(|e| classify_read_error(path, &e.into()))?;
+    read_database(path, db)
+}
+
+/// Reads and verifies an open database. `path` names it in errors.
+pub(super) fn read_database(path: &Path, mut db: Database) -> Result<LoadedStore, Error> {
     let encoding = read_encoding(path, &db)?;
     match db.check_integrity() {
         Ok(true) => {}
@@ -243,8 +248,6 @@ pub(super) fn load(path: &Path) -> Result<LoadedStore, Error> {
         contents.last = Some(entry.log_id);
         contents.sizes.insert(index, value.value().len());
         contents.latest_membership = membership_needs_peers(&entry).or(contents.latest_membership);
-        let first = contents.log.map_or(index, |(first, _)| first);
-        contents.log = Some((first, index));
         next = Some(index + 1);
     }
 

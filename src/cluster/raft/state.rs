@@ -86,7 +86,9 @@ pub(crate) fn apply(
 ) -> (WriteResponse, Option<Change>) {
     state.index = index;
     state.term = term;
-    if let Some(response) = dedup.cached_response(&write) {
+    if let Some(response) = dedup.cached_response(&write)
+        && !seeded(Bug::ApplyTwice)
+    {
         return (response, None);
     }
     let before = state.cib.clone();
@@ -465,7 +467,7 @@ fn remove_member(state: &mut State, id: NodeId, now_s: i64) -> (Outcome, Option<
         );
         return (rejected_outcome(CrmExit::UNSAFE, message), None);
     }
-    if state.owns_resources(id) {
+    if state.owns_resources(id) && !seeded(Bug::OwnerRemoved) {
         let message = format!(
             "resources may still be active on `{0}`: if it is powered off, run `crm node clearstate {0}` first",
             member.name

@@ -64,8 +64,6 @@ pub(crate) struct Contents {
     pub(crate) vote: Option<Vote>,
     pub(crate) committed: Option<LogId>,
     pub(crate) purged: Option<LogId>,
-    /// Index of the first and the last entry.
-    pub(crate) log: Option<(u64, u64)>,
     pub(crate) last: Option<LogId>,
     /// The size of each entry in bytes, by index.
     pub(crate) sizes: BTreeMap<u64, usize>,
@@ -159,16 +157,7 @@ impl Store {
             .set_cache_size(records::CACHE_BYTES)
             .create_file(file)
             .map_err(|e| disk_error("create", &path, &e))?;
-        // Start with JSON: a new member may be joining a cluster that includes older releases.
-        let first = Commit {
-            number: 1,
-            writes: &[],
-            committed: None,
-            encoding: RecordEncoding::Json,
-            upgrades_encoding: false,
-        };
-        let written = first.write(&db, Some(&identity));
-        written.map_err(|e| disk_error("write to", &path, &e))?;
+        write_identity(&db, &identity).map_err(|e| disk_error("write to", &path, &e))?;
         drop(db);
         let tail = open_tail(dir)?;
         write_tail(&tail, identity.incarnation, 1)
@@ -195,29 +184,38 @@ impl Store {
         }
         // A corrupt file can trip redb's assertions, so a panic here means corruption.
         let opened = std::panic::catch_unwind(AssertUnwindSafe(|| records::load(&path)));
+        let unreadable = |_| corruption_error(&path, "its structure", "it cannot be read");
+        let loaded = opened.map_err(unreadable)??;
+        if let Some(expected) = expected
+            && *expected != loaded.identity
+        {
+            return Err(identity_mismatch_error(&path, &loaded.identity, expected));
+        }
+        let tail = Box::new(open_tail(dir)?);
+        let (store, contents, writer) = Self::assemble(path.clone(), loaded, tail)?;
+        let thread = std::thread::Builder::new()
+            .name("raft-store".into())
+            .spawn(move || writer.run())
+            .map_err(|e| disk_error("start the writer thread for", &path, &e))?;
+        *store.inner.writer.lock().expect("no panic while held") = Some(thread);
+        Ok((store, contents))
+    }
+
+    /// Checks a loaded database against its tail file. Returns the store, and the writer that the
+    /// caller must run.
+    pub(super) fn assemble(
+        path: PathBuf,
+        loaded: LoadedStore,
+        tail: Box<dyn FileExt + Send>,
+    ) -> Result<(Self, Contents, Writer), Error> {
         let LoadedStore {
             db,
             identity,
             commit_number,
             encoding,
             contents,
-        } = match opened {
-            Ok(loaded) => loaded?,
-            Err(_) => {
-                return Err(corruption_error(
-                    &path,
-                    "its structure",
-                    "it cannot be read",
-                ));
-            }
-        };
-        if let Some(expected) = expected
-            && *expected != identity
-        {
-            return Err(identity_mismatch_error(&path, &identity, expected));
-        }
-        let tail = open_tail(dir)?;
-        if let Some(recorded) = read_tail(&tail)
+        } = loaded;
+        if let Some(recorded) = read_tail(&*tail)
             && recorded.incarnation == identity.incarnation
             && recorded.commit > commit_number
         {
@@ -242,6 +240,8 @@ impl Store {
         #[cfg(test)]
         let faults = Arc::<tests::DiskFaults>::default();
         let writer = Writer {
+            queue,
+            broken: None,
             db: Arc::clone(&db),
             path: path.clone(),
             incarnation: identity.incarnation,
@@ -255,16 +255,12 @@ impl Store {
             #[cfg(test)]
             faults: Arc::clone(&faults),
         };
-        let thread = std::thread::Builder::new()
-            .name("raft-store".into())
-            .spawn(move || writer.run(&queue))
-            .map_err(|e| disk_error("start the writer thread for", &path, &e))?;
         let inner = Inner {
             path,
             identity,
             db: Mutex::new(Some(db)),
             jobs: Mutex::new(Some(jobs)),
-            writer: Mutex::new(Some(thread)),
+            writer: Mutex::new(None),
             committed,
             uses_protobuf,
             snapshot_rejection,
@@ -272,7 +268,7 @@ impl Store {
             faults,
         };
         let inner = Arc::new(inner);
-        Ok((Self { inner }, contents))
+        Ok((Self { inner }, contents, writer))
     }
 
     /// Returns the identity of this store.
@@ -385,13 +381,43 @@ impl Store {
     }
 }
 
-/// The thread that performs blocking disk writes.
-struct Writer {
+/// Makes the first commit to a new database.
+pub(super) fn write_identity(db: &Database, identity: &Identity) -> Result<(), redb::Error> {
+    // Start with JSON: a new member may be joining a cluster that includes older releases.
+    let first = Commit {
+        number: 1,
+        writes: &[],
+        committed: None,
+        encoding: RecordEncoding::Json,
+        upgrades_encoding: false,
+    };
+    first.write(db, Some(identity))
+}
+
+/// A commit whose writers have not been notified yet.
+pub(super) struct FinishedCommit {
+    waiting: Vec<WriteCallback>,
+    result: Result<(), Error>,
+}
+
+impl FinishedCommit {
+    pub(super) fn notify(self) {
+        for done in self.waiting {
+            done(self.result.clone());
+        }
+    }
+}
+
+/// Performs the blocking disk writes, on a thread of its own.
+pub(super) struct Writer {
+    pub(super) queue: mpsc::Receiver<(Write, WriteCallback)>,
+    /// The error of the first failed commit.
+    broken: Option<Error>,
     db: Arc<Database>,
     path: PathBuf,
     incarnation: Uuid,
     commit_number: u64,
-    tail: File,
+    tail: Box<dyn FileExt + Send>,
     committed: Arc<Mutex<Option<LogId>>>,
     /// The current on-disk encoding.
     encoding: RecordEncoding,
@@ -403,50 +429,59 @@ struct Writer {
 }
 
 impl Writer {
-    fn run(mut self, queue: &mpsc::Receiver<(Write, WriteCallback)>) {
-        let mut broken: Option<Error> = None;
-        while let Ok((first, done)) = queue.recv() {
-            let mut ready = Vec::new();
-            self.sequencer.submit(first, done, &mut ready);
-            while ready.len() < MAX_GROUP_COMMIT_WRITES
-                && let Ok((write, done)) = queue.try_recv()
-            {
-                self.sequencer.submit(write, done, &mut ready);
-            }
-            if let Some(error) = self
-                .snapshot_rejection
-                .lock()
-                .expect("no panic while held")
-                .take()
-            {
-                self.sequencer.fail_deferred(&error);
-            }
-            if ready.is_empty() {
-                continue;
-            }
-            let (writes, waiting): (Vec<_>, Vec<_>) = ready.into_iter().unzip();
-            // After a failed write the disk contents are unknown, so never write again.
-            let result = match &broken {
-                Some(error) => Err(error.clone()),
-                None => self.commit(&writes),
-            };
-            if let Err(error) = &result
-                && broken.is_none()
-            {
-                tracing::error!(
-                    path = %self.path.display(),
-                    %error,
-                    "{error}: this node can no longer participate in the cluster"
-                );
-                self.sequencer.fail_deferred(error);
-                broken = Some(error.clone());
-            }
-            for done in waiting {
-                done(result.clone());
+    fn run(mut self) {
+        while let Ok((first, done)) = self.queue.recv() {
+            if let Some(commit) = self.commit_group(first, done) {
+                commit.notify();
             }
         }
         let closed = Error::Stopped("its store is closed".into());
         self.sequencer.fail_deferred(&closed);
+    }
+
+    /// Commits this write together with those queued behind it. Returns `None` if all of them must
+    /// wait for a snapshot.
+    pub(super) fn commit_group(
+        &mut self,
+        first: Write,
+        done: WriteCallback,
+    ) -> Option<FinishedCommit> {
+        let mut ready = Vec::new();
+        self.sequencer.submit(first, done, &mut ready);
+        while ready.len() < MAX_GROUP_COMMIT_WRITES
+            && let Ok((write, done)) = self.queue.try_recv()
+        {
+            self.sequencer.submit(write, done, &mut ready);
+        }
+        if let Some(error) = self
+            .snapshot_rejection
+            .lock()
+            .expect("no panic while held")
+            .take()
+        {
+            self.sequencer.fail_deferred(&error);
+        }
+        if ready.is_empty() {
+            return None;
+        }
+        let (writes, waiting): (Vec<_>, Vec<_>) = ready.into_iter().unzip();
+        // After a failed write the disk contents are unknown, so never write again.
+        let result = match &self.broken {
+            Some(error) => Err(error.clone()),
+            None => self.commit(&writes),
+        };
+        if let Err(error) = &result
+            && self.broken.is_none()
+        {
+            tracing::error!(
+                path = %self.path.display(),
+                %error,
+                "{error}: this node can no longer participate in the cluster"
+            );
+            self.sequencer.fail_deferred(error);
+            self.broken = Some(error.clone());
+        }
+        Some(FinishedCommit { waiting, result })
     }
 
     fn commit(&mut self, writes: &[Write]) -> Result<(), Error> {
@@ -485,7 +520,7 @@ impl Writer {
         (self.commit_number, self.encoding) = (self.commit_number + 1, encoding);
         // Only log a failure: the tail file is not needed until the next start, and a full disk
         // must not stop a node whose log write succeeded.
-        if let Err(e) = write_tail(&self.tail, self.incarnation, self.commit_number) {
+        if let Err(e) = write_tail(&*self.tail, self.incarnation, self.commit_number) {
             tracing::warn!(path = TAIL_FILE, error = %e, "failed to write {TAIL_FILE}: {e}");
         }
         Ok(())
@@ -507,7 +542,7 @@ fn open_tail(dir: &Path) -> Result<File, Error> {
 /// Size of the tail file: one sector, padded with spaces, so that it is written atomically.
 const TAIL_BYTES: usize = 512;
 
-fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()> {
+fn write_tail(file: &dyn FileExt, incarnation: Uuid, commit: u64) -> std::io::Result<()> {
     let tail = Tail {
         incarnation,
         commit,
@@ -519,7 +554,7 @@ fn write_tail(file: &File, incarnation: Uuid, commit: u64) -> std::io::Result<()
 
 /// Reads the tail file. Returns `None` if the file is corrupt. That is not an error, since the file
 /// serves only as an extra check on the database.
-fn read_tail(file: &File) -> Option<Tail> {
+fn read_tail(file: &dyn FileExt) -> Option<Tail> {
     let mut bytes = [0; TAIL_BYTES];
     file.read_exact_at(&mut bytes, 0).ok()?;
     serde_json::from_slice(verify_checksum("tail", &bytes).ok()?).ok()

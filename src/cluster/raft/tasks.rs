@@ -10,13 +10,16 @@ use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::election::{ElectionAction, ElectionInput, ElectionTimers, should_grant_pre_vote};
+use super::election::{
+    ElectionAction, ElectionInput, ElectionTimers, PreVoteSupport, should_grant_pre_vote,
+};
 use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
 use super::membership;
 use super::network::{Message, PreVoteRequest, Reply, send_request};
 use super::type_config::{Metrics, Request, term_of};
 use super::types::{ClientWrite, ClusterChange, Error, Leadership, Member, MemberRole};
 use crate::clock::{self, Mono};
+use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term};
 
 /// Interval at which the leader reconciles voters with members while they differ.
@@ -51,7 +54,9 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 now.plus(inner.config.timing.heartbeat_ms)
             }
             ElectionAction::PreVote => {
-                if inner.run_pre_vote().await {
+                let support = inner.run_pre_vote().await;
+                election.record_pre_vote(support);
+                if support == PreVoteSupport::Majority {
                     election.record_campaign(Mono::now());
                     inner.campaign().await;
                 }
@@ -65,6 +70,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
             }
         }
         let ended = tokio::select! {
+            biased;
             changed = metrics.changed() => {
                 changed.is_err() || metrics.borrow_and_update().running_state.is_err()
             }
@@ -89,6 +95,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 pub(super) async fn stop_on_disk_failure(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     let failed = tokio::select! {
+        biased;
         () = inner.log.disk_progress().wait_for_failure() => true,
         _ = stop.wait_for(|stop| *stop) => false,
     };
@@ -127,6 +134,7 @@ pub(super) async fn log_disk_stalls(inner: Arc<Inner>) {
             hung_ms = busy_ms;
         }
         tokio::select! {
+            biased;
             () = sleep(Duration::from_millis(max_stall_ms)) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
@@ -162,6 +170,7 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
             busy |= inner.has_pending_voter_change(&known_members);
         }
         tokio::select! {
+            biased;
             changed = state.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
             () = sleep(RECONCILE_INTERVAL), if busy => {}
@@ -295,9 +304,9 @@ impl Inner {
         }
     }
 
-    /// Runs a pre-vote. Returns true once a majority would vote for this node. This node counts
+    /// Runs a pre-vote. Returns as soon as a majority would vote for this node. This node counts
     /// towards the majority.
-    async fn run_pre_vote(&self) -> bool {
+    async fn run_pre_vote(&self) -> PreVoteSupport {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let request = PreVoteRequest {
@@ -327,7 +336,7 @@ impl Inner {
                 granted_by.insert(id);
             }
             if is_majority(&granted_by) {
-                return true;
+                return PreVoteSupport::Majority;
             }
         }
         tracing::debug!(
@@ -335,7 +344,10 @@ impl Inner {
             "pre-vote for node {} got no majority; granted by {granted_by:?}",
             self.me
         );
-        false
+        match granted_by.len() {
+            1 => PreVoteSupport::Nobody,
+            _ => PreVoteSupport::Minority,
+        }
     }
 
     pub(super) fn handle_pre_vote(&self, from: NodeId, request: &PreVoteRequest) -> bool {
@@ -352,7 +364,7 @@ impl Inner {
             last_grant,
             candidate_log,
             own_log,
-        );
+        ) || seeded(Bug::VoteWithinLease);
         if granted {
             self.record_pre_vote_grant(from);
         }
@@ -371,7 +383,7 @@ impl Inner {
         )
         .await;
         for _ in 0..10 {
-            if self.run_pre_vote().await {
+            if self.run_pre_vote().await == PreVoteSupport::Majority {
                 self.campaign().await;
                 return;
             }

@@ -88,7 +88,11 @@ struct TwoNodeState {
 }
 
 impl TwoNode {
-    pub(super) fn new(record: Option<TwoNodeRecord>) -> (Self, mpsc::UnboundedReceiver<Effect>) {
+    /// `random` determines this daemon's incarnation.
+    pub(super) fn new(
+        record: Option<TwoNodeRecord>,
+        random: uuid::Uuid,
+    ) -> (Self, mpsc::UnboundedReceiver<Effect>) {
         if let Some(record) = record.filter(|record| !record.alone) {
             tracing::warn!(
                 peer = %record.peer,
@@ -100,8 +104,9 @@ impl TwoNode {
         }
         let (effects, effect_queue) = mpsc::unbounded_channel();
         let (request_sender, request_receiver) = mpsc::unbounded_channel();
+        let (high, low) = random.as_u64_pair();
         let protocol = TwoNodeState {
-            machine: Machine::new(rand::random()),
+            machine: Machine::new(high ^ low),
             peer: None,
             persisted: (None, false),
             voting_status: (VotingStatus::Other, LogPosition::default()),
@@ -318,6 +323,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut effect_queue: mpsc::UnboundedRece
     let mut last = Mono::now();
     loop {
         let effect = tokio::select! {
+            biased;
             effect = effect_queue.recv() => match effect {
                 Some(effect) => Some(effect),
                 None => return,

@@ -29,7 +29,7 @@ mod event_loop;
 mod journal;
 pub(super) mod process;
 mod sbd_poller;
-mod sbd_state;
+pub(super) mod sbd_state;
 mod stopping;
 mod sysrq;
 mod watch;
@@ -52,7 +52,7 @@ pub(super) use journal::Journal;
 pub use sbd_poller::SbdSlots;
 pub use sbd_state::SharedDisk;
 #[cfg(any(debug_assertions, feature = "simulation"))]
-pub(super) use watch::{GuardDecision, GuardState};
+pub(super) use watch::{GuardDecision, GuardState, StopTask};
 pub use watchdog::{CachedWatchdogStatus, WatchdogSettings, WatchdogStatus};
 
 /// A message from the daemon to its guard.

@@ -23,7 +23,7 @@ const MAX_MISSED_POLLS: u64 = 5;
 
 /// How this machine self-fences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SelfFenceAction {
+pub(crate) enum SelfFenceAction {
     Reset,
     Off,
     Crashdump,
@@ -31,7 +31,7 @@ pub(super) enum SelfFenceAction {
 
 /// The reaction to the message in a slot.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum SlotReaction {
+pub(crate) enum SlotReaction {
     /// The slot is empty.
     Nothing,
     /// Clear the slot and log this reason.
@@ -42,7 +42,7 @@ pub(super) enum SlotReaction {
 
 /// Decides how to react to a slot's message. A pill from before this boot targeted an earlier
 /// incarnation of the machine.
-pub(super) fn decide_reaction(mailbox: &Mailbox, predates_boot: bool) -> SlotReaction {
+pub(crate) fn decide_reaction(mailbox: &Mailbox, predates_boot: bool) -> SlotReaction {
     let (message_name, from) = (mailbox.message.map(Message::as_str), &mailbox.from);
     let action = match mailbox.message {
         Ok(Message::Clear) => return SlotReaction::Nothing,
@@ -90,7 +90,7 @@ pub struct SharedDisk {
 
 /// Returns the disks through which a node with a watchdog timeout of `timeout_ms` can be fenced, or
 /// the reason why it cannot.
-pub(super) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
+pub(crate) fn fenceable_disks(disks: &[SharedDisk], timeout_ms: u64) -> Result<Disks, String> {
     if timeout_ms == 0 {
         return Err(
             "its watchdog is not armed, so it would not be reset if it lost its disks".into(),
@@ -128,27 +128,27 @@ fn read_quorum(disks: usize) -> usize {
 
 /// The result of one poll of a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PollResult {
+pub(crate) struct PollResult {
     /// Index of the disk.
-    pub(super) disk: usize,
+    pub(crate) disk: usize,
     /// When the poll began. Later writes may be missing from it.
-    pub(super) started_at: Mono,
-    pub(super) reading: Result<SlotReading, String>,
+    pub(crate) started_at: Mono,
+    pub(crate) reading: Result<SlotReading, String>,
 }
 
 /// The data from a successful poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct SlotReading {
-    pub(super) uuid: Option<Uuid>,
-    pub(super) msgwait_ms: u64,
+pub(crate) struct SlotReading {
+    pub(crate) uuid: Option<Uuid>,
+    pub(crate) msgwait_ms: u64,
     /// Poll interval.
-    pub(super) interval_ms: u64,
-    pub(super) action: Option<SelfFenceAction>,
+    pub(crate) interval_ms: u64,
+    pub(crate) action: Option<SelfFenceAction>,
 }
 
 /// The combined state of all slots.
 #[derive(Debug)]
-pub(super) struct SbdState {
+pub(crate) struct SbdState {
     /// Per disk: its status, when it was last read, and for how many milliseconds a read stays
     /// valid.
     disks: Vec<(SharedDisk, Option<Mono>, u64)>,
@@ -164,7 +164,7 @@ pub(super) struct SbdState {
 impl SbdState {
     /// Creates the state. Set `relied_on` if an earlier guard read a slot during this boot, because
     /// peers may then rely on this guard to honour poison pills too.
-    pub(super) fn new(now: Mono, devices: &[String], timeout_ms: u64, relied_on: bool) -> Self {
+    pub(crate) fn new(now: Mono, devices: &[String], timeout_ms: u64, relied_on: bool) -> Self {
         let disk = |device: &String| SharedDisk {
             device: device.clone(),
             ..SharedDisk::default()
@@ -180,7 +180,7 @@ impl SbdState {
         }
     }
 
-    pub(super) fn record_poll(&mut self, result: PollResult) {
+    pub(crate) fn record_poll(&mut self, result: PollResult) {
         let Some((disk, read_at, stale_ms)) = self.disks.get_mut(result.disk) else {
             return;
         };
@@ -198,13 +198,13 @@ impl SbdState {
     }
 
     /// Returns how to self-fence, if a poison pill was received.
-    pub(super) fn self_fence_action(&self) -> Option<SelfFenceAction> {
+    pub(crate) fn self_fence_action(&self) -> Option<SelfFenceAction> {
         self.action
     }
 
     /// Returns the current disk status. If the status shows that the disks are usable for fencing,
     /// also records that peers may now rely on this node to honour poison pills.
-    pub(super) fn disks(&mut self, now: Mono) -> Vec<SharedDisk> {
+    pub(crate) fn disks(&mut self, now: Mono) -> Vec<SharedDisk> {
         let is_read = |at: Option<Mono>, stale_ms| at.is_some_and(|at| now.since(at) <= stale_ms);
         let disks = self.disks.iter().map(|(disk, at, stale_ms)| SharedDisk {
             is_read: is_read(*at, *stale_ms),
@@ -218,12 +218,12 @@ impl SbdState {
     }
 
     /// Records a clean daemon shutdown. Peers do not rely on fencing a node that runs nothing.
-    pub(super) fn record_clean_shutdown(&mut self) {
+    pub(crate) fn record_clean_shutdown(&mut self) {
         self.relied_on = None;
     }
 
     /// Whether the machine may keep running. `heard` is when a majority last heard from it.
-    pub(super) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
+    pub(crate) fn may_keep_running(&self, now: Mono, heard: Mono) -> bool {
         if self.action.is_some() {
             return false;
         }

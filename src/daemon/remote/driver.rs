@@ -553,9 +553,10 @@ impl Driver {
         };
         let (reports, inbox) = mpsc::unbounded_channel();
         connection.reports = Some(reports);
+        let notifier = self.settings.notifier.clone();
         let mut writer = ConnectionWriter {
             raft: self.settings.raft.clone(),
-            notifier: self.settings.notifier.clone(),
+            notify_not_executed: Box::new(move |key, why| notifier.notify_not_executed(key, why)),
             highest_term: Arc::clone(&self.settings.highest_term),
             host: self.settings.name.clone(),
             node: NodeName::from(rsc.as_str()),

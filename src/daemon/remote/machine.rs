@@ -23,7 +23,7 @@ const RETRY_DELAY_MS: u64 = 500;
 
 /// The connection to one remote node.
 #[derive(Debug, Default)]
-pub(super) struct Machine {
+pub(crate) struct Machine {
     state: State,
     last: AttemptId,
     next_ping: u64,
@@ -77,7 +77,7 @@ struct PendingPing {
 
 impl Machine {
     /// Returns the established connection, if any.
-    pub(super) fn established(&self) -> Option<AttemptId> {
+    pub(crate) fn established(&self) -> Option<AttemptId> {
         match &self.state {
             State::Up(up) => Some(up.attempt),
             _ => None,
@@ -85,7 +85,7 @@ impl Machine {
     }
 
     /// When [`Event::Tick`] is due.
-    pub(super) fn next_wake(&self) -> Option<Mono> {
+    pub(crate) fn next_wake(&self) -> Option<Mono> {
         match &self.state {
             State::Connecting(it) => Some(
                 it.retry_at
@@ -97,7 +97,7 @@ impl Machine {
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
-    pub(super) fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    pub(crate) fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Task(task) => self.on_task(now, task, effects),
             Event::Connected(attempt) => {

@@ -18,13 +18,13 @@
 //! (`write.rs`).
 
 mod driver;
-mod machine;
+pub(super) mod machine;
 mod node;
 mod pid1;
 mod proxy;
-mod session;
-mod types;
-mod write;
+pub(super) mod session;
+pub(super) mod types;
+pub(super) mod write;
 
 pub(super) use driver::{RemoteConnections, Settings};
 pub use node::{RemoteArgs, RemoteJoinArgs, called_as, join, run};

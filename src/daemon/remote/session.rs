@@ -19,11 +19,11 @@ use crate::rpc::{AdminResponse, CommandStamp, FromRemote, ToRemote};
 
 /// Sequence number of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ConnectionId(pub(super) u64);
+pub(crate) struct ConnectionId(pub(crate) u64);
 
 /// An input to the state machine.
 #[derive(Debug, Clone)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// A message from a member.
     Message(ConnectionId, ToRemote),
     /// A connection was lost.
@@ -36,7 +36,7 @@ pub(super) enum Event {
 
 /// An output of the state machine. Effects are performed in order.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     /// Persist this stamp before anything else. Lower stamps are rejected from now on.
     PersistStamp(CommandStamp),
     /// Send a message to a member.
@@ -68,7 +68,7 @@ const MAX_BUFFERED_BATCHES: usize = 4096;
 
 /// The connection state machine of a remote node.
 #[derive(Debug)]
-pub(super) struct RemoteSession {
+pub(crate) struct RemoteSession {
     incarnation: u64,
     stamp: Option<CommandStamp>,
     connection: Option<ConnectionId>,
@@ -81,7 +81,7 @@ pub(super) struct RemoteSession {
 
 impl RemoteSession {
     /// `stamp` is the highest stamp ever accepted on this node.
-    pub(super) fn new(incarnation: u64, stamp: Option<CommandStamp>) -> Self {
+    pub(crate) fn new(incarnation: u64, stamp: Option<CommandStamp>) -> Self {
         Self {
             incarnation,
             stamp,
@@ -94,7 +94,7 @@ impl RemoteSession {
     }
 
     /// Handles one event and appends the resulting effects to `effects`.
-    pub(super) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
+    pub(crate) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Message(
                 connection,

@@ -9,18 +9,18 @@ use crate::terms::{NodeName, Verb};
 
 /// Where a remote node listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct RemoteEndpoint {
-    pub(super) server: String,
-    pub(super) port: u16,
+pub(crate) struct RemoteEndpoint {
+    pub(crate) server: String,
+    pub(crate) port: u16,
     /// Whether the cluster itself starts the target (a container or guest node). If so, the cluster
     /// issues the target a certificate when it has none.
-    pub(super) launched: bool,
+    pub(crate) launched: bool,
 }
 
 impl RemoteEndpoint {
     /// Reads the target from the connection's parameters, which have different names for a guest
     /// node. // rules/input §14.2
-    pub(super) fn from_command(operation: &OperationCommand) -> Result<Self, String> {
+    pub(crate) fn from_command(operation: &OperationCommand) -> Result<Self, String> {
         let server = operation.param("server").or(operation.param("addr"));
         let port = match operation.param("port") {
             None => crate::rpc::REMOTE_PORT,
@@ -41,21 +41,21 @@ impl RemoteEndpoint {
 
 /// Sequence number of a connection attempt. Events from earlier attempts are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) struct AttemptId(pub(super) u64);
+pub(crate) struct AttemptId(pub(crate) u64);
 
 /// An operation on the connection resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ConnectionTask {
-    pub(super) run: RunId,
-    pub(super) task: Verb,
-    pub(super) recurring: bool,
-    pub(super) stamp: CommandStamp,
-    pub(super) target: Result<RemoteEndpoint, String>,
-    pub(super) timeout_ms: u64,
+pub(crate) struct ConnectionTask {
+    pub(crate) run: RunId,
+    pub(crate) task: Verb,
+    pub(crate) recurring: bool,
+    pub(crate) stamp: CommandStamp,
+    pub(crate) target: Result<RemoteEndpoint, String>,
+    pub(crate) timeout_ms: u64,
 }
 
 impl ConnectionTask {
-    pub(super) fn from_command(run: RunId, operation: &OperationCommand) -> Self {
+    pub(crate) fn from_command(run: RunId, operation: &OperationCommand) -> Self {
         Self {
             run,
             task: operation.op.task.clone(),
@@ -73,7 +73,7 @@ impl ConnectionTask {
 
 /// An input to the connection state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// The executor requests an operation.
     Task(ConnectionTask),
     /// The connection is open; the remote node has not responded yet.
@@ -96,7 +96,7 @@ pub(super) enum Event {
 
 /// An output of the connection state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     /// Open a connection to the remote node.
     Connect(AttemptId, RemoteEndpoint),
     /// Send the hello with this member's name and the connection's stamp.
@@ -116,7 +116,7 @@ pub(super) enum Effect {
 }
 
 /// The current monotonic time.
-pub(super) type Now = Mono;
+pub(crate) type Now = Mono;
 
 /// A batch of reports from a remote node, to be processed by the router and then written to the
 /// CIB.
@@ -125,9 +125,9 @@ pub(crate) struct RemoteReports {
     /// The remote node.
     pub(crate) node: NodeName,
     /// The connection on which the reports arrived.
-    pub(super) attempt: AttemptId,
+    pub(crate) attempt: AttemptId,
     /// The highest batch number that these reports cover.
-    pub(super) number: u64,
+    pub(crate) number: u64,
     /// The reports.
     pub(crate) reports: Vec<Report>,
 }
@@ -136,13 +136,13 @@ pub(crate) struct RemoteReports {
 #[derive(Debug)]
 pub(crate) struct ForwardedRequest {
     /// The remote node.
-    pub(super) node: NodeName,
+    pub(crate) node: NodeName,
     /// The request number assigned by the remote node.
-    pub(super) number: u64,
+    pub(crate) number: u64,
     /// The caller's identity.
-    pub(super) caller: Caller,
+    pub(crate) caller: Caller,
     /// The request.
-    pub(super) request: AdminRequest,
+    pub(crate) request: AdminRequest,
     /// Channel for the response.
-    pub(super) sender: mpsc::Sender<ToRemote>,
+    pub(crate) sender: mpsc::Sender<ToRemote>,
 }

@@ -17,7 +17,6 @@ use crate::cib::status::node_state::{
 };
 use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
-use crate::deliver::CoordinatorNotifier;
 use crate::executor::{self, Event, Report};
 use crate::node::reports::ReportBatch;
 use crate::raft::{ClientWrite, Raft};
@@ -30,28 +29,29 @@ use crate::xml::{Element, xpath::literal};
 const INCARNATION_ATTRIBUTE: &str = "incarnation";
 
 /// Performs the CIB writes of one connection.
-pub(super) struct ConnectionWriter {
-    pub(super) raft: Raft,
-    pub(super) notifier: CoordinatorNotifier,
-    pub(super) highest_term: Arc<AtomicU64>,
+pub(crate) struct ConnectionWriter {
+    pub(crate) raft: Raft,
+    /// Notifies the coordinator that an action will not be executed, and why.
+    pub(crate) notify_not_executed: Box<dyn Fn(TransitionKey, String) + Send + Sync>,
+    pub(crate) highest_term: Arc<AtomicU64>,
     /// This member.
-    pub(super) host: NodeName,
+    pub(crate) host: NodeName,
     /// The remote node.
-    pub(super) node: NodeName,
-    pub(super) attempt: AttemptId,
-    pub(super) stamp: CommandStamp,
-    pub(super) sender: mpsc::Sender<ToRemote>,
+    pub(crate) node: NodeName,
+    pub(crate) attempt: AttemptId,
+    pub(crate) stamp: CommandStamp,
+    pub(crate) sender: mpsc::Sender<ToRemote>,
     /// Changes when this member becomes isolated, which makes pending writes obsolete.
-    pub(super) isolations: watch::Receiver<u64>,
+    pub(crate) isolations: watch::Receiver<u64>,
 }
 
 /// Report batches, each with the highest batch number that it covers.
-pub(super) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
+pub(crate) type Batches = mpsc::UnboundedReceiver<(u64, Vec<Report>)>;
 
 impl ConnectionWriter {
     /// Records the connection in the CIB, and queries the outcome of the operations that the CIB
     /// lists as pending.
-    pub(super) async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
+    pub(crate) async fn record_connect(&mut self, incarnation: u64) -> Result<(), String> {
         let state = self.raft.barrier().await.map_err(|e| e.to_string())?;
         let commands =
             connect_commands(&state.cib, &self.node, &self.host, self.stamp, incarnation)?;
@@ -73,7 +73,7 @@ impl ConnectionWriter {
 
     /// Writes results until the connection ends or must be closed. Returns the reason why it
     /// stopped.
-    pub(super) async fn serve(mut self, mut inbox: Batches) -> String {
+    pub(crate) async fn serve(mut self, mut inbox: Batches) -> String {
         let identity = status_location(&self.node);
         while let Some((number, reports)) = inbox.recv().await {
             let cib = self.raft.local().cib.clone();
@@ -95,7 +95,7 @@ impl ConnectionWriter {
                         None => return "the remote node was fenced".into(),
                     }
                     for (key, why) in batch.unrecorded_actions() {
-                        self.notifier.notify_not_executed(key.clone(), why);
+                        (self.notify_not_executed)(key.clone(), why);
                     }
                 }
                 for (ticket, written) in
@@ -126,6 +126,7 @@ impl ConnectionWriter {
         let (client, seq) = self.raft.next_write();
         let write = ClientWrite::cib(client, seq, command.from(origin).at(wall_s()));
         tokio::select! {
+            biased;
             written = result_writer::write_until_done(&self.raft, write) => written,
             _ = self.isolations.changed() => WriteResult::Abandoned,
         }
@@ -133,7 +134,7 @@ impl ConnectionWriter {
 }
 
 /// Returns the confirmations of pending entries to send to the remote executor.
-pub(super) fn pending_confirmations(
+pub(crate) fn pending_confirmations(
     batch: &ReportBatch,
     written: bool,
 ) -> impl Iterator<Item = (i64, bool)> {
@@ -238,7 +239,7 @@ fn connect_commands(
 }
 
 /// Returns the write that records the end of a connection.
-pub(super) fn disconnect_command(node: &NodeName, stamp: CommandStamp) -> Command {
+pub(crate) fn disconnect_command(node: &NodeName, stamp: CommandStamp) -> Command {
     let state = status_location(node).element().with("in_ccm", "0");
     let state = Command::modify("status", state).or_create();
     Command::transaction(vec![require_current_connection(node, stamp), state])

@@ -140,7 +140,7 @@ impl Service {
 }
 
 /// Returns the transition key of a cleanup command. No transition waits for it.
-fn cleanup_key() -> TransitionKey {
+pub(crate) fn cleanup_key() -> TransitionKey {
     TransitionKey {
         action: 0,
         transition: -1,

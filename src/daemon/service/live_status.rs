@@ -21,7 +21,7 @@ const RUNTIME_ATTRIBUTES: [&str; 5] = [
 ];
 
 /// Rewrites a client's write so that it keeps the live status, or rejects it.
-pub(super) fn preserve_live_status(cib: &Cib, command: &mut Command) -> Result<(), Failure> {
+pub(crate) fn preserve_live_status(cib: &Cib, command: &mut Command) -> Result<(), Failure> {
     let original = match &command.op {
         Op::CommitTransaction(parts) => parts.clone(),
         _ => vec![command.clone()],

@@ -7,7 +7,8 @@ use super::Service;
 use crate::cib::status::node_state::NodeState;
 use crate::node::devices;
 use crate::outcome::{Failure, write_failure};
-use crate::raft::State;
+use crate::raft::{Raft, State};
+use crate::seeded::{Bug, seeded};
 use crate::terms::{CrmExit, NodeId};
 
 /// How long to wait for a shutdown or a manual fencing confirmation to be recorded.
@@ -17,31 +18,36 @@ impl Service {
     /// Rejects the removal of a node that is neither cleanly shut down nor proven lost.
     pub(super) async fn check_removal(&self, node: &str) -> Result<(), Failure> {
         self.raft.barrier().await.map_err(write_failure)?;
-        let id = self.resolve_member(node)?;
-        // In two-node mode, this node may have become the sole voter. Its peer may then still
-        // respond, but neither votes nor runs resources.
-        let superseded = self.raft.two_node().is_some_and(|it| it.peer == id)
-            && !self.raft.voters().iter().any(|set| set.contains(&id))
-            && is_released(&self.raft.local(), id);
-        if !superseded && self.raft.responds(id).await {
-            let hint = "stop its daemon first (`systole stop` on that node), so that its resources are \
-                 moved away";
-            return Err((CrmExit::UNSAFE, format!("`{node}` is up: {hint}")));
-        }
-        let mut state = self.raft.watch();
-        let released = state.wait_for(|state| is_released(state, id));
-        if matches!(
-            tokio::time::timeout(RELEASE_TIMEOUT, released).await,
-            Ok(Ok(_))
-        ) {
-            return Ok(());
-        }
-        let message = format!(
-            "cannot remove `{node}`: resources may still be active on it. Wait until it has been \
-             fenced, or power it off and run `crm node clearstate {node}`"
-        );
-        Err((CrmExit::UNSAFE, message))
+        check_stopped(&self.raft, self.resolve_member(node)?, node).await
     }
+}
+
+/// Checks that the member `id`, named `node`, is down and runs nothing. The local state must be
+/// current.
+pub(crate) async fn check_stopped(raft: &Raft, id: NodeId, node: &str) -> Result<(), Failure> {
+    // In two-node mode, this node may have become the sole voter. Its peer may then still respond,
+    // but neither votes nor runs resources.
+    let superseded = raft.two_node().is_some_and(|it| it.peer == id)
+        && !raft.voters().iter().any(|set| set.contains(&id))
+        && is_released(&raft.local(), id);
+    if !superseded && raft.responds(id).await {
+        let hint = "stop its daemon first (`systole stop` on that node), so that its resources are \
+             moved away";
+        return Err((CrmExit::UNSAFE, format!("`{node}` is up: {hint}")));
+    }
+    let mut state = raft.watch();
+    let released = state.wait_for(|state| is_released(state, id) || seeded(Bug::OwnerRemoved));
+    if matches!(
+        tokio::time::timeout(RELEASE_TIMEOUT, released).await,
+        Ok(Ok(_))
+    ) {
+        return Ok(());
+    }
+    let message = format!(
+        "cannot remove `{node}`: resources may still be active on it. Wait until it has been \
+         fenced, or power it off and run `crm node clearstate {node}`"
+    );
+    Err((CrmExit::UNSAFE, message))
 }
 
 /// Returns whether the replicated state shows that nothing runs on the node.

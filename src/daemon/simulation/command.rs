@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::{Scenario, find_detecting_seed, run};
+use super::{Scenario, find_detecting_seed_in, run};
 use crate::clock::Mono;
 use crate::seeded::{Bug, seed};
 
@@ -18,11 +18,12 @@ pub struct SimArgs {
     /// First seed
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Scenario: three, three-fencing, three-stateful, three-freeze, five, five-fencing,
-    /// two-witness, two-witness-fencing, two-node or hundred. By default each seed picks one
-    /// (except hundred). Append `-raised` to three, three-fencing, five or two-node to raise the
-    /// cluster level during the run. At cluster level 3: takeover, takeover-fencing, takeover-five,
-    /// takeover-witness, takeover-mixed, takeover-raised, interruptions or interruptions-fencing
+    /// Scenario: generated (the seed selects nodes, fencing and configuration), or a fixed one. At
+    /// cluster level 3: takeover, takeover-fencing, takeover-five, takeover-witness,
+    /// takeover-mixed, takeover-raised, interruptions or interruptions-fencing. At level 2: three,
+    /// three-fencing, three-stateful, three-freeze, five, five-fencing, two-witness,
+    /// two-witness-fencing, two-node or hundred; append `-raised` to three, three-fencing, five or
+    /// two-node to start at level 1. By default each seed picks one (except hundred)
     #[arg(long)]
     scenario: Option<String>,
     /// Inject bursts of faults for this many simulated minutes, at least one burst [default: 30;
@@ -53,6 +54,7 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
                 let names: Vec<_> = super::SCENARIOS
                     .iter()
                     .chain(&super::TAKEOVER_SCENARIOS)
+                    .chain([&super::GENERATED])
                     .map(|s| s.name)
                     .collect();
                 eprintln!("there is no scenario `{name}`: use {}", names.join(", "));
@@ -62,12 +64,7 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
     };
     let bug = match &sim.bug {
         None => None,
-        Some(name) => match Bug::ALL
-            .into_iter()
-            .chain(Bug::TWO_NODE)
-            .chain(Bug::TAKEOVER)
-            .find(|b| format!("{b:?}") == *name)
-        {
+        Some(name) => match all_bugs().find(|b| format!("{b:?}") == *name) {
             Some(bug) => Some(bug),
             None => {
                 eprintln!("there is no bug `{name}`: src/core/seeded.rs lists them");
@@ -76,7 +73,7 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
         },
     };
     if sim.hunt {
-        return find_seeded_bugs(sim, bug);
+        return find_seeded_bugs(sim, scenario, bug);
     }
     let minutes = sim.minutes.unwrap_or(if bug.is_some() { 0 } else { 30 });
     let scenario = scenario.or_else(|| Scenario::for_bug(bug?));
@@ -115,18 +112,24 @@ pub fn lab(sim: &SimArgs) -> ExitCode {
     ExitCode::from(u8::from(failed > 0))
 }
 
+fn all_bugs() -> impl Iterator<Item = Bug> {
+    let groups = [
+        &Bug::ALL[..],
+        &Bug::TWO_NODE,
+        &Bug::TAKEOVER,
+        &Bug::MEMBERSHIP,
+    ];
+    groups.concat().into_iter()
+}
+
 /// Prints the first seed that detects each bug (or the given one), and the violation.
-fn find_seeded_bugs(sim: &SimArgs, only: Option<Bug>) -> ExitCode {
+fn find_seeded_bugs(sim: &SimArgs, scenario: Option<Scenario>, only: Option<Bug>) -> ExitCode {
     let mut out = std::io::stdout().lock();
     let (mut all, mut found) = (0, 0);
-    for bug in Bug::ALL
-        .into_iter()
-        .chain(Bug::TWO_NODE)
-        .chain(Bug::TAKEOVER)
-        .filter(|b| only.is_none_or(|o| o == *b))
-    {
+    for bug in all_bugs().filter(|b| only.is_none_or(|o| o == *b)) {
         let seeds = sim.from..sim.from.saturating_add(sim.seeds);
-        let report = find_detecting_seed(bug, seeds, sim.minutes.unwrap_or(0));
+        let scenario = scenario.or(Scenario::for_bug(bug));
+        let report = find_detecting_seed_in(scenario, bug, seeds, sim.minutes.unwrap_or(0));
         all += 1;
         found += u64::from(report.is_some());
         let line = match report {

@@ -1,22 +1,24 @@
 //! Checks whether the cluster has settled, and checks the invariants of a settled cluster.
 
-use std::collections::BTreeSet;
-
-use super::requests::{COUNTER_PROPERTY, is_counter_increment};
+use super::node::{Node, Standing};
+use super::workload::ServiceKind;
 use super::world::World;
-use crate::coordinator::CommandAuthority;
+use crate::coordinator::{self, CommandAuthority};
 use crate::policy;
+use crate::raft::Level;
 use crate::raft::two_node::Phase;
 
 impl World {
-    /// Returns all nodes except a permanently lost one.
-    pub(super) fn surviving_nodes(&self) -> impl Iterator<Item = &super::node::Node> {
-        let surviving = self
-            .nodes
-            .iter()
-            .enumerate()
-            .filter(|(n, _)| !self.is_permanently_lost(*n));
-        surviving.map(|(_, node)| node)
+    /// Returns the indexes of the members and the remote node, except a permanently lost one.
+    fn survivors(&self) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len())
+            .filter(|n| !self.is_permanently_lost(*n) && self.nodes[*n].standing != Standing::Spare)
+    }
+
+    /// Returns all members except a permanently lost one.
+    pub(super) fn surviving_members(&self) -> impl Iterator<Item = &Node> {
+        let survivors = self.survivors().map(|n| &self.nodes[n]);
+        survivors.filter(|node| !node.is_remote())
     }
 
     /// Returns why the cluster has not settled, or `None` if it has.
@@ -25,7 +27,7 @@ impl World {
             .filter(|n| {
                 self.nodes[*n].up
                     && matches!(
-                        self.nodes[*n].machine.authority(),
+                        self.nodes[*n].daemon.machine.authority(),
                         CommandAuthority::Leader(_)
                     )
             })
@@ -33,11 +35,14 @@ impl World {
         let [leader] = leaders[..] else {
             return Some(format!("L1: there are {} coordinators", leaders.len()));
         };
-        for node in self.surviving_nodes() {
-            if !node.up || node.machine.held() != Some(true) {
+        for node in self.surviving_members() {
+            if !node.up || node.daemon.machine.held() != Some(true) {
                 return Some(format!("L1: {} holds no lease", node.name));
             }
-            let phase = node.two_node.as_ref().map(|two| two.phase());
+            if node.daemon.shutdown.is_requested() {
+                return Some(format!("L1: {} has not exited", node.name));
+            }
+            let phase = node.view.two_node;
             let expected = match self.lost_node {
                 Some(_) => Phase::Alone,
                 None => Phase::Together,
@@ -46,81 +51,67 @@ impl World {
                 return Some(format!("L1: {} is {phase:?}, not {expected:?}", node.name));
             }
         }
-        if !self.operator_changes_reverted(leader) {
-            return Some("L4: the operator's changes have not been reverted".into());
+        if let Some(task) = self.unfinished_operator_task(leader) {
+            return Some(format!("L4: the operator's {task:?} has not taken effect"));
         }
-        if self.nodes[leader].coordinator.status().busy {
-            let flight = self.nodes[leader].coordinator.status().in_flight;
+        if self.nodes[leader].daemon.coordinator.status().busy {
+            let flight = self.nodes[leader].daemon.coordinator.status().in_flight;
             return Some(format!(
                 "L2: {} still has actions in progress: {flight:?}",
                 self.nodes[leader].name
             ));
         }
-        for rsc in self.scenario.singletons() {
-            let on = self.checks.active_nodes(&rsc).len();
-            if on != 1 {
-                return Some(format!("L2: {rsc} is active {on} times"));
-            }
+        if let Some(n) = (self.survivors()).find(|n| self.checks.without_storage.contains(n)) {
+            return Some(format!("L2: h{} has not been unfenced", n + 1));
         }
-        if self.scenario.stateful {
-            let on: Vec<_> = self
-                .checks
-                .active
-                .iter()
-                .filter(|((r, _), _)| r == "db")
-                .collect();
-            let promoted = on.iter().filter(|(_, p)| **p).count();
-            let hosts = self.scenario.host_count();
-            let hosts = self
-                .surviving_nodes()
-                .filter(|node| node.id.0 <= hosts)
-                .count();
-            if on.len() != hosts || promoted != 1 {
-                return Some(format!(
-                    "L2: db is active {} times, promoted {promoted} times",
-                    on.len()
-                ));
-            }
-        }
-        None
+        let hosts = self.survivors().filter(|n| self.runs_resources(*n)).count();
+        self.workload.services.iter().find_map(|(rsc, service)| {
+            let nodes = self.checks.active_nodes(rsc);
+            let is_promoted = |n: &&usize| self.checks.active[&(rsc.clone(), **n)];
+            let (active, promoted) = (nodes.len(), nodes.iter().filter(is_promoted).count());
+            let expected = match service.kind {
+                ServiceKind::Single | ServiceKind::Address => (1, 0),
+                ServiceKind::Clone => (hosts, 0),
+                ServiceKind::Promotable => (hosts, 1),
+                ServiceKind::Unmanaged => return None,
+            };
+            ((active, promoted) != expected)
+                .then(|| format!("L2: {rsc} is active {active} times, promoted {promoted} times"))
+        })
+    }
+
+    /// S20: once the cluster has settled, the CIB records the current boot ID of every node.
+    fn unrecorded_boot(&self) -> Option<String> {
+        let node = self.surviving_members().find(|node| {
+            let state = coordinator::state_of(node.cib(), node.id);
+            let is_outdated = |it: &crate::xml::Element| {
+                it.get(coordinator::BOOT_ID_ATTRIBUTE) != Some(&node.boot.to_string())
+            };
+            node.view.state.level() >= Level::OWNERSHIP && state.is_some_and(is_outdated)
+        })?;
+        Some(format!(
+            "S20: the current boot ID of {} is not recorded",
+            node.name
+        ))
     }
 
     /// Checks the settled cluster: no acknowledged write is lost (S5), all nodes have the same CIB
     /// (S6), and no actions remain (L2).
     pub(super) fn check_final_state(&mut self) -> Option<String> {
-        let any = self.surviving_nodes().next()?;
-        let longest = self.surviving_nodes().map(|n| n.applied).max()?;
-        if let Some(node) = self.surviving_nodes().find(|n| n.applied != longest) {
-            return Some(format!(
-                "L2: {} has applied fewer log entries than other nodes",
-                node.name
-            ));
+        let any = self.surviving_members().next()?;
+        if let Some(violation) = self.lost_write() {
+            return Some(violation);
         }
-        for node in self.surviving_nodes() {
-            if let Some((id, _)) = node.open.iter().next() {
+        for node in self.surviving_members() {
+            if let Some((id, _)) = node.daemon.open.iter().next() {
                 return Some(format!(
                     "L4: {} is still waiting for the result of write {id:?}",
                     node.name
                 ));
             }
-            if !node.deliveries.is_empty() || !node.unwritten.is_empty() {
+            if !node.daemon.deliveries.is_empty() || !node.daemon.unwritten.is_empty() {
                 return Some(format!(
                     "L5: {} still has undelivered commands or unwritten reports",
-                    node.name
-                ));
-            }
-        }
-        for node in self.surviving_nodes() {
-            let log = node.raft.log.iter().filter_map(|e| e.write.as_ref());
-            let logged: BTreeSet<_> = log.map(|write| (write.client, write.seq)).collect();
-            if let Some(lost) = self
-                .checks
-                .acknowledged
-                .keys()
-                .find(|id| !logged.contains(id))
-            {
-                return Some(format!(
-                    "S5: {} has lost the acknowledged write {lost:?}",
                     node.name
                 ));
             }
@@ -128,37 +119,13 @@ impl World {
         if let Some(violation) = self.unrecorded_boot() {
             return Some(violation);
         }
-        let log = any.raft.log.iter();
-        let counted: BTreeSet<_> = log
-            .filter_map(|entry| entry.write.as_ref())
-            .filter(|write| is_counter_increment(&write.command))
-            .map(|write| (write.client, write.seq))
-            .collect();
-        let root = any.state.root();
-        let value = root
-            .descendants()
-            .find(|e| e.id() == Some(COUNTER_PROPERTY));
-        let value = value.and_then(|pair| pair.get("value")).unwrap_or("0");
-        if value != counted.len().to_string() {
-            return Some(format!(
-                "S5: the log has {} increments, but the counter is {value}",
-                counted.len()
-            ));
-        }
-        let digest = any.state.digest();
-        if let Some(node) = self.surviving_nodes().find(|n| n.state.digest() != digest) {
-            return Some(format!(
-                "S6: {} has a different final CIB than other nodes",
-                node.name
-            ));
-        }
         let input = policy::Input {
             causes: false,
             ..policy::Input::at(self.wall_s())
         };
         let (one, two) = (
-            policy::schedule(any.state.root(), &input),
-            policy::schedule(any.state.root(), &input),
+            policy::schedule(any.cib().root(), &input),
+            policy::schedule(any.cib().root(), &input),
         );
         if one.graph != two.graph {
             return Some(

@@ -2,17 +2,22 @@
 //! connects the state machines, and the simulated world replaces the daemon's tokio loop. Retried
 //! requests are in `writes`.
 
-use super::node::{Waiter, node_index};
-use super::world::{DaemonEvent, DaemonExit, NetMessage, World};
+use std::time::Duration;
+
+use super::network::NetMessage;
+use super::node::node_index;
+use super::world::{DaemonEvent, World};
+use super::writes::Waiter;
 use crate::cib::{self, Command};
 use crate::coordinator::{self, PeerLiveness};
 use crate::executor;
 use crate::fencer;
-use crate::guard;
+use crate::guard::{GuardMessage, StopCall};
 use crate::node::{self, Event, devices, two_node};
 use crate::policy;
 use crate::presence;
-use crate::raft::TwoNodePhase;
+use crate::remote::session;
+use crate::rpc::ToRemote;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{ExecStatus, OcfExit, Verb};
 
@@ -21,21 +26,21 @@ impl World {
     pub(super) fn step_node(&mut self, n: usize, event: Event) {
         let node = &self.nodes[n];
         let mono = node.local_time(self.now);
-        let two_node = node.two_node.as_ref();
+        if !node.up {
+            return;
+        }
         let now = node::Now {
             mono,
             wall_s: self.wall_s(),
             utc_offset_s: 0,
-            cib: node.state.clone(),
-            index: node.applied as u64,
-            presence: node.presence.snapshot(mono),
-            two_node: two_node
-                .map(|two| two.phase())
-                .filter(|phase| *phase != TwoNodePhase::Off),
-            lost_peer: self.lost_peer(n),
+            cib: node.cib().clone(),
+            index: node.view.state.index,
+            presence: node.daemon.presence.snapshot(mono),
+            two_node: node.view.two_node,
+            lost_peer: node.view.lost_peer.clone(),
         };
         let mut effects = Vec::new();
-        self.nodes[n].machine.step(&now, event, &mut effects);
+        self.nodes[n].daemon.machine.step(&now, event, &mut effects);
         for effect in effects {
             self.observe_effect(n, &effect);
             self.perform(n, effect);
@@ -49,51 +54,63 @@ impl World {
             Effect::Executor(event) => self.step_executor(n, event),
             Effect::Fencer(event) => self.step_fencer(n, event),
             Effect::Presence(event) => self.step_presence(n, event),
-            Effect::Guard(lease) => {
-                let mono = self.nodes[n].local_time(self.now);
-                let _ = self.nodes[n]
-                    .guard
-                    .handle_message(mono, guard::GuardMessage::Lease(lease));
-            }
+            Effect::Attributes(event) => self.step_attributes(n, event),
+            Effect::Shown(cib) => self.step_attributes(n, crate::attributes::Event::Cib(cib)),
+            Effect::Guard(lease) => self.tell_guard(n, GuardMessage::Lease(lease)),
             Effect::StopPlan(plan, rules) => self.set_stop_plan(n, &plan, rules),
-            Effect::TakeOrders(accepts) => self.nodes[n].accepts_commands = accepts,
-            Effect::Life(id, Some(incarnation)) => {
-                self.nodes[n].incarnations.insert(id, incarnation);
+            Effect::TakeOrders(accepts) => {
+                self.nodes[n].daemon.accepts_commands = accepts;
+                self.nodes[n].daemon.has_held_lease |= accepts;
             }
-            Effect::Life(id, None) => drop(self.nodes[n].incarnations.remove(&id)),
+            Effect::Life(id, Some(incarnation)) => {
+                self.nodes[n].daemon.incarnations.insert(id, incarnation);
+            }
+            Effect::Life(id, None) => drop(self.nodes[n].daemon.incarnations.remove(&id)),
             Effect::Order {
-                to, term, command, ..
-            } => self.send_command(n, to, term, command),
+                to,
+                remote,
+                term,
+                command,
+            } => self.send_command(n, (to, remote.is_some()), term, command),
+            Effect::OrderRemote(_, command) => {
+                let key = command.key().clone();
+                if !self.send_to_remote(n, ToRemote::Execute(Box::new(command))) {
+                    self.schedule_not_run_notice(n, key, "no connection".into(), false);
+                }
+            }
+            Effect::TermForRemotes(term) => drop(self.send_to_remote(n, ToRemote::TermSeen(term))),
+            Effect::WriteAttributes(id, command) => {
+                self.write(n, command, None, Waiter::Attributes(id));
+            }
             Effect::NotDone { key, why, alone } => self.schedule_not_run_notice(n, key, why, alone),
             Effect::Write(id, term, command) => {
                 self.write(n, command, term, Waiter::Coordinator(id));
             }
             Effect::Record(incarnation, reports) => self.queue_reports(n, incarnation, reports),
-            Effect::Abandon => self.discard_pending_reports(n),
-            Effect::CatchUp(term) => {
-                let after = 1 + self.random_below(4);
-                self.schedule_daemon_event(n, after, DaemonEvent::Node(Event::CaughtUp(term)));
+            Effect::Abandon => {
+                self.discard_pending_reports(n);
+                self.abandon_remote(n);
             }
+            Effect::CatchUp(term) => self.catch_up(n, term),
             Effect::PeerFenced(number, result, human) => {
-                self.on_peer_fenced(n, number, result, human);
+                self.with_raft(n, |raft| raft.peer_fenced(number, result, human));
+                self.wake_raft(n);
+            }
+            Effect::LossTimeout(ms) => {
+                self.with_raft(n, |raft| raft.set_loss_timeout(Duration::from_millis(ms)));
+            }
+            Effect::HandOver => {
+                self.spawn(n, |raft| async move {
+                    // The coordinator asks again if no other node takes over.
+                    let _ = raft.step_down(None).await;
+                    None
+                });
             }
             Effect::Say(_, text) => self.trace(format_args!("{} logs: {text}", n + 1)),
-            Effect::MayLeave => {
-                self.schedule_daemon_event(n, 0, DaemonEvent::Exit(DaemonExit::Clean))
-            }
-            // The simulation has no graceful shutdown requests, remote nodes, attribute managers,
-            // alerts or tools. It also ignores leadership transfer (the leader then fences itself)
-            // and `LossTimeout` (simulated two-node mode has its own timeout).
-            Effect::Dismiss(..)
-            | Effect::HandOver
-            | Effect::LossTimeout(_)
-            | Effect::TermForRemotes(_)
-            | Effect::OrderRemote(..)
-            | Effect::Attributes(_)
-            | Effect::WriteAttributes(..)
-            | Effect::Overlay(_)
-            | Effect::Configured(_)
-            | Effect::Shown(_) => {}
+            Effect::Dismiss(to, term) => self.send(n, node_index(to), NetMessage::Dismissal(term)),
+            Effect::MayLeave => self.nodes[n].daemon.may_leave = true,
+            // The simulation has no tools that read the overlay, and no alerts.
+            Effect::Overlay(_) | Effect::Configured(_) => {}
         }
     }
 
@@ -134,6 +151,14 @@ impl World {
             Effect::Executor(executor::Event::Command(command)) => {
                 self.record_command(n, n, command)
             }
+            Effect::Order {
+                remote: Some(_),
+                command,
+                ..
+            }
+            | Effect::OrderRemote(_, command) => {
+                self.record_command(n, self.nodes.len() - 1, command)
+            }
             Effect::Order { to, command, .. } => self.record_command(n, node_index(*to), command),
             Effect::Fencer(fencer::Event::Command(command)) => {
                 let fencer::Command::Fence(request) = &**command else {
@@ -154,10 +179,11 @@ impl World {
         let mut effects = Vec::new();
         let begun = self.start_leader_cpu_timer(n);
         self.nodes[n]
+            .daemon
             .coordinator
             .step(mono, wall, event, &mut effects);
         self.stop_cpu_timer(begun, |work| &mut work.coordinator_us);
-        self.nodes[n].wakes.coordinator = self.nodes[n].coordinator.wake_at(mono);
+        self.nodes[n].daemon.wakes.coordinator = self.nodes[n].daemon.coordinator.wake_at(mono);
         for effect in effects {
             if let coordinator::Effect::Plan { plan, cib, .. } = effect {
                 let input = policy::Input {
@@ -165,7 +191,7 @@ impl World {
                     ..policy::Input::at(wall)
                 };
                 let begun = self.start_leader_cpu_timer(n);
-                let scheduler_cache = &mut self.nodes[n].scheduler_cache;
+                let scheduler_cache = &mut self.nodes[n].daemon.scheduler_cache;
                 let outcome = policy::schedule_cached(cib.root(), &input, scheduler_cache);
                 self.stop_cpu_timer(begun, |work| &mut work.policy_us);
                 self.counters.plans += 1;
@@ -194,14 +220,16 @@ impl World {
         let mono = self.nodes[n].local_time(self.now);
         let mut effects = Vec::new();
         let begun = self.start_leader_cpu_timer(n);
-        self.nodes[n].presence.step(mono, event, &mut effects);
+        self.nodes[n]
+            .daemon
+            .presence
+            .step(mono, event, &mut effects);
         self.stop_cpu_timer(begun, |work| &mut work.presence_us);
-        self.nodes[n].wakes.presence = self.nodes[n].presence.wake_at(mono);
-        if self.has_takeover() {
-            let view = self.nodes[n].presence.snapshot(mono);
+        self.nodes[n].daemon.wakes.presence = self.nodes[n].daemon.presence.wake_at(mono);
+        if self.nodes[n].view.state.level() >= crate::raft::Level::OWNERSHIP {
+            let view = self.nodes[n].daemon.presence.snapshot(mono);
             if view.held {
-                let renewed = guard::GuardMessage::Renewed(view.until.0, view.heard.0);
-                let _ = self.nodes[n].guard.handle_message(mono, renewed);
+                self.tell_guard(n, GuardMessage::Renewed(view.until.0, view.heard.0));
             }
         }
         for effect in effects {
@@ -256,13 +284,13 @@ impl World {
         };
         let requested = self.requested_operation(n, &event);
         let mut effects = Vec::new();
-        self.nodes[n].executor.step(now, event, &mut effects);
+        self.nodes[n].daemon.executor.step(now, event, &mut effects);
         if let Some(requested) = requested
             && !(effects.iter()).any(|e| matches!(e, executor::Effect::Refused(..)))
         {
             self.record_command_accepted(requested);
         }
-        self.nodes[n].calls = self.nodes[n].executor.last_call();
+        self.nodes[n].calls = self.nodes[n].daemon.executor.last_call();
         let mut reports = Vec::new();
         for effect in effects {
             use executor::Effect;
@@ -274,17 +302,9 @@ impl World {
                     0,
                     DaemonEvent::Fencer(devices::device_call_event(run, &task)),
                 ),
-                // The simulated cluster has no remote nodes.
-                Effect::Link(run, _) => {
-                    let outcome = executor::Outcome::done(OcfExit::NOT_RUNNING.0);
-                    self.schedule_daemon_event(
-                        n,
-                        1,
-                        DaemonEvent::Executor(executor::Event::Ended(run, outcome)),
-                    );
-                }
+                Effect::Link(run, task) => self.run_connection_task(n, run, &task),
                 Effect::Kill(run) => {
-                    if self.nodes[n].runs.remove(&run).is_some() {
+                    if self.nodes[n].daemon.runs.remove(&run).is_some() {
                         let mut outcome =
                             executor::Outcome::failed(ExecStatus::Error, OcfExit::ERROR, "killed");
                         outcome.killed = true;
@@ -306,51 +326,46 @@ impl World {
                 }
                 Effect::KillGroup(rsc) => self.kill_cgroup(n, rsc.as_str()),
                 Effect::MayRun(stop) => {
-                    let mono = self.nodes[n].local_time(self.now);
+                    let daemon = &mut self.nodes[n].daemon;
+                    daemon.is_may_run_changed |= daemon.may_run.insert(stop.rsc.clone());
                     if !seeded(Bug::GuardNotTold) {
-                        let role = guard::GuardMessage::Promoted(
-                            stop.rsc.clone(),
-                            stop.task == Verb::Demote,
-                        );
-                        let _ = self.nodes[n].guard.handle_message(mono, role);
-                        let message = guard::GuardMessage::MayRun(guard::StopCall::from(&stop));
-                        let _ = self.nodes[n].guard.handle_message(mono, message);
+                        let is_promoted = stop.task == Verb::Demote;
+                        self.tell_guard(n, GuardMessage::Promoted(stop.rsc.clone(), is_promoted));
+                        self.tell_guard(n, GuardMessage::MayRun(StopCall::from(&stop)));
                     }
                 }
                 Effect::Gone(rsc) => {
-                    let mono = self.nodes[n].local_time(self.now);
-                    let _ = self.nodes[n]
-                        .guard
-                        .handle_message(mono, guard::GuardMessage::Gone(rsc));
+                    let daemon = &mut self.nodes[n].daemon;
+                    daemon.is_may_run_changed |= daemon.may_run.remove(&rsc);
+                    self.tell_guard(n, GuardMessage::Gone(rsc));
                 }
             }
         }
-        if !reports.is_empty() {
-            self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Reports(reports)));
+        match (reports.is_empty(), self.nodes[n].is_remote()) {
+            (true, _) => {}
+            (false, true) => self.step_session(n, session::Event::Reported(reports)),
+            (false, false) => {
+                self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Reports(reports)))
+            }
         }
     }
 
     pub(super) fn step_fencer(&mut self, n: usize, event: fencer::Event) {
-        let random = self.next_random();
+        let (random, wall_ms) = (self.next_random(), self.wall_ms());
         let node = &mut self.nodes[n];
         let now = fencer::Now {
             mono: node.local_time(self.now),
-            wall_ms: 1_800_000_000_000 + self.now as i64,
+            wall_ms,
             random,
         };
         let mut effects = Vec::new();
-        node.fencer.step(now, event, &mut effects);
+        node.daemon.fencer.step(now, event, &mut effects);
         for effect in effects {
             use fencer::Effect;
             match effect {
                 Effect::Run(run, call) => self.run_fence_agent(n, run, &call),
                 Effect::ReadFeatures(agent) => {
-                    let actions = ["on", "off", "reboot", "monitor", "status", "metadata"];
-                    let features = fencer::FenceAgentFeatures {
-                        actions: actions.map(String::from).into(),
-                        plug: true,
-                        ..fencer::FenceAgentFeatures::default()
-                    };
+                    let features = self.fence_agent_features();
                     self.schedule_daemon_event(
                         n,
                         1,
@@ -362,7 +377,7 @@ impl World {
                         continue;
                     };
                     if self.can_reach(n, to) {
-                        self.send(n, to, NetMessage::Fencer(message));
+                        self.send(n, to, NetMessage::Fencer(Box::new(message)));
                     } else {
                         self.schedule_daemon_event(
                             n,
@@ -400,8 +415,13 @@ impl World {
                 Effect::PoweredOff(name) => {
                     self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::PoweredOff(name)))
                 }
-                Effect::Changed | Effect::Reply(..) | Effect::Kill(_) => {}
-                Effect::Panic(_) => self.power_off(n, "panic"),
+                Effect::Changed => self.nodes[n].daemon.is_fencing_history_changed = true,
+                Effect::Kill(run) => self.kill_fence_agent(n, run),
+                Effect::Reply(..) => {}
+                Effect::Panic(_) => {
+                    self.check_needless_fencing(n, "is told to reset itself");
+                    self.power_off(n, "self-fencing");
+                }
             }
         }
     }

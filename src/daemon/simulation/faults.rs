@@ -3,28 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use super::raft::Entry;
+use super::fencing::FenceDeviceBehavior;
+use super::guard::{MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
+use super::node::{LEASE_TIMING, Standing};
 use super::scenario::Takeover;
-use super::world::{DaemonEvent, DaemonExit, SimEvent, World};
-use crate::guard::GuardState;
-use crate::node;
-use crate::terms::NodeId;
-
-/// The behaviour of the fence device.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum FenceDeviceBehavior {
-    #[default]
-    Works,
-    Fails,
-    /// The node is fenced, but the device times out.
-    DoneUnknown,
-    /// The node is not fenced, and the device times out.
-    NotDoneUnknown,
-}
+use super::shutdown::DaemonExit;
+use super::workload::Fencing;
+use super::world::{SimEvent, World};
+use crate::presence::LONGEST_LEASE_MS;
+use crate::raft::{self, simulated};
 
 /// The mix of faults in a burst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum FaultMix {
+pub(super) enum FaultMix {
     /// All fault classes are about equally likely.
     #[default]
     Anything,
@@ -34,6 +25,15 @@ enum FaultMix {
     Fencing,
     /// Messages are delayed, duplicated, or delivered to a later incarnation of their target.
     Late,
+    /// Interruptions that are shorter than the loss timeout, one at a time.
+    Harmless,
+    /// One fault at a time, each lasting about as long as one of the cluster's timeouts.
+    Timeouts,
+    /// One fault at a time, each lasting until the node's services can have been recovered. Its
+    /// daemon may be restarted as the fault begins.
+    Outages,
+    /// The operator changes voters, and leaders fail during the changes.
+    Voters,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ enum OngoingFault {
     Agents,
     Failures,
     Device,
-    Voter,
+    SharedDisk(usize),
 }
 
 /// A kind of fault, without its target node.
@@ -70,11 +70,17 @@ enum Fault {
     Device,
     Failures,
     Agents,
-    /// One node temporarily loses its vote.
+    /// The operator takes a node's vote away until the end of the burst.
     Voter,
+    /// The whole machine hangs, with its guard.
+    Freeze,
+    /// The leader purges its log, so that lagging nodes need a snapshot.
+    Compaction,
 }
 
-const GENERAL_FAULTS: [Fault; 19] = [
+const GENERAL_FAULTS: [Fault; 21] = [
+    Fault::Freeze,
+    Fault::Compaction,
     Fault::Kill,
     Fault::Kill,
     Fault::Pause,
@@ -95,7 +101,9 @@ const GENERAL_FAULTS: [Fault; 19] = [
     Fault::Agents,
     Fault::Voter,
 ];
-const ELECTION_FAULTS: [Fault; 12] = [
+const ELECTION_FAULTS: [Fault; 14] = [
+    Fault::Compaction,
+    Fault::Compaction,
     Fault::Kill,
     Fault::PowerOff,
     Fault::PowerOff,
@@ -109,7 +117,9 @@ const ELECTION_FAULTS: [Fault; 12] = [
     Fault::Storage,
     Fault::Voter,
 ];
-const FENCING_FAULTS: [Fault; 9] = [
+const FENCING_FAULTS: [Fault; 11] = [
+    Fault::Freeze,
+    Fault::Failures,
     Fault::Pause,
     Fault::PowerOff,
     Fault::CutSymmetric,
@@ -131,13 +141,37 @@ const LATE_MESSAGE_FAULTS: [Fault; 8] = [
     Fault::PowerOff,
 ];
 
+const TIMEOUT_FAULTS: [Fault; 7] = [
+    Fault::CutSymmetric,
+    Fault::CutSymmetric,
+    Fault::CutAsymmetric,
+    Fault::Partition,
+    Fault::Pause,
+    Fault::Freeze,
+    Fault::Storage,
+];
+const OUTAGE_FAULTS: [Fault; 5] = [
+    Fault::CutSymmetric,
+    Fault::CutSymmetric,
+    Fault::CutAsymmetric,
+    Fault::Partition,
+    Fault::Pause,
+];
+const VOTER_FAULTS: [Fault; 5] = [
+    Fault::Voter,
+    Fault::Voter,
+    Fault::Voter,
+    Fault::Disk,
+    Fault::Compaction,
+];
+
 /// The currently active faults.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     /// Start and end of the current burst.
     pub(super) from: u64,
     pub(super) to: u64,
-    mix: FaultMix,
+    pub(super) mix: FaultMix,
     /// Number of faults that block each directed link.
     pub(super) cuts: BTreeMap<(usize, usize), u32>,
     pub(super) loss: u64,
@@ -152,8 +186,10 @@ pub(super) struct Faults {
     pub(super) slow_agents: bool,
     pub(super) failing_agents: bool,
     pub(super) device: FenceDeviceBehavior,
-    /// The node whose vote an administrator has removed.
-    demoted: Option<usize>,
+    /// When the fence device finishes its current request.
+    pub(super) device_busy_until: u64,
+    /// Number of faults that keep each node from reaching the shared disk.
+    pub(super) without_shared_disk: BTreeMap<usize, u32>,
     ongoing: BTreeMap<u64, OngoingFault>,
     /// When a fault last began or ended.
     pub(super) changed_at: u64,
@@ -162,14 +198,12 @@ pub(super) struct Faults {
 /// Upper bounds on the delay of late duplicates and of delayed messages.
 pub(super) const MAX_DUPLICATE_DELAY_MS: u64 = 6_200;
 pub(super) const MAX_MESSAGE_DELAY_MS: u64 = 5_000;
-/// A daemon that has not exited this long after a shutdown request is killed.
-const SHUTDOWN_TIMEOUT_MS: u64 = 20_000;
 /// The first burst begins when the cluster has had time to form.
 const FAULTS_FROM_MS: u64 = 5_000;
 const FIRST_BURST_MS: u64 = 25_000;
 /// A lost node's resources must be recovered elsewhere, and the cluster must have settled, within
-/// this time.
-pub(super) const RECOVERY_LIMIT_MS: u64 = 30_000;
+/// this time, plus the time for slow stops.
+const RECOVERY_LIMIT_MS: u64 = 30_000;
 
 impl Faults {
     /// Whether the network has no loss, delay or duplication.
@@ -179,113 +213,171 @@ impl Faults {
 
     /// Whether clients and faults are active at this time.
     pub(super) fn is_busy(&self, now: u64) -> bool {
-        (self.from.saturating_sub(2_000)..self.to).contains(&now)
+        (self.from..self.to).contains(&now)
     }
 }
 
 impl World {
-    pub(super) fn schedule_first_burst(&mut self) {
-        if self.scenario.more > 0 {
-            return;
+    /// In the fixed scenarios, the first burst hits a cluster that is still starting. In the others,
+    /// it waits until the cluster has settled at its last level.
+    pub(super) fn schedule_early_burst(&mut self) {
+        let is_early = match self.scenario.takeover {
+            Takeover::Off => self.scenario.more == 0,
+            Takeover::Faults | Takeover::Mixed => !self.scenario.raised,
+            Takeover::Interruptions | Takeover::Generated => false,
+        };
+        if is_early {
+            let duration_ms = FIRST_BURST_MS * (1 + u64::from(self.has_takeover()));
+            self.schedule_burst(FAULTS_FROM_MS, duration_ms);
         }
-        if self.scenario.takeover == Takeover::Interruptions {
-            return self.schedule_burst(3 * FAULTS_FROM_MS, 2 * FIRST_BURST_MS);
-        }
-        self.schedule_burst(
-            FAULTS_FROM_MS,
-            FIRST_BURST_MS * (1 + u64::from(self.has_takeover())),
-        );
-        self.schedule_client_action(FAULTS_FROM_MS - 2_000);
     }
 
-    /// Schedules the next burst after a quiet period.
+    /// Schedules a burst for a cluster that has settled.
     pub(super) fn schedule_next_burst(&mut self) {
-        let from = self.now + 20_000 + self.random_below(80_000);
-        let duration_ms = 10_000 + self.random_below(30_000);
+        let quiet_ms = if self.faults.to == 0 { 1_000 } else { 80_000 };
+        let from = self.now + self.random_below(quiet_ms);
+        let duration_ms = 20_000 + self.random_below(30_000);
+        self.begin_settled_burst();
         self.schedule_burst(from, duration_ms);
     }
 
     fn schedule_burst(&mut self, from: u64, duration_ms: u64) {
         (self.faults.from, self.faults.to) = (from, from + duration_ms);
-        self.faults.mix = match self.random_below(6) {
+        let is_generated = self.scenario.takeover == Takeover::Generated;
+        self.faults.mix = match self.random_below(if is_generated { 12 } else { 6 }) {
+            _ if self.scenario.takeover == Takeover::Interruptions => FaultMix::Harmless,
             0 | 1 => FaultMix::Anything,
             2 => FaultMix::Elections,
             3 | 4 if self.scenario.fencing => FaultMix::Fencing,
-            _ => FaultMix::Late,
+            3 | 4 | 11 if is_generated => FaultMix::Outages,
+            3..=5 => FaultMix::Late,
+            6 | 7 => FaultMix::Harmless,
+            8 if !self.scenario.two_node => FaultMix::Voters,
+            _ => FaultMix::Timeouts,
         };
+        let mix = self.faults.mix;
+        self.trace(format_args!("next burst: {mix:?} from {from}"));
+        self.prepare_operator();
         self.schedule_at(from, SimEvent::Fault);
     }
 
-    /// Whether voters may lose power right after voting.
-    pub(super) fn may_crash_after_voting(&self) -> bool {
-        self.faults.mix == FaultMix::Elections
-            && self.faults.is_busy(self.now)
-            && self.scenario.takeover != Takeover::Interruptions
+    /// A node has entered a new term: it may lose power right after its vote.
+    pub(super) fn on_new_term(&mut self, n: usize) {
+        if self.is_in_burst(FaultMix::Elections) && self.one_in(8) {
+            let at = self.now + self.random_below(40);
+            self.schedule_at(at, SimEvent::Crash(n, "node: power-off after a vote"));
+        }
+    }
+
+    /// A node has appended a membership entry. If it leads, it may reach only some of the others
+    /// before it loses power.
+    pub(super) fn on_membership_entry(&mut self, n: usize) {
+        let all_up = self.surviving_members().all(|node| node.up);
+        let is_leader = self.nodes[n].view.leadership.mine;
+        if self.is_in_burst(FaultMix::Voters) && is_leader && all_up && self.one_in(3) {
+            let mut others = self.other_nodes(n);
+            others.retain(|_| self.random.one_in(2));
+            self.cut_links(others.into_iter().map(|m| (n, m)).collect(), 50);
+            let moment = "node: power-off during a change of voters";
+            self.schedule_at(self.now + 10, SimEvent::Crash(n, moment));
+        }
+    }
+
+    fn is_in_burst(&self, mix: FaultMix) -> bool {
+        self.faults.mix == mix && self.faults.is_busy(self.now)
     }
 
     /// Returns how long a machine takes to reboot.
     pub(super) fn boot_ms(&mut self) -> u64 {
         match self.faults.mix {
             FaultMix::Elections => 300 + self.random_below(1_500),
+            FaultMix::Voters => 12_000 + self.random_below(5_000),
             _ => 2_000 + self.random_below(5_000),
         }
     }
 
-    /// One node or all of them lose the network for 0.1 to 4 s.
-    fn interrupt_network(&mut self) {
-        let (n, duration_ms) = (
-            self.random_below(self.nodes.len() as u64) as usize,
-            100 + self.random_below(3_900),
-        );
-        let of_all = self.random_below(2) == 0;
+    /// Returns a duration close to one of the cluster's timeouts, and at most `longest_ms`.
+    fn duration_near_a_timeout(&mut self, longest_ms: u64) -> u64 {
+        let (raft, loss_ms) = (raft::Timing::default(), self.workload.loss_timeout_ms);
+        let lease_ms = LEASE_TIMING.run_lease_ms(loss_ms);
+        let mut timeouts = vec![
+            raft.lease_ms,
+            raft.election_ms,
+            LEASE_TIMING.suspect_ms,
+            LEASE_TIMING.lease_ms,
+            LEASE_TIMING.lease_ms + LEASE_TIMING.stop_deadline_ms,
+            self.tolerated_silence_ms(),
+            loss_ms,
+            lease_ms,
+            lease_ms + 2_000,
+            lease_ms + WATCHDOG_TIMEOUT_MS,
+            loss_ms + MSGWAIT_MS,
+            LONGEST_LEASE_MS,
+            raft.write_deadline_ms,
+        ];
+        timeouts.retain(|ms| *ms <= longest_ms);
+        (self.random.pick(&timeouts) + self.random_below(300) - 150).min(longest_ms)
+    }
+
+    /// One node or all of them lose the network for less than the loss timeout. Returns for how
+    /// long.
+    fn interrupt_network(&mut self, n: usize) -> u64 {
+        let duration_ms = self.duration_near_a_timeout(self.tolerated_silence_ms() - 100);
+        let of_all = self.one_in(2);
         for m in (0..self.nodes.len()).filter(|m| of_all || *m == n) {
             self.inject_fault(Fault::CutSymmetric, m, duration_ms);
         }
         // Sometimes stall the disks too, to check that leases do not depend on them.
-        if self.random_below(3) == 0 {
+        if self.one_in(3) {
             self.inject_fault(Fault::Storage, n, MAX_MESSAGE_DELAY_MS);
         }
+        self.count_fault("network: interruption", n);
+        duration_ms
+    }
+
+    pub(super) fn on_fault(&mut self) {
+        let (mix, n) = (self.faults.mix, self.random_node());
         self.faults.changed_at = self.now;
-        *self
-            .counters
-            .faults
-            .entry("network: interruption".into())
-            .or_default() += 1;
-        self.trace(format_args!("interruption of {duration_ms} ms"));
-        let next = self.now + duration_ms + 1_000 + self.random_below(2_000);
+        // Leases are longer at cluster level 3, and so are the faults.
+        let stretch = if self.has_takeover() { 3 } else { 1 };
+        let mut duration_ms = 200 + self.random_below(stretch * 6_000);
+        let (faults, gap_ms): (&[Fault], u64) = match mix {
+            FaultMix::Anything => (&GENERAL_FAULTS, 2_500),
+            FaultMix::Elections => (&ELECTION_FAULTS, 900),
+            FaultMix::Fencing => (&FENCING_FAULTS, 2_500),
+            FaultMix::Late => (&LATE_MESSAGE_FAULTS, 2_500),
+            FaultMix::Voters => (&VOTER_FAULTS, 1_500),
+            FaultMix::Timeouts => (&TIMEOUT_FAULTS, 2_500),
+            FaultMix::Outages => (&OUTAGE_FAULTS, 700),
+            FaultMix::Harmless => (&[], 700),
+        };
+        let mut next = self.now + 200 + self.random_below(stretch * gap_ms);
+        if mix == FaultMix::Timeouts {
+            duration_ms = self.duration_near_a_timeout(u64::MAX);
+            next += duration_ms;
+        }
+        if mix == FaultMix::Outages {
+            let lease_ms = LEASE_TIMING.run_lease_ms(self.workload.loss_timeout_ms);
+            duration_ms = lease_ms + 2_000 + self.random_below(15_000);
+            next += duration_ms;
+            if self.nodes[n].up && self.one_in(3) {
+                let class = self.inject_fault(Fault::Kill, n, 0);
+                self.count_fault(class, n);
+            }
+        }
+        if mix == FaultMix::Harmless {
+            next += self.interrupt_network(n) + 1_000;
+        } else {
+            let fault = self.random.pick(faults);
+            let class = self.inject_fault(fault, n, duration_ms);
+            self.count_fault(class, n);
+        }
         if next < self.faults.to {
             self.schedule_at(next, SimEvent::Fault);
         }
     }
 
-    pub(super) fn on_fault(&mut self) {
-        if self.scenario.takeover == Takeover::Interruptions {
-            return self.interrupt_network();
-        }
-        let mix = self.faults.mix;
-        // Leases are longer at cluster level 3, and so are the faults.
-        let stretch = if self.has_takeover() { 3 } else { 1 };
-        let pause = stretch
-            * if mix == FaultMix::Elections {
-                900
-            } else {
-                2_500
-            };
-        let next = self.now + 200 + self.random_below(pause);
-        if next < self.faults.to {
-            self.schedule_at(next, SimEvent::Fault);
-        }
-        let all: &[Fault] = match mix {
-            FaultMix::Anything => &GENERAL_FAULTS,
-            FaultMix::Elections => &ELECTION_FAULTS,
-            FaultMix::Fencing => &FENCING_FAULTS,
-            FaultMix::Late => &LATE_MESSAGE_FAULTS,
-        };
-        let fault = all[self.random_below(all.len() as u64) as usize];
-        let n = self.random_below(self.nodes.len() as u64) as usize;
-        let duration_ms = 200 + self.random_below(stretch * 6_000);
-        self.faults.changed_at = self.now;
-        let class = self.inject_fault(fault, n, duration_ms);
+    pub(super) fn count_fault(&mut self, class: &str, n: usize) {
         *self.counters.faults.entry(class.into()).or_default() += 1;
         self.trace(format_args!("fault {class} {}", n + 1));
     }
@@ -293,14 +385,30 @@ impl World {
     fn inject_fault(&mut self, fault: Fault, n: usize, duration_ms: u64) -> &'static str {
         match fault {
             Fault::Kill => {
-                self.stop_and_restart_daemon(n, DaemonExit::Killed);
+                self.exit_daemon(n, DaemonExit::Killed);
                 "process: killed"
             }
-            Fault::Pause => {
+            Fault::Pause | Fault::Freeze => {
                 let until = (self.now + duration_ms).min(self.faults.to);
-                self.nodes[n].paused_until = until;
-                self.nodes[n].healthy_since = Some(until);
-                "process: paused"
+                let node = &mut self.nodes[n];
+                node.paused_until = node.paused_until.max(until);
+                node.healthy_since = Some(node.paused_until);
+                // Without fencing, nothing can protect the services of a machine that hangs.
+                if matches!(fault, Fault::Pause) || !self.scenario.fencing || !node.up {
+                    return "process: paused";
+                }
+                node.guard.frozen_until = node.paused_until;
+                self.checks.burst.disturb(n);
+                "node: hangs"
+            }
+            Fault::Compaction => {
+                let leads = |m: &usize| self.nodes[*m].view.leadership.mine && self.nodes[*m].up;
+                let leader = (0..self.nodes.len()).find(leads).unwrap_or(n);
+                self.spawn(leader, |raft| async move {
+                    simulated::compact(&raft).await;
+                    None
+                });
+                "disk: log purged"
             }
             Fault::PowerOff => {
                 self.power_off(n, "fault");
@@ -327,17 +435,11 @@ impl World {
                 self.cut_links(cut, duration_ms);
                 "network: partition"
             }
-            Fault::Leave if !self.scenario.two_node => {
+            Fault::Leave if self.can_run_command(n) && !self.scenario.two_node => {
                 // The node is cut off, so its graceful shutdown request gets no response. The
                 // network may have recovered by the time the node shuts down on its own.
                 self.inject_fault(Fault::CutSymmetric, n, duration_ms);
-                let at = 1_000 + self.random_below(duration_ms);
-                self.schedule_daemon_event(n, at, DaemonEvent::Node(node::Event::LeaveAlone));
-                self.schedule_daemon_event(
-                    n,
-                    at + SHUTDOWN_TIMEOUT_MS,
-                    DaemonEvent::Exit(DaemonExit::Killed),
-                );
+                self.shut_down(n);
                 "node: leaves alone"
             }
             Fault::CutSymmetric | Fault::Leave => {
@@ -378,6 +480,11 @@ impl World {
                 self.start_ongoing_fault(duration_ms, OngoingFault::Storage);
                 "disk: all stand still"
             }
+            Fault::Device if self.workload.fencing == Fencing::SharedDisk => {
+                *self.faults.without_shared_disk.entry(n).or_default() += 1;
+                self.start_ongoing_fault(2 * duration_ms, OngoingFault::SharedDisk(n));
+                "fencing: shared disk unreachable"
+            }
             Fault::Device if self.scenario.fencing => {
                 self.faults.device = [
                     FenceDeviceBehavior::Fails,
@@ -396,9 +503,8 @@ impl World {
                 self.start_ongoing_fault(duration_ms, OngoingFault::Agents);
                 "agent: slow"
             }
-            Fault::Voter if self.may_lose_a_vote(n) => {
-                self.faults.demoted = Some(n);
-                self.start_ongoing_fault(2 * duration_ms, OngoingFault::Voter);
+            Fault::Voter if !self.scenario.two_node => {
+                self.change_a_vote(n);
                 "cluster: other voters"
             }
             Fault::Failures | Fault::Voter => {
@@ -407,46 +513,6 @@ impl World {
                 "agent: failures"
             }
         }
-    }
-
-    /// Whether this node may be removed from the voter set. Only one node is removed at a time, and
-    /// only if enough voters remain.
-    fn may_lose_a_vote(&self, n: usize) -> bool {
-        let votes = n < self.scenario.voters as usize;
-        votes && self.scenario.voters > 2 && self.faults.demoted.is_none()
-    }
-
-    /// The leader proposes the intended voter set. It never removes its own vote.
-    pub(super) fn propose_voters(&mut self, n: usize) {
-        if self.scenario.two_node {
-            return;
-        }
-        let demoted = self.faults.demoted.filter(|lost_node| *lost_node != n);
-        let all = 0..self.scenario.voters as usize;
-        let voters: Vec<NodeId> = all
-            .filter(|m| Some(*m) != demoted)
-            .map(|m| self.nodes[m].id)
-            .collect();
-        if self.nodes[n].raft.can_change_voters(&voters) {
-            let mut out = Vec::new();
-            self.nodes[n].raft.propose(Entry::voters(voters), &mut out);
-            self.handle_raft_output(n, out);
-            self.deliver_raft_updates(n);
-        }
-    }
-
-    /// Stops a daemon and schedules its restart.
-    pub(super) fn stop_and_restart_daemon(&mut self, n: usize, how: DaemonExit) {
-        self.faults.changed_at = self.now;
-        if how == DaemonExit::Clean {
-            self.trace(format_args!("{} has shut down", n + 1));
-            // The node's guard process exits too.
-            let mono = self.nodes[n].local_time(self.now);
-            self.nodes[n].guard = GuardState::new(mono);
-        }
-        self.kill_daemon(n);
-        let at = self.now + 100 + self.random_below(3_000);
-        self.schedule_at(at, SimEvent::StartDaemon(n));
     }
 
     fn cut_links(&mut self, pairs: Vec<(usize, usize)>, duration_ms: u64) {
@@ -471,12 +537,7 @@ impl World {
         match what {
             Some(OngoingFault::Cut(pairs)) => {
                 for pair in pairs {
-                    if let Some(count) = faults.cuts.get_mut(&pair) {
-                        *count -= 1;
-                        if *count == 0 {
-                            faults.cuts.remove(&pair);
-                        }
-                    }
+                    release(&mut faults.cuts, pair);
                 }
             }
             Some(OngoingFault::Loss) => faults.loss = 0,
@@ -493,22 +554,38 @@ impl World {
             Some(OngoingFault::Agents) => faults.slow_agents = false,
             Some(OngoingFault::Failures) => faults.failing_agents = false,
             Some(OngoingFault::Device) => faults.device = FenceDeviceBehavior::Works,
-            Some(OngoingFault::Voter) => faults.demoted = None,
+            Some(OngoingFault::SharedDisk(n)) => release(&mut faults.without_shared_disk, n),
         }
+    }
+
+    /// Whether the cluster keeps its quorum when any one member is lost.
+    pub(super) fn survives_a_loss(&self) -> bool {
+        let members = self.checks.log.newest.members.values();
+        self.scenario.two_node || members.filter(|it| it.role.votes()).count() > 2
     }
 
     /// Permanently removes a node from a quiet cluster, possibly during an administrator's request.
     /// With no other faults, recovery must be fast.
     pub(super) fn lose_node_permanently(&mut self) {
-        let n = self.random_below(self.nodes.len() as u64) as usize;
-        self.lost_node = Some((n, self.now + RECOVERY_LIMIT_MS));
-        if self.scenario.more == 0 && self.runs_resources(n) && self.random_below(2) == 0 {
-            let others = self.other_nodes(n);
-            let by = others[self.random_below(others.len() as u64) as usize];
-            let standby = super::requests::set_permanent_standby(n);
-            self.client_write(by, standby);
+        let mut members: Vec<usize> = (0..self.nodes.len()).collect();
+        members.retain(|n| self.nodes[*n].standing == Standing::Member);
+        let n = members.swap_remove(self.random_below(members.len() as u64) as usize);
+        let limit_ms = RECOVERY_LIMIT_MS + self.stop_allowance_ms();
+        self.lost_node = Some((n, self.now + limit_ms));
+        self.begin_settled_burst();
+        if self.scenario.more == 0 && self.runs_resources(n) && self.one_in(2) {
+            let by = self.random.pick(&members);
+            self.checks.burst.has_moved_services = true;
+            self.client_write(by, super::requests::set_permanent_standby(n));
         }
         let at = self.now + self.random_below(300);
         self.schedule_at(at, SimEvent::Lost(n));
+    }
+}
+
+/// Ends one of the faults that affect `key`.
+fn release<K: Ord>(counts: &mut BTreeMap<K, u32>, key: K) {
+    if let Some(count @ 2..) = counts.remove(&key) {
+        counts.insert(key, count - 1);
     }
 }

@@ -1,5 +1,5 @@
-//! Deterministic simulation of whole nodes: all state machines of the daemon, with a faulty
-//! network, disks, agents and fence devices.
+//! Deterministic simulation of whole nodes: the daemon's state machines and its Raft, from openraft
+//! down to the store, with a faulty network, disks, agents and fence devices.
 //!
 //! Inputs: a seed and a scenario.
 //! Outputs: a report with the first violation, counters and a digest of the trace.
@@ -7,24 +7,35 @@
 //!
 //! Available only in debug builds or with the `simulation` feature.
 
+mod attributes;
 mod checks;
-mod client;
 mod command;
 mod convergence;
+mod disruption;
 mod effects;
 mod faults;
+mod fencing;
+mod generate;
+mod guard;
+mod log_checks;
+mod network;
 mod node;
-mod raft;
+mod operator;
+mod random;
+mod remote;
+mod replica;
+mod replication;
 mod requests;
 mod scenario;
-mod takeover;
+mod services;
+mod shutdown;
 mod terms;
-mod two_node;
+mod workload;
 mod world;
 mod writes;
 
 pub use command::{SimArgs, lab};
-pub use scenario::{SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover};
+pub use scenario::{GENERATED, SCENARIOS, Scenario, TAKEOVER_SCENARIOS, Takeover};
 pub use world::{Counters, LeaderCpuTime};
 
 use crate::seeded::{self, Bug};
@@ -67,9 +78,9 @@ impl SeedReport {
 /// Runs one seed. Injects bursts of faults for `minutes` simulated minutes, and always at least one
 /// burst. If `scenario` is `None`, the seed selects the scenario.
 pub fn run(seed: u64, scenario: Option<Scenario>, minutes: u64, traced: bool) -> SeedReport {
-    let scenario = scenario.unwrap_or(SCENARIOS[(seed % SCENARIOS.len() as u64) as usize]);
+    let scenario = scenario.unwrap_or_else(|| Scenario::for_seed(seed));
     let mut world = World::new(seed, scenario, minutes, traced);
-    let violation = world.run();
+    let violation = crate::raft::simulated::with_wake_order(|| world.run());
     SeedReport {
         seed,
         scenario: scenario.name,
@@ -90,7 +101,16 @@ pub fn find_detecting_seed(
     seeds: impl IntoIterator<Item = u64>,
     minutes: u64,
 ) -> Option<SeedReport> {
-    let scenario = Scenario::for_bug(bug);
+    find_detecting_seed_in(Scenario::for_bug(bug), bug, seeds, minutes)
+}
+
+/// Like [`find_detecting_seed`], in this scenario. If it is `None`, each seed selects one.
+pub fn find_detecting_seed_in(
+    scenario: Option<Scenario>,
+    bug: Bug,
+    seeds: impl IntoIterator<Item = u64>,
+    minutes: u64,
+) -> Option<SeedReport> {
     let failing_report = |bug: Option<Bug>, seed: u64| {
         seeded::seed(bug);
         let report = run(seed, scenario, minutes, false);

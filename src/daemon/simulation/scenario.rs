@@ -1,7 +1,7 @@
 //! The simulated cluster configurations.
 
-use std::fmt::Write as _;
-
+use super::workload::{Containment, DATABASE, Fencing, Service, ServiceKind, Workload};
+use crate::raft::Level;
 use crate::seeded::Bug;
 
 /// A simulated cluster and its resources.
@@ -45,12 +45,15 @@ pub enum Takeover {
     Mixed,
     /// Only network interruptions of up to 4 s: nothing may stop, and no node may be fenced.
     Interruptions,
+    /// The seed selects the nodes, the fencing and the configuration, whatever the scenario's other
+    /// fields say. All faults occur, and the operator uses every command.
+    Generated,
 }
 
 impl Takeover {
     /// Whether stops are slow and faults may outlast a lease.
     pub(super) fn has_faults(self) -> bool {
-        matches!(self, Self::Faults | Self::Mixed)
+        matches!(self, Self::Faults | Self::Mixed | Self::Generated)
     }
 }
 
@@ -69,7 +72,7 @@ const THREE_VOTERS: Scenario = Scenario {
     takeover: Takeover::Off,
 };
 
-/// All scenarios; a seed picks one of them unless one is named.
+/// Scenarios at cluster levels 1 and 2, as during a rolling upgrade.
 pub const SCENARIOS: [Scenario; 13] = [
     THREE_VOTERS,
     Scenario {
@@ -155,7 +158,7 @@ pub const SCENARIOS: [Scenario; 13] = [
     },
 ];
 
-/// Scenarios at cluster level 3. They run only when selected by name.
+/// Scenarios at cluster level 3.
 pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     Scenario {
         name: "takeover",
@@ -210,19 +213,15 @@ pub const TAKEOVER_SCENARIOS: [Scenario; 8] = [
     },
 ];
 
-/// An `IPaddr2` resource that is not tied to any other kind of resource. It exists in scenarios
-/// with [`Takeover::Faults`].
-pub(super) const INDEPENDENT_ADDRESS: &str = "address";
+/// A cluster and configuration that the seed selects.
+pub const GENERATED: Scenario = Scenario {
+    name: "generated",
+    takeover: Takeover::Generated,
+    ..THREE_VOTERS
+};
 
 /// The longest time that a service takes to stop: three times the default `stop-grace`.
-pub(super) const SLOWEST_STOP_MS: u64 = 6_000;
-
-/// With [`Takeover::Mixed`]: a service that runs under another daemon, so it cannot be killed and
-/// only its resource agent can stop it.
-pub(super) const EXTERNAL_SERVICE: &str = "external";
-
-/// With [`Takeover::Mixed`]: an unmanaged resource that runs on the first node from the beginning.
-pub(super) const UNMANAGED_RESOURCE: &str = "unmanaged";
+const SLOWEST_STOP_MS: u64 = 6_000;
 
 /// A large cluster. It runs only when selected by name.
 const LARGE_CLUSTER: Scenario = Scenario {
@@ -234,21 +233,28 @@ const LARGE_CLUSTER: Scenario = Scenario {
     ..THREE_VOTERS
 };
 
-/// Resources that must never be active on more than one node.
-const SINGLETON_RESOURCES: [&str; 4] = ["alpha", "beta", "web", "vip"];
-
 impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<Self> {
         let mut all = SCENARIOS
             .into_iter()
             .chain(TAKEOVER_SCENARIOS)
-            .chain([LARGE_CLUSTER]);
+            .chain([GENERATED, LARGE_CLUSTER]);
         all.find(|s| s.name == name)
     }
 
-    /// Returns the scenario that exposes a seeded bug, if the bug affects takeover at cluster level
-    /// 3. Returns `None` for other bugs; the seed then picks the scenario.
+    /// Returns the scenario of a seed: a generated one for two seeds in three, and each of the fixed
+    /// ones in turn for the third.
+    pub(super) fn for_seed(seed: u64) -> Self {
+        let fixed = [&SCENARIOS[..], &TAKEOVER_SCENARIOS].concat();
+        match seed % 3 {
+            0 => fixed[(seed / 3 % fixed.len() as u64) as usize],
+            _ => GENERATED,
+        }
+    }
+
+    /// Returns the fixed scenario that exposes a seeded bug quickly, if the bug affects takeover at
+    /// cluster level 3.
     pub(super) fn for_bug(bug: Bug) -> Option<Self> {
         Self::named(match bug {
             Bug::SuspectIsLost => "interruptions-fencing",
@@ -263,114 +269,59 @@ impl Scenario {
         })
     }
 
-    /// Returns the number of nodes that run resources, which are the first nodes.
-    pub(super) fn host_count(&self) -> u32 {
-        self.nodes - u32::from(self.witness)
-    }
-
-    /// Whether a resource must never be active on more than one node.
-    pub(super) fn is_singleton(&self, rsc: &str) -> bool {
-        SINGLETON_RESOURCES.contains(&rsc)
-            || [INDEPENDENT_ADDRESS, EXTERNAL_SERVICE].contains(&rsc)
-            || rsc.starts_with("more")
-    }
-
-    /// Returns all single-instance resources.
-    pub(super) fn singletons(&self) -> impl Iterator<Item = String> + use<> {
-        let more = (0..self.more).map(|n| format!("more{n}"));
-        let address = self.takeover.has_faults().then_some(INDEPENDENT_ADDRESS);
-        let external = (self.takeover == Takeover::Mixed).then_some(EXTERNAL_SERVICE);
-        SINGLETON_RESOURCES
-            .into_iter()
-            .chain(address)
-            .chain(external)
-            .map(str::to_owned)
-            .chain(more)
-    }
-
-    /// Returns the initial CIB.
-    pub(super) fn cib(&self) -> String {
-        let primitive = |id: &str, kind: &str| {
-            format!(
-                r#"<primitive id="{id}" class="ocf" provider="systole" type="{kind}"><operations>
-                <op id="{id}-start" name="start" interval="0" timeout="20s"/>
-                <op id="{id}-stop" name="stop" interval="0" timeout="20s"/>
-                <op id="{id}-mon" name="monitor" interval="5s" timeout="20s"/></operations></primitive>"#
-            )
+    /// Returns the services and settings of a scenario that is not generated.
+    pub(super) fn workload(&self) -> Workload {
+        let is_slow = self.takeover.has_faults();
+        let service = |kind| Service {
+            slowest_stop_ms: u64::from(is_slow) * SLOWEST_STOP_MS,
+            ..Service::new(kind)
         };
-        // A third-party agent's stop budget depends on whether its service's processes are found in
-        // the resource's cgroup.
-        let third_party = |id: &str| {
-            primitive(id, "Service")
-                .replace("systole", "vendor")
-                .replace("20s", "8s")
+        let (single, group) = (service(ServiceKind::Single), ["web", "vip"]);
+        let member = Service {
+            is_tied: true,
+            ..single
         };
-        let beta = match self.takeover {
-            Takeover::Mixed => third_party("beta"),
-            _ => primitive("beta", "Dummy"),
-        };
-        let mut resources = primitive("alpha", "Dummy") + &beta;
-        let group = primitive("web", "Dummy") + &primitive("vip", "Dummy");
-        let _ = write!(resources, r#"<group id="grp">{group}</group>"#);
-        resources.extend((0..self.more).map(|n| primitive(&format!("more{n}"), "Dummy")));
-        if self.takeover.has_faults() {
-            resources += &primitive(INDEPENDENT_ADDRESS, "IPaddr2");
-        }
+        let mut services = vec![("alpha", single), ("beta", single)];
+        services.extend(group.map(|id| (id, member)));
+        services.extend(is_slow.then_some(("address", Service::new(ServiceKind::Address))));
+        services.extend((self.stateful).then_some((DATABASE, service(ServiceKind::Promotable))));
         if self.takeover == Takeover::Mixed {
-            resources += &third_party(EXTERNAL_SERVICE);
-            resources += &primitive(UNMANAGED_RESOURCE, "Dummy").replace(
-                "<operations>",
-                r#"<meta_attributes id="um"><nvpair id="um-m" name="is-managed" value="false"/>
-                </meta_attributes><operations>"#,
-            );
+            let third_party = |containment| Service {
+                containment,
+                timeout_ms: 8_000,
+                ..single
+            };
+            services.push(("beta", third_party(Containment::Observed)));
+            services.push(("external", third_party(Containment::External)));
+            services.push(("unmanaged", service(ServiceKind::Unmanaged)));
         }
-        if self.stateful {
-            let _ = write!(
-                resources,
-                r#"<clone id="db-clone"><meta_attributes id="dbm">
-                <nvpair id="dbm-p" name="promotable" value="true"/></meta_attributes>{}</clone>"#,
-                primitive("db", "Stateful").replace(
-                    r#"<op id="db-mon" name="monitor" interval="5s" timeout="20s"/>"#,
-                    r#"<op id="db-mon" name="monitor" interval="5s" timeout="20s"/>
-                       <op id="db-monp" name="monitor" role="Promoted" interval="4s" timeout="20s"/>"#
-                )
-            );
+        let services = services.into_iter().map(|(id, it)| (id.to_owned(), it));
+        let more = (0..self.more).map(|n| (format!("more{n}"), single));
+        let last_level = match self.takeover {
+            Takeover::Off => Level::PROTOBUF,
+            _ => Level::OWNERSHIP,
+        };
+        let power = Fencing::Power {
+            slowest_ms: 300,
+            is_exclusive: false,
+        };
+        Workload {
+            services: services.chain(more).collect(),
+            group: group.map(String::from).into(),
+            orders: Vec::new(),
+            constraints: String::new(),
+            fencing: if self.fencing { power } else { Fencing::Off },
+            no_quorum_policy: if self.freeze { "freeze" } else { "stop" },
+            loss_timeout_ms: 5_000,
+            agent_sets_scores: false,
+            has_remote: false,
+            has_spare: false,
+            first_level: if self.raised {
+                Level::FIRST
+            } else {
+                last_level
+            },
+            last_level,
         }
-        if self.fencing {
-            resources += r#"<primitive id="power" class="stonith" type="fence_hook">
-                <instance_attributes id="pi">
-                <nvpair id="pi-c" name="pcmk_host_check" value="none"/></instance_attributes></primitive>"#;
-        }
-        let mut constraints = String::new();
-        if self.stateful {
-            for n in 1..=self.host_count() {
-                let _ = write!(
-                    constraints,
-                    r##"<rsc_location id="lp{n}" rsc="db-clone"><rule id="lr{n}" role="Promoted" score="{}">
-                    <expression id="le{n}" attribute="#uname" operation="eq" value="h{n}"/></rule></rsc_location>"##,
-                    100 - n
-                );
-            }
-        }
-        let nodes: String = (1..=self.host_count())
-            .map(|n| format!(r#"<node id="{n}" uname="h{n}"/>"#))
-            .collect();
-        format!(
-            r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0"><configuration>
-            <crm_config><cluster_property_set id="o">
-            <nvpair id="o-s" name="stonith-enabled" value="{}"/>
-            <nvpair id="o-q" name="no-quorum-policy" value="{}"/>
-            <nvpair id="o-p" name="enable-startup-probes" value="{}"/></cluster_property_set></crm_config>
-            <nodes>{nodes}</nodes><resources>{resources}</resources>
-            <constraints>{constraints}</constraints>
-            <rsc_defaults><meta_attributes id="rd">
-            <nvpair id="rd-s" name="resource-stickiness" value="100"/>
-            <nvpair id="rd-f" name="failure-timeout" value="12s"/></meta_attributes></rsc_defaults>
-            </configuration><status/></cib>"#,
-            self.fencing,
-            if self.freeze { "freeze" } else { "stop" },
-            // Skip startup probes in large clusters, where there would be a hundred thousand.
-            self.more == 0
-        )
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::raft::Msg;
+use super::node::{Standing, node_index};
 use super::world::World;
 use crate::coordinator::CommandAuthority;
 use crate::executor;
@@ -25,8 +25,8 @@ pub(super) struct TermHistory {
     leaders: BTreeMap<u64, usize>,
     /// When each node was last the leader.
     led_at: BTreeMap<usize, u64>,
-    /// The newest term in which each node has sent a message.
-    sent_terms: BTreeMap<usize, u64>,
+    /// The last time at which there was a leader, or no majority that could have elected one.
+    leaderless_since: u64,
     /// The target's incarnation when each command was issued, by transition key.
     issued: BTreeMap<String, u64>,
     /// Term and incarnation of accepted commands that have not started, by node, resource and task.
@@ -42,44 +42,33 @@ pub(super) struct TermHistory {
     reported_dead: BTreeMap<(usize, usize), u64>,
     /// The last incarnation that was reported alive, by coordinator and node.
     reported_alive: BTreeMap<(usize, usize), u64>,
-    /// Length of the longest log, and when it was sampled.
-    log: (usize, u64),
 }
 
 /// All nodes know the leader at most this long after the last network change.
 const LEADER_KNOWN_WITHIN_MS: u64 = 1_500;
-/// Maximum log growth in ten seconds.
-const MAX_LOG_GROWTH: usize = 4_000;
+/// A connected majority elects a leader within this time.
+const ELECTION_LIMIT_MS: u64 = 10_000;
 
 impl World {
-    /// S7: a node never sends a message with an older term than before, even after a crash.
-    pub(super) fn check_sent_term(&mut self, n: usize, msg: &Msg) {
-        let sent_terms = self.checks.terms.sent_terms.entry(n).or_default();
-        let (before, now) = (*sent_terms, msg.term());
-        *sent_terms = before.max(now);
-        if now < before {
+    /// S7: a node that restarts, even after a power cut, knows every term in which it has acted.
+    pub(super) fn check_term_after_restart(&mut self, n: usize, term: u64) {
+        let (node, now) = (&self.nodes[n], self.now);
+        let before = node.view.leadership.term.0;
+        if term < before {
             self.checks.record_violation(format!(
-                "S7: h{} sent a message in term {now} at {}, after one in term {before}",
-                n + 1,
-                self.now
+                "S7: {} restarts in term {term} at {now}, after it was in term {before}",
+                node.name
             ));
         }
     }
 
-    /// S7: a term has one leader. L1: a leader that a majority hears is not deposed. S5: committed
-    /// entries stay in the log.
+    /// S7: a term has one leader. L1: a leader that a majority hears is not deposed.
     pub(super) fn check_leader(&mut self, n: usize) {
-        let raft = &self.nodes[n].raft;
-        if raft.log.len() < raft.commit {
-            let (have, commit) = (raft.log.len(), raft.commit);
-            self.checks.record_violation(format!(
-                "S5: h{} has only {have} log entries, but {commit} were committed",
-                n + 1
-            ));
-        }
-        let Some(term) = raft.leader_term() else {
+        let leadership = self.nodes[n].view.leadership;
+        if leadership.leader != Some(self.nodes[n].id) {
             return;
-        };
+        }
+        let term = leadership.term.0;
         let terms = &mut self.checks.terms;
         let before = terms.leaders.range(..term).next_back();
         let before = before.map(|(_, leader)| *leader);
@@ -107,10 +96,12 @@ impl World {
         // explain the loss of leadership.
         let calm = |since: u64| since + LEADER_KNOWN_WITHIN_MS < led_at;
         let all_calm = self.faults.is_network_healthy(led_at)
-            && calm(self.faults.changed_at)
+            && !self.faults.slow_disk
+            && calm(self.faults.changed_at.max(self.faults.stalled_until))
             && (self.nodes.iter()).all(|node| calm(node.paused_until));
         // In two-node mode, the leader continues in a new term without its peer.
         if all_calm
+            && !self.may_hand_over(before)
             && !self.scenario.two_node
             && now < led_at + LEADER_KNOWN_WITHIN_MS
             && self.reaches_majority(before)
@@ -123,27 +114,52 @@ impl World {
         }
     }
 
-    /// Whether a node can reach a majority of voters, including itself.
-    pub(super) fn reaches_majority(&self, n: usize) -> bool {
-        let voters = self.nodes[n].raft.voters();
-        let reached = voters.iter().map(|id| id.0 as usize - 1);
-        let reached = reached.filter(|m| *m == n || self.can_reach(n, *m));
-        reached.count() > voters.len() / 2
+    /// Whether a leader has a reason to transfer leadership.
+    fn may_hand_over(&self, n: usize) -> bool {
+        self.nodes[n].daemon.shutdown.is_requested()
+            || self.checks.agents_failed
+            || self.operator.has_changed_voters
     }
 
-    /// L5: nothing grows without bound.
-    pub(super) fn check_growth(&mut self) {
-        let longest = self.nodes.iter().map(|node| node.raft.log.len()).max();
-        let longest = longest.unwrap_or(0);
-        let (len, at) = self.checks.terms.log;
-        if longest > len + MAX_LOG_GROWTH {
+    /// Whether a node can reach a majority of each voter set that any running member knows.
+    pub(super) fn reaches_majority(&self, n: usize) -> bool {
+        let is_reached =
+            |m: &usize| self.nodes[*m].is_running(self.now) && (*m == n || self.can_reach(n, *m));
+        let members = self.surviving_members().filter(|it| it.up);
+        let mut sets = members.flat_map(|it| &it.view.voters);
+        !self.nodes[n].view.voters.is_empty()
+            && sets.all(|voters| {
+                let reached = voters.iter().copied().map(node_index).filter(is_reached);
+                reached.count() > voters.len() / 2
+            })
+    }
+
+    /// L1: if the running members are connected and have a majority, then a voter
+    /// among them leads.
+    pub(super) fn check_election(&mut self) {
+        let is_running =
+            |n: &usize| self.nodes[*n].standing == Standing::Member && self.nodes[*n].up;
+        let running = || (0..self.nodes.len()).filter(is_running);
+        let leads = |n: usize| {
+            let node = &self.nodes[n];
+            node.view.leadership.mine && node.view.voters.iter().any(|it| it.contains(&node.id))
+        };
+        let is_possible = || {
+            !self.scenario.two_node
+                && self.faults.is_network_healthy(self.now)
+                && !self.faults.slow_disk
+                && self.faults.stalled_until < self.now
+                && self.faults.cuts.is_empty()
+                && running().count() > 0
+                && running().all(|n| self.reaches_majority(n))
+        };
+        if running().any(leads) || !is_possible() {
+            self.checks.terms.leaderless_since = self.now;
+        } else if self.now > self.checks.terms.leaderless_since + ELECTION_LIMIT_MS {
+            let since = self.checks.terms.leaderless_since;
             self.checks.record_violation(format!(
-                "L5: the log has grown by {} entries since {at}",
-                longest - len
+                "L1: no voter has led since {since}, although a majority is connected"
             ));
-        }
-        if self.now >= at + 10_000 {
-            self.checks.terms.log = (longest, self.now);
         }
     }
 
@@ -189,6 +205,12 @@ impl World {
         *have = (have.0.max(term), have.1.max(incarnation));
     }
 
+    /// Returns the term of the command on which a node begins this operation.
+    pub(super) fn command_term(&self, n: usize, rsc: &str, task: &str) -> Option<u64> {
+        let key = (n, rsc.to_owned(), task.to_owned());
+        self.checks.terms.accepted.get(&key).map(|(term, _)| *term)
+    }
+
     /// S7 and S10: a node does not execute a command that comes from a deposed coordinator or that
     /// was issued for an earlier incarnation of the node.
     pub(super) fn check_command_is_current(&mut self, n: usize, rsc: &str, task: &str) {
@@ -197,15 +219,17 @@ impl World {
             return;
         };
         let (newest, now) = (self.checks.terms.newest_start, self.now);
-        // An isolated node executes commands that it issued itself, so their term may be old.
-        if term < newest && !self.nodes[n].machine.is_isolated() {
+        // An isolated node executes commands that it issued itself, so their term may be old. A
+        // remote node learns of a term only from the member that holds its connection.
+        let node = &self.nodes[n];
+        if term < newest && !node.daemon.machine.is_isolated() && !node.is_remote() {
             self.checks.record_violation(format!(
                 "S7: h{} begins {task} {rsc} at {now} on a command from term {}, after a node did so in term {newest}",
                 n + 1,
                 term
             ));
         }
-        if incarnation < self.nodes[n].incarnation {
+        if incarnation < self.nodes[n].incarnation && !self.nodes[n].is_remote() {
             self.checks.record_violation(format!(
                 "S10: h{} begins {task} {rsc} at {now}, on a command for its earlier incarnation",
                 n + 1
@@ -242,7 +266,7 @@ impl World {
     /// under an earlier `CommandAuthority` do not count.
     pub(super) fn record_death_notice(&mut self, n: usize, target: &NodeName) {
         let leads = matches!(
-            self.nodes[n].machine.authority(),
+            self.nodes[n].daemon.machine.authority(),
             CommandAuthority::Leader(_)
         );
         let fencing_requested = &self.checks.terms.fencing_requested;
@@ -278,6 +302,18 @@ impl World {
         }
     }
 
+    /// S7: in two-node mode, both nodes are never the sole voter at once.
+    pub(super) fn check_single_sole_voter(&mut self, n: usize) {
+        let is_sole = |n: usize| {
+            let node = &self.nodes[n];
+            node.up && node.view.voters == [BTreeSet::from([node.id])]
+        };
+        if self.scenario.two_node && is_sole(n) && is_sole(1 - n) {
+            let violation = format!("S7: both nodes are the sole voter at {}", self.now);
+            self.checks.record_violation(violation);
+        }
+    }
+
     /// S4: a fence device acts only for the current coordinator.
     pub(super) fn check_fencing_attempt(&mut self, n: usize, victim: usize) {
         if self.scenario.two_node {
@@ -286,7 +322,7 @@ impl World {
             return;
         }
         let newest = self.checks.terms.newest_start;
-        let known_term = self.nodes[n].raft.term;
+        let known_term = self.nodes[n].view.term;
         let requested_term = self.checks.terms.fencing.get(&victim).copied();
         let term = known_term.min(requested_term.unwrap_or(0));
         if term < newest {

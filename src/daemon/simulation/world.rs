@@ -5,61 +5,25 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use super::checks::Checks;
-use super::faults::{Faults, RECOVERY_LIMIT_MS};
-use super::node::{LEASE_TIMING, Node};
-use super::raft;
-use super::scenario::Scenario;
-use super::two_node::HelloMessage;
+use super::faults::Faults;
+use super::fencing::DeviceAction;
+use super::generate::generate;
+use super::network::NetMessage;
+use super::node::{LEASE_TIMING, Node, Standing};
+use super::operator::Operator;
+use super::random::Random;
+use super::remote::{RemoteEvent, RemoteLinks};
+use super::scenario::{Scenario, Takeover};
+use super::shutdown::DaemonExit;
+use super::workload::{Fencing, Workload};
+use super::writes::WriteKey;
 use crate::cib::Cib;
 use crate::executor;
 use crate::fencer;
-use crate::guard::GuardDecision;
 use crate::presence;
 use crate::presence::LONGEST_LEASE_MS;
-use crate::raft::two_node::PeerDownProof;
 use crate::terms::{NodeId, TransitionKey};
 use crate::xml::Limits;
-
-/// A network message between nodes.
-#[derive(Debug, Clone)]
-pub(super) enum NetMessage {
-    Raft(raft::Msg),
-    Renewal(presence::RenewalRequest),
-    Grant(presence::LeaderGrant),
-    Heartbeat(presence::QuorumHeartbeat),
-    VoterResponse(presence::VoterResponse),
-    Disconnected,
-    Execute {
-        id: u64,
-        incarnation: u64,
-        command: executor::Command,
-    },
-    Accepted(u64),
-    Rejected(u64),
-    NotDone {
-        key: TransitionKey,
-        why: String,
-    },
-    Fencer(fencer::Message),
-    Submit(raft::Write),
-    Done {
-        id: (u64, u64),
-        result: Result<(), String>,
-    },
-    Hello(HelloMessage),
-}
-
-impl NetMessage {
-    /// Whether the message is a command.
-    fn is_command(&self) -> bool {
-        let fencing = |m: &fencer::Message| matches!(m, fencer::Message::Run(_));
-        match self {
-            NetMessage::Execute { .. } => true,
-            NetMessage::Fencer(message) => fencing(message),
-            _ => false,
-        }
-    }
-}
 
 /// An event for one daemon.
 #[derive(Debug)]
@@ -74,30 +38,23 @@ pub(super) enum DaemonEvent {
         times: u32,
     },
     Fencer(fencer::Event),
-    /// A disk write completed: its generation, the persisted log length and the commit index.
-    Synced(u64, (usize, usize)),
-    /// Send the pending proposals.
-    Flush,
+    Attributes(crate::attributes::Event),
+    /// A message of the attribute manager was not acknowledged in time.
+    AttributesTimeOut(u64),
+    Remote(RemoteEvent),
+    /// A task in Raft's runtime can continue.
+    RunRaft,
+    /// The commit of the Raft store has reached the disk.
+    Synced,
+    RaftStopped(String),
+    Written(WriteKey, Result<(), String>),
     AgentEnds(executor::RunId, bool),
     AgentTimesOut(executor::RunId),
-    /// Effects of the two-node state machine.
-    FencePeer(u64),
-    ProofWritten(PeerDownProof),
+    FenceAgentEnds(fencer::RunId, Result<i32, fencer::Failure>),
     /// The lease state was persisted.
     VoterRecordWritten(presence::VoterRecord),
-    BecomeSoleVoter,
     Exit(DaemonExit),
-    /// The daemon has learned that the cluster level was raised.
-    Level,
     Net(NodeId, NetMessage),
-}
-
-/// How a daemon exits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DaemonExit {
-    Killed,
-    /// Clean shutdown: nothing runs on its node any more.
-    Clean,
 }
 
 pub(super) enum SimEvent {
@@ -108,16 +65,19 @@ pub(super) enum SimEvent {
     Tick,
     StartDaemon(usize),
     PowerOn(usize),
-    GuardEnds(usize, Vec<String>),
-    /// The guard has stopped or killed one resource. Holds the node, its boot number and the
-    /// resource.
-    GuardStopped(usize, u64, String),
+    /// The guard of this node and boot has finished its stops.
+    GuardEnds(usize, u64),
+    /// The guard of this node and boot has demoted a service.
+    Demoted(usize, u64, String),
+    /// A service that is shutting down exits.
+    ServiceEnds(usize, String),
+    DeviceActs(usize, DeviceAction),
     Fault,
     Client,
     /// A node loses power permanently.
     Lost(usize),
-    /// A voter loses power right after voting.
-    CrashAfterVote(usize),
+    /// A node loses power at a critical moment of Raft. The text names the moment.
+    Crash(usize, &'static str),
     /// An ongoing fault ends.
     Heals(u64),
 }
@@ -133,10 +93,12 @@ pub struct Counters {
     pub plans: u64,
     /// Number of agent calls.
     pub agents: u64,
-    /// Nodes fenced by a device.
+    /// Nodes fenced by a device or a watchdog.
     pub fenced: u64,
     /// Writes acknowledged.
     pub writes: u64,
+    /// Raft snapshots that a lagging node installed.
+    pub snapshots: u64,
     /// Milliseconds from the permanent loss of a node until its last resource was started
     /// elsewhere.
     pub recovery_ms: Option<u64>,
@@ -149,7 +111,7 @@ pub struct LeaderCpuTime {
     pub policy_us: u64,
     /// Time in the coordinator.
     pub coordinator_us: u64,
-    /// Time spent applying writes.
+    /// Time spent in Raft, which includes applying writes.
     pub apply_us: u64,
     /// Time spent granting leases.
     pub presence_us: u64,
@@ -157,16 +119,15 @@ pub struct LeaderCpuTime {
 
 pub(super) struct World {
     pub(super) now: u64,
-    rng: u64,
+    pub(super) random: Random,
     ids: u64,
     /// Events are boxed because the B-tree moves its values, and some are large.
     queue: BTreeMap<(u64, u64), Box<SimEvent>>,
     pub(super) nodes: Vec<Node>,
     pub(super) scenario: Scenario,
-    /// The initial CIB.
-    pub(super) first: Cib,
-    /// When the cluster level is raised, in scenarios that raise it.
-    pub(super) raised_at: u64,
+    pub(super) workload: Workload,
+    pub(super) operator: Operator,
+    pub(super) remote_links: RemoteLinks,
     pub(super) faults: Faults,
     /// No burst of faults starts after this time.
     until: u64,
@@ -186,6 +147,8 @@ pub(super) struct World {
 /// then takes additional time.
 const SETTLE_TIMEOUT_MS: u64 = 100_000;
 const TICK_INTERVAL_MS: u64 = 10;
+/// Interval of the checks that do not follow from an event.
+const CHECK_INTERVAL_MS: u64 = 50;
 /// Livelock limit: maximum events in one millisecond.
 const MAX_EVENTS_PER_MS: u64 = 5_000;
 /// Livelock limit: maximum events in one second.
@@ -195,23 +158,27 @@ const STABLE_PERIOD_MS: u64 = 4_000;
 
 impl World {
     pub(super) fn new(seed: u64, scenario: Scenario, minutes: u64, traced: bool) -> Self {
-        let first = Cib::parse(scenario.cib(), &Limits::default())
-            .expect("the scenarios are well-formed XML");
-        let members: Vec<_> = (1..=scenario.nodes).map(NodeId).collect();
-        let voters = &members[..scenario.voters as usize];
-        let nodes = members
-            .iter()
-            .map(|m| Node::new(m.0, (voters, &members), &first))
-            .collect();
+        let mut random = Random::new(seed);
+        let (scenario, workload) = match scenario.takeover {
+            Takeover::Generated => generate(&mut random, scenario),
+            _ => (scenario, scenario.workload()),
+        };
+        let cib = workload.cib(&scenario);
+        let members = (0..scenario.nodes).map(|_| Standing::Member);
+        let standings = members
+            .chain(workload.has_spare.then_some(Standing::Spare))
+            .chain(workload.has_remote.then_some(Standing::Remote));
+        let nodes = (1..).zip(standings).map(|(id, it)| Node::new(id, it));
         let mut world = Self {
             now: 0,
-            rng: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5851_f42d_4c95_7f2d,
+            random,
             ids: 0,
             queue: BTreeMap::new(),
-            nodes,
+            nodes: nodes.collect(),
             scenario,
-            first,
-            raised_at: 0,
+            workload,
+            operator: Operator::default(),
+            remote_links: RemoteLinks::default(),
             faults: Faults::default(),
             until: minutes.saturating_mul(60_000),
             lost_node: None,
@@ -221,37 +188,44 @@ impl World {
             digest: 0xcbf2_9ce4_8422_2325,
             trace_lines: traced.then(Vec::new),
         };
-        if scenario.raised {
-            world.raised_at = match world.has_takeover() {
-                // Raise the level after the nodes have joined, but before the faults begin: the
-                // faults assume cluster level 3.
-                true => 3_000,
-                false => 4_000 + world.random_below(40_000),
-            };
+        if scenario.takeover == Takeover::Generated {
+            let workload = world.workload.clone();
+            world.trace(format_args!("{scenario:?} {workload:?}"));
         }
+        let cib = Cib::parse(cib, &Limits::default());
+        world.create_cluster(cib.expect("the scenarios are well-formed XML"));
+        world.start_unmanaged_services();
         for n in 0..world.nodes.len() {
             world.nodes[n].offset = 100_000 + world.random_below(10_000_000);
             world.nodes[n].ppm = world.random_below(1_000) as i64 - 500;
-            world.nodes[n].guard = crate::guard::GuardState::new(world.nodes[n].local_time(0));
             let at = world.random_below(200);
             world.schedule_at(at, SimEvent::StartDaemon(n));
         }
         world.schedule_at(0, SimEvent::Tick);
-        world.schedule_first_burst();
+        world.start_operator();
+        world.schedule_early_burst();
         world
     }
 
-    /// Returns the next pseudo-random number (splitmix64).
     pub(super) fn next_random(&mut self) -> u64 {
-        self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.rng;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.random.next()
     }
 
     pub(super) fn random_below(&mut self, end: u64) -> u64 {
-        self.next_random() % end.max(1)
+        self.random.below(end)
+    }
+
+    pub(super) fn one_in(&mut self, count: u64) -> bool {
+        self.random.one_in(count)
+    }
+
+    pub(super) fn random_node(&mut self) -> usize {
+        self.random_below(self.nodes.len() as u64) as usize
+    }
+
+    /// Whether the cluster is at level 3 while faults occur.
+    pub(super) fn has_takeover(&self) -> bool {
+        self.scenario.takeover != Takeover::Off
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -261,7 +235,11 @@ impl World {
 
     /// Returns the Unix time in seconds, which is the same on all nodes.
     pub(super) fn wall_s(&self) -> i64 {
-        1_800_000_000 + (self.now / 1_000) as i64
+        self.wall_ms() / 1_000
+    }
+
+    pub(super) fn wall_ms(&self) -> i64 {
+        1_800_000_000_000 + self.now as i64
     }
 
     /// Returns the CPU time used so far, if it is being measured.
@@ -271,10 +249,8 @@ impl World {
 
     /// Returns the CPU time used so far, if it is being measured and this node is the leader.
     pub(super) fn start_leader_cpu_timer(&self, n: usize) -> Option<u64> {
-        self.nodes[n]
-            .raft
-            .leader_term()
-            .and_then(|_| self.start_cpu_timer())
+        let is_leader = self.nodes[n].view.leadership.mine;
+        is_leader.then(|| self.start_cpu_timer())?
     }
 
     pub(super) fn stop_cpu_timer(
@@ -319,38 +295,6 @@ impl World {
         (0..self.nodes.len()).filter(|m| *m != n).collect()
     }
 
-    pub(super) fn can_reach(&self, from: usize, to: usize) -> bool {
-        self.nodes[from].powered
-            && self.nodes[to].powered
-            && self.nodes[to].up
-            && !self.faults.cuts.contains_key(&(from, to))
-            && !self.faults.cuts.contains_key(&(to, from))
-    }
-
-    pub(super) fn send(&mut self, from: usize, to: usize, net: NetMessage) {
-        if self.faults.cuts.contains_key(&(from, to)) || self.random_below(100) < self.faults.loss {
-            return;
-        }
-        let spread = 1 + self.faults.delay;
-        let copies = 1 + u64::from(self.faults.loss > 0 && self.random_below(20) == 0);
-        let id = self.nodes[from].id;
-        for _ in 0..copies {
-            // A few messages are delayed by seconds, and arrive when they are no longer expected.
-            let held_up = match self.faults.delay > 0 && self.random_below(25) == 0 {
-                true => 500 + self.random_below(4_000),
-                false => 0,
-            };
-            let at = self.now + 1 + self.random_below(spread) + held_up;
-            self.schedule_at(at, SimEvent::Arrives(to, id, net.clone()));
-        }
-        // A late duplicate, as when a message is sent on a connection that is then abandoned, and
-        // sent again on the next connection.
-        if self.faults.late && self.random_below(if net.is_command() { 3 } else { 25 }) == 0 {
-            let at = self.now + 200 + self.random_below(6_000);
-            self.schedule_at(at, SimEvent::Arrives(to, id, net));
-        }
-    }
-
     pub(super) fn fsync_ms(&mut self) -> u64 {
         let slow = self.faults.slow_disk;
         let stall_ms = self.faults.stalled_until.saturating_sub(self.now);
@@ -392,10 +336,12 @@ impl World {
                     let violation = self.check_final_state();
                     // An old failure may just have expired, which triggers another transition.
                     let waits = violation.as_ref().is_some_and(|w| w.starts_with("L2"));
-                    if violation.is_none() && self.now < self.until {
+                    let is_first = self.faults.to == 0 && self.scenario.more == 0;
+                    if violation.is_none() && (is_first || self.now < self.until) {
                         self.schedule_next_burst();
                     } else if self.lost_node.is_none()
                         && violation.is_none()
+                        && self.survives_a_loss()
                         && (self.scenario.more > 0 || self.random_below(2) == 0)
                     {
                         self.lose_node_permanently();
@@ -419,10 +365,12 @@ impl World {
             return;
         }
         for n in 0..self.nodes.len() {
-            let raft = self.nodes[n].raft.describe();
-            self.trace(format_args!("{} is {raft}", n + 1));
-            if self.nodes[n].raft.leader_term().is_some() {
+            let view = &self.nodes[n].view;
+            let (leadership, index) = (view.leadership, view.state.index);
+            self.trace(format_args!("{} is at {index} with {leadership:?}", n + 1));
+            if leadership.mine {
                 let status = self.nodes[n]
+                    .daemon
                     .machine
                     .cib()
                     .status()
@@ -438,8 +386,13 @@ impl World {
 
     /// Returns the deadline for settling.
     fn settle_deadline(&self) -> u64 {
-        let settled = self.faults.to + SETTLE_TIMEOUT_MS;
+        let settled = self.faults.to + SETTLE_TIMEOUT_MS + self.stop_allowance_ms();
         self.lost_node.map_or(settled, |(_, until)| until)
+    }
+
+    /// Returns the time that slow stops may add to a recovery.
+    pub(super) fn stop_allowance_ms(&self) -> u64 {
+        u64::from(self.scenario.takeover.has_faults()) * 2 * self.workload.total_stop_ms()
     }
 
     fn describe_settle_timeout(&mut self) -> String {
@@ -449,11 +402,10 @@ impl World {
         match self.lost_node {
             None => format!(
                 "L2: not settled {} s after the last fault: {why}",
-                SETTLE_TIMEOUT_MS / 1000
+                (self.now - self.faults.to) / 1000
             ),
             Some((n, _)) => format!(
-                "L3: not recovered {} s after the loss of h{}: {why}",
-                RECOVERY_LIMIT_MS / 1000,
+                "L3: not recovered in time after the loss of h{}: {why}",
                 n + 1
             ),
         }
@@ -480,8 +432,11 @@ impl World {
             }
             SimEvent::Arrives(n, from, net) => {
                 let node = &self.nodes[n];
-                if !node.up || !node.powered {
+                if !node.powered {
                     return;
+                }
+                if !node.up {
+                    return self.refuse(n, from, &net);
                 }
                 if node.paused_until > self.now {
                     // Tie the message to this incarnation: a paused daemon that exits loses the
@@ -497,21 +452,14 @@ impl World {
                 }
             }
             SimEvent::Tick => self.on_periodic_tick(),
-            SimEvent::StartDaemon(n) => self.start_daemon(n, false),
-            SimEvent::PowerOn(n) => {
-                if !self.nodes[n].powered {
-                    self.trace(format_args!("{} has power", n + 1));
-                    self.nodes[n].powered = true;
-                    self.nodes[n].guard =
-                        crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
-                    self.start_daemon(n, true);
-                }
-            }
-            SimEvent::GuardEnds(n, stopped) => self.on_guard_finished(n, &stopped),
-            SimEvent::GuardStopped(n, boot, rsc) if self.nodes[n].boot == boot => {
-                self.record_forced_stop(n, &rsc)
-            }
-            SimEvent::GuardStopped(..) => {}
+            SimEvent::StartDaemon(n) => self.start_daemon(n),
+            SimEvent::PowerOn(n) => self.power_on(n),
+            SimEvent::GuardEnds(n, boot) | SimEvent::Demoted(n, boot, _)
+                if self.nodes[n].boot != boot => {}
+            SimEvent::GuardEnds(n, _) => self.on_guard_finished(n),
+            SimEvent::Demoted(n, _, rsc) => self.demote_service(n, &rsc),
+            SimEvent::ServiceEnds(n, rsc) => self.on_service_exit(n, rsc),
+            SimEvent::DeviceActs(n, action) => self.on_device_action(n, action),
             SimEvent::Fault => self.on_fault(),
             SimEvent::Heals(id) => self.heal_fault(id),
             SimEvent::Client => self.on_client(),
@@ -520,10 +468,9 @@ impl World {
                 self.work = (self.scenario.more > 0).then(LeaderCpuTime::default);
                 self.power_off(n, "permanently");
             }
-            SimEvent::CrashAfterVote(n) => {
-                let class = "node: power-off after a vote";
-                *self.counters.faults.entry(class.into()).or_default() += 1;
-                self.power_off(n, "right after voting");
+            SimEvent::Crash(n, moment) => {
+                self.count_fault(moment, n);
+                self.power_off(n, "fault");
             }
         }
     }
@@ -532,93 +479,37 @@ impl World {
         let at = self.now + TICK_INTERVAL_MS;
         self.schedule_at(at, SimEvent::Tick);
         for n in 0..self.nodes.len() {
-            let node = &self.nodes[n];
-            if node.powered && node.up && node.paused_until <= self.now {
+            if self.nodes[n].is_running(self.now) {
                 self.fire_timers(n);
-                self.propose_voters(n);
             }
-            if self.nodes[n].powered && !self.nodes[n].guard_busy {
-                self.step_guard(n);
-            }
+            self.step_guard(n);
         }
-        self.check_stop_deadlines();
-        self.check_growth();
-    }
-
-    /// Steps the guard, which is a separate process and keeps running while its daemon is paused or
-    /// dead.
-    fn step_guard(&mut self, n: usize) {
-        let mono = self.nodes[n].local_time(self.now);
-        match self.nodes[n].guard.decide(mono) {
-            GuardDecision::Act => self.check_needless_disruption(n, "the guard acts"),
-            GuardDecision::RemoveAddresses => return self.guard_removes_addresses(n),
-            GuardDecision::Wait(_) | GuardDecision::Leave => return,
-        }
-        let stops: Vec<_> = self.nodes[n]
-            .guard
-            .stop_calls()
-            .iter()
-            .map(|s| s.rsc.to_string())
-            .filter(|rsc| rsc != super::scenario::UNMANAGED_RESOURCE)
-            .collect();
-        self.trace(format_args!("{} guard stops {stops:?}", n + 1));
-        self.check_guard_action(n, &stops);
-        self.kill_daemon(n);
-        self.nodes[n].paused_until = 0;
-        self.nodes[n].guard_busy = true;
-        let at = match self.has_takeover() {
-            true => self.run_guard_stops(n) + 1,
-            false => self.now + 20 + self.random_below(60),
-        };
-        self.schedule_at(at, SimEvent::GuardEnds(n, stops));
-    }
-
-    fn on_guard_finished(&mut self, n: usize, stopped: &[String]) {
-        if !self.nodes[n].guard_busy {
-            return;
-        }
-        for rsc in stopped {
-            self.record_forced_stop(n, rsc);
-        }
-        self.nodes[n].guard_busy = false;
-        self.nodes[n].guard = crate::guard::GuardState::new(self.nodes[n].local_time(self.now));
-        let at = self.now + 300;
-        self.schedule_at(at, SimEvent::StartDaemon(n));
-    }
-
-    pub(super) fn power_off(&mut self, n: usize, why: &str) {
-        if !self.nodes[n].powered {
-            return;
-        }
-        self.trace(format_args!("{} loses power: {why}", n + 1));
-        let node = &mut self.nodes[n];
-        node.powered = false;
-        node.up = false;
-        node.incarnation += 1;
-        node.paused_until = 0;
-        node.guard_busy = false;
-        self.record_power_loss(n);
-        if !self.is_permanently_lost(n) {
-            let at = self.now + self.boot_ms();
-            self.schedule_at(at, SimEvent::PowerOn(n));
+        self.transmit_streams();
+        if self.now.is_multiple_of(CHECK_INTERVAL_MS) {
+            self.check_stop_deadlines();
+            self.track_disturbances();
+            self.check_election();
+            self.check_growth();
         }
     }
 
-    /// Whether a node is permanently lost.
+    /// Whether a node that has lost power stays off.
     pub(super) fn is_permanently_lost(&self, n: usize) -> bool {
         self.lost_node.is_some_and(|(lost_node, _)| lost_node == n)
+            || self.nodes[n].standing == Standing::Removed
     }
 
     /// Returns the latest possible lease expiry of a node that last reached a majority of voters at
     /// `majority_at`.
     pub(super) fn lease_expiry(&self, majority_at: u64) -> u64 {
         // Leases may be longer if a fence device proves the node's loss.
-        let is_long = self.scenario.fencing && !self.scenario.two_node;
+        let is_long = !matches!(self.workload.fencing, Fencing::Off | Fencing::Watchdog)
+            && !self.scenario.two_node;
         majority_at
             + if is_long {
                 LONGEST_LEASE_MS
             } else if self.has_takeover() {
-                LEASE_TIMING.run_lease_ms(crate::node::loss_timeout_ms(&self.first, &LEASE_TIMING))
+                LEASE_TIMING.run_lease_ms(self.workload.loss_timeout_ms)
             } else {
                 LEASE_TIMING.lease_ms
             }

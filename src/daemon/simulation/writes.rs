@@ -1,24 +1,25 @@
-//! Outgoing requests that are retried until they get a response: Raft writes, reports and commands.
+//! A daemon's outgoing requests: Raft writes, reports, and commands that are retried until they get
+//! a response.
 
-use std::sync::Arc;
+use std::time::Duration;
 
-use super::checks::AppliedResult;
-use super::node::{Delivery, PendingWrite, Snapshot, Waiter, node_index};
-use super::raft::{self, Write};
-use super::world::{DaemonEvent, NetMessage, SimEvent, World};
-use crate::cib::{self, Cib, Command};
+use tokio::task::AbortHandle;
+use uuid::Uuid;
+
+use super::network::NetMessage;
+use super::node::node_index;
+use super::world::{DaemonEvent, World};
+use crate::attributes;
+use crate::cib::Command;
 use crate::coordinator;
 use crate::deliver;
 use crate::executor;
 use crate::node::Event;
 use crate::node::reports::ReportBatch;
+use crate::raft::{ClientWrite, Raft};
+use crate::result_writer::{WriteResult, write_and_apply, write_until_done};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term, TransitionKey};
-
-/// Entries between two snapshots.
-const SNAPSHOT_INTERVAL: usize = 32;
-/// Each node applies one in this many log entries itself, instead of reusing the cached result.
-const REAPPLY_INTERVAL: usize = 16;
 
 /// Retry interval, in milliseconds.
 const RETRY_INTERVAL_MS: u64 = 100;
@@ -26,88 +27,63 @@ const RETRY_INTERVAL_MS: u64 = 100;
 /// Number of times the coordinator is notified that an action will not run.
 const NOTIFY_ATTEMPTS: u32 = 10;
 
+/// A write's client and sequence number.
+pub(super) type WriteKey = (Uuid, u64);
+
+#[derive(Clone, Copy)]
+enum WriteKind {
+    Report,
+    Node,
+    Other,
+}
+
+/// The component that waits for a write's result.
+#[derive(Debug)]
+pub(super) enum Waiter {
+    Coordinator(coordinator::WriteId),
+    Attributes(attributes::WriteId),
+    Reports(ReportBatch),
+    Client,
+    /// The request for a graceful shutdown.
+    Shutdown,
+}
+
+/// A write that has no response yet.
+#[derive(Debug)]
+pub(super) struct PendingWrite {
+    pub(super) waiter: Waiter,
+    task: AbortHandle,
+}
+
+/// A command that its target has not accepted yet.
+#[derive(Debug)]
+pub(super) struct Delivery {
+    to: NodeId,
+    incarnation: u64,
+    is_for_remote: bool,
+    term: Term,
+    command: executor::Command,
+    retry_at: u64,
+    rejections: u32,
+}
+
+/// Submits a write with the function that the daemon uses for this kind of write.
+async fn submit(raft: Raft, write: ClientWrite, kind: WriteKind) -> Result<(), String> {
+    match kind {
+        WriteKind::Report => match write_until_done(&raft, write).await {
+            WriteResult::Committed => Ok(()),
+            WriteResult::Rejected => Err("the CIB rejected it".into()),
+            WriteResult::Abandoned => Err("Raft has stopped".into()),
+        },
+        WriteKind::Node => write_and_apply(&raft, write).await,
+        WriteKind::Other => {
+            let response = raft.write(write).await.map_err(|e| e.to_string())?;
+            response.outcome.message().map_or(Ok(()), Err)
+        }
+    }
+}
+
 impl World {
-    pub(super) fn apply_next(&mut self, n: usize) {
-        let node = &self.nodes[n];
-        let entry = Arc::clone(&node.raft.log[node.applied]);
-        let at = node.applied + 1;
-        let before = node.state.clone();
-        let mut answered = None;
-        if let Some(write) = &entry.write {
-            let id = (write.client, write.seq);
-            if !node.results.contains_key(&id) || seeded(Bug::ApplyTwice) {
-                let late = write.term.is_some_and(|term| term != entry.term);
-                let (state, error) = match late && !seeded(Bug::OldTermWrites) {
-                    true => (before.clone(), Some("the write is for another term".into())),
-                    false => self.apply_write(at, &before, write),
-                };
-                let node = &mut self.nodes[n];
-                node.state = state;
-                node.results.insert(id, (at, error));
-            }
-            let answer = self.nodes[n].results.get(&id);
-            answered = Some((id, answer.and_then(|(_, error)| error.clone())));
-        }
-        let node = &mut self.nodes[n];
-        node.applied = at;
-        if at.is_multiple_of(SNAPSHOT_INTERVAL) {
-            node.snapshot = Some(Snapshot {
-                state: node.state.clone(),
-                applied: at,
-            });
-        }
-        let leads = node.raft.leader() == Some(node.id);
-        self.check_applied(n, entry.term);
-        if let Some((id, error)) = answered
-            && leads
-        {
-            self.send_write_result(n, id, error);
-        }
-        let (index, cib) = (at as u64, self.nodes[n].state.clone());
-        self.step_node(n, Event::Changed(index, cib));
-    }
-
-    /// Applies a write to a CIB. All nodes apply the same writes to the same state, so the result
-    /// usually comes from a cache. It is recomputed periodically and must then match the cached
-    /// result.
-    fn apply_write(&mut self, at: usize, before: &Cib, write: &Write) -> (Cib, Option<String>) {
-        let id = (write.client, write.seq);
-        let done = self.checks.done.get(&at);
-        let done = done.filter(|d| d.id == id && d.before.root().ptr_eq(before.root()));
-        if let Some(done) = done.filter(|_| !at.is_multiple_of(REAPPLY_INTERVAL)) {
-            return (done.after.clone(), done.error.clone());
-        }
-        let done_before = done.map(|done| done.after.clone());
-        let begun = self.start_cpu_timer();
-        let applied = cib::apply(before, &write.command);
-        self.stop_cpu_timer(begun, |work| &mut work.apply_us);
-        self.check_attributes(before, &applied.cib);
-        let error = applied.answer.err().map(|e| e.to_string());
-        if let Some(after) = done_before
-            && after.root() == applied.cib.root()
-        {
-            return (after, error);
-        }
-        let done = AppliedResult {
-            id,
-            before: before.clone(),
-            after: applied.cib.clone(),
-            error: error.clone(),
-        };
-        self.checks.done.entry(at).or_insert(done);
-        (applied.cib, error)
-    }
-
-    pub(super) fn send_write_result(&mut self, n: usize, id: (u64, u64), error: Option<String>) {
-        let to = (id.0 / 100_000 - 1) as usize;
-        let result = error.map_or(Ok(()), Err);
-        if to == n {
-            self.on_write_done(n, id, result);
-        } else {
-            self.send(n, to, NetMessage::Done { id, result });
-        }
-    }
-
     /// Records and traces a coordinator's command.
     pub(super) fn record_command(&mut self, n: usize, to: usize, command: &executor::Command) {
         self.record_command_issued(to, command);
@@ -127,42 +103,41 @@ impl World {
     pub(super) fn send_command(
         &mut self,
         n: usize,
-        to: NodeId,
+        (to, is_for_remote): (NodeId, bool),
         term: Term,
         command: executor::Command,
     ) {
-        if let Some(incarnation) = self.nodes[n].incarnations.get(&to).copied() {
+        if let Some(incarnation) = self.nodes[n].daemon.incarnations.get(&to).copied() {
             let id = self.next_id();
             let delivery = Delivery {
                 to,
                 incarnation,
+                is_for_remote,
                 term,
                 command,
                 retry_at: self.now,
                 rejections: 0,
             };
-            self.nodes[n].deliveries.insert(id, delivery);
-            self.retry(n);
+            self.nodes[n].daemon.deliveries.insert(id, delivery);
+            self.retry_commands(n);
         } else {
-            let (key, why) = (command.key().clone(), "the node is offline".to_owned());
-            let event = coordinator::Event::NotDone { key, why };
-            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, DaemonEvent::Coordinator(event));
+            let key = command.key().clone();
+            self.schedule_not_run_notice(n, key, "the node is offline".into(), false);
         }
     }
 
     /// Handles a rejected command. The command is retried up to a limit, because the target may not
     /// have learned of its lease yet.
     pub(super) fn on_command_rejected(&mut self, n: usize, id: u64) {
-        let Some(delivery) = self.nodes[n].deliveries.get_mut(&id) else {
+        let deliveries = &mut self.nodes[n].daemon.deliveries;
+        let Some(delivery) = deliveries.get_mut(&id) else {
             return;
         };
         delivery.rejections += 1;
         if delivery.rejections == deliver::MAX_REJECTIONS {
             let key = delivery.command.key().clone();
-            self.nodes[n].deliveries.remove(&id);
-            let why = "refused".to_owned();
-            let event = coordinator::Event::NotDone { key, why };
-            self.schedule_daemon_event(n, RETRY_INTERVAL_MS, DaemonEvent::Coordinator(event));
+            deliveries.remove(&id);
+            self.schedule_not_run_notice(n, key, "refused".into(), false);
         }
     }
 
@@ -174,10 +149,9 @@ impl World {
         why: String,
         alone: bool,
     ) {
-        let times = NOTIFY_ATTEMPTS;
         let notice = match alone {
             true => DaemonEvent::Coordinator(coordinator::Event::NotDone { key, why }),
-            false => DaemonEvent::NotDone { key, why, times },
+            false => not_run_notice(key, why),
         };
         self.schedule_daemon_event(n, RETRY_INTERVAL_MS, notice);
     }
@@ -185,147 +159,111 @@ impl World {
     /// Sends the notification several times without acknowledgement; the coordinator ignores
     /// duplicates.
     pub(super) fn notify_not_run(&mut self, n: usize, key: TransitionKey, why: String, times: u32) {
-        let (to, again) = (self.nodes[n].leadership.leader, times - 1);
-        if again > 0 {
-            let (key, why) = (key.clone(), why.clone());
-            let notice = DaemonEvent::NotDone {
-                key,
-                why,
-                times: again,
-            };
+        let leadership = self.nodes[n].view.leadership;
+        if leadership.mine {
+            let event = coordinator::Event::NotDone { key, why };
+            return self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
+        }
+        if times > 1 {
+            let (key, why, times) = (key.clone(), why.clone(), times - 1);
+            let notice = DaemonEvent::NotDone { key, why, times };
             self.schedule_daemon_event(n, RETRY_INTERVAL_MS, notice);
         }
-        if self.nodes[n].leadership.mine {
-            let event = coordinator::Event::NotDone { key, why };
-            self.schedule_daemon_event(n, 0, DaemonEvent::Coordinator(event));
-        } else if let Some(leader) = to {
+        if let Some(leader) = leadership.leader {
             self.send(n, node_index(leader), NetMessage::NotDone { key, why });
         }
     }
 
-    /// Resends commands until they are accepted or obsolete, and writes until they get a response.
-    pub(super) fn retry(&mut self, n: usize) {
-        let now = self.now;
-        let node = &mut self.nodes[n];
-        let (newest, incarnations) = (node.raft.term, &node.incarnations);
-        node.deliveries
+    /// Resends commands until they are accepted or obsolete.
+    pub(super) fn retry_commands(&mut self, n: usize) {
+        let (now, node) = (self.now, &mut self.nodes[n]);
+        let (newest, incarnations) = (node.view.term, &node.daemon.incarnations);
+        let deliveries = &mut node.daemon.deliveries;
+        deliveries
             .retain(|_, d| newest <= d.term.0 && incarnations.get(&d.to) == Some(&d.incarnation));
         let mut sends = Vec::new();
-        for (id, d) in node
-            .deliveries
-            .iter_mut()
-            .filter(|(_, d)| now >= d.retry_at)
-        {
-            d.retry_at = now + 100;
+        for (id, d) in deliveries.iter_mut().filter(|(_, d)| now >= d.retry_at) {
+            d.retry_at = now + RETRY_INTERVAL_MS;
             let net = NetMessage::Execute {
                 id: *id,
                 incarnation: d.incarnation,
-                command: d.command.clone(),
+                is_for_remote: d.is_for_remote,
+                command: Box::new(d.command.clone()),
             };
             sends.push((node_index(d.to), net));
         }
-        let leader = node.raft.leader();
-        let mut own = Vec::new();
-        for open in node.open.values_mut().filter(|o| now >= o.retry_at) {
-            if let Some(leader) = leader {
-                open.retry_at = now + 600;
-                if leader == node.id {
-                    own.push(open.write.clone());
-                } else {
-                    sends.push((node_index(leader), NetMessage::Submit(open.write.clone())));
-                }
-            }
-        }
-        let me = node.id;
         for (to, net) in sends {
             self.send(n, to, net);
-        }
-        for write in own {
-            self.submit(n, me, write);
         }
     }
 
     /// Submits a client's write through this node.
-    pub(super) fn client_write(&mut self, n: usize, command: Command) -> (u64, u64) {
+    pub(super) fn client_write(&mut self, n: usize, command: Command) {
         let command = self.with_origin(n, command, "client");
-        self.write(n, command, None, Waiter::Client)
+        self.write(n, command, None, Waiter::Client);
     }
 
-    pub(super) fn write(
-        &mut self,
-        n: usize,
-        command: Command,
-        term: Option<Term>,
-        waiter: Waiter,
-    ) -> (u64, u64) {
-        let now = self.now;
-        let node = &mut self.nodes[n];
-        node.seq += 1;
-        node.idle_until = 0;
-        let id = (node.client_id(), node.seq);
-        let write = Write {
-            client: id.0,
-            seq: id.1,
-            term: term.map(|term| term.0),
-            command,
-        };
-        node.open.insert(
-            id,
-            PendingWrite {
-                write,
-                retry_at: now,
-                waiter,
-            },
-        );
-        self.retry(n);
-        id
-    }
-
-    pub(super) fn submit(&mut self, n: usize, _from: NodeId, write: Write) {
-        let id = (write.client, write.seq);
-        let node = &mut self.nodes[n];
-        if let Some((_, error)) = node.results.get(&id).cloned() {
-            // The write is already applied on this node. Respond only if this node is the leader
-            // and has committed an entry in its own term.
-            if node.leadership.mine {
-                self.send_write_result(n, id, error);
-            }
+    pub(super) fn write(&mut self, n: usize, command: Command, term: Option<Term>, waiter: Waiter) {
+        let Some(key) = self.with_raft(n, Raft::next_write) else {
             return;
-        }
-        let mut out = Vec::new();
-        let accepted = self.nodes[n]
-            .raft
-            .propose(raft::Entry::write(write), &mut out);
-        self.handle_raft_output(n, out);
-        if accepted && seeded(Bug::AckBeforeCommit) {
-            self.send_write_result(n, id, None);
+        };
+        let write = ClientWrite {
+            term,
+            ..ClientWrite::cib(key.0, key.1, command)
+        };
+        let kind = match waiter {
+            Waiter::Reports(_) => WriteKind::Report,
+            Waiter::Coordinator(_) => WriteKind::Node,
+            _ => WriteKind::Other,
+        };
+        let task = self.spawn(n, |raft| async move {
+            Some(DaemonEvent::Written(key, submit(raft, write, kind).await))
+        });
+        if let Some(task) = task {
+            let open = &mut self.nodes[n].daemon.open;
+            open.insert(key, PendingWrite { waiter, task });
         }
     }
 
-    pub(super) fn on_write_done(&mut self, n: usize, id: (u64, u64), result: Result<(), String>) {
-        let Some(open) = self.nodes[n].open.remove(&id) else {
+    pub(super) fn on_write_done(&mut self, n: usize, key: WriteKey, result: Result<(), String>) {
+        let Some(open) = self.nodes[n].daemon.open.remove(&key) else {
             return;
         };
-        self.record_acknowledgement(id, result.is_ok());
+        match &result {
+            Ok(()) => self.check_acknowledgement(n, key),
+            Err(why) => self.trace(format_args!("{} write failed: {why}", n + 1)),
+        }
         match open.waiter {
-            Waiter::Coordinator(id) => {
-                self.schedule_daemon_event(n, 0, DaemonEvent::Node(Event::Written(id, result)));
+            Waiter::Coordinator(id) => self.step_node(n, Event::Written(id, result)),
+            Waiter::Attributes(id) => {
+                self.step_attributes(n, attributes::Event::Written(id, result));
             }
             Waiter::Reports(batch) => {
-                if result.is_err() {
-                    let unrecorded: Vec<_> = batch
-                        .unrecorded_actions()
-                        .map(|(k, why)| (k.clone(), why))
-                        .collect();
-                    for (key, why) in unrecorded {
-                        self.schedule_not_run_notice(n, key, why, false);
-                    }
+                for (key, why) in batch.unrecorded_actions().filter(|_| result.is_err()) {
+                    self.schedule_not_run_notice(n, key.clone(), why, false);
                 }
                 self.confirm_to_executor(n, batch.confirmations(result.is_ok()));
                 self.flush_reports(n);
             }
+            Waiter::Shutdown => self.on_shutdown_requested(n, result.is_ok()),
             Waiter::Client => {}
         }
+    }
+
+    /// Runs a read barrier, and retries it for as long as this node is the leader in `term`.
+    pub(super) fn catch_up(&mut self, n: usize, term: Term) {
+        self.spawn(n, |raft| async move {
+            loop {
+                let now = *raft.leadership().borrow();
+                if !now.mine || now.term != term {
+                    return None;
+                }
+                if raft.barrier().await.is_ok() {
+                    return Some(DaemonEvent::Node(Event::CaughtUp(term)));
+                }
+                tokio::time::sleep(Duration::from_millis(RETRY_INTERVAL_MS)).await;
+            }
+        });
     }
 
     fn confirm_to_executor(&mut self, n: usize, events: impl IntoIterator<Item = executor::Event>) {
@@ -336,14 +274,15 @@ impl World {
 
     /// Discards pending reports, because this node is isolated.
     pub(super) fn discard_pending_reports(&mut self, n: usize) {
-        let open = std::mem::take(&mut self.nodes[n].open);
-        for (id, open) in open {
-            match open.waiter {
-                Waiter::Reports(batch) => self.confirm_to_executor(n, batch.confirmations(false)),
-                _ => drop(self.nodes[n].open.insert(id, open)),
+        for (key, open) in std::mem::take(&mut self.nodes[n].daemon.open) {
+            if let Waiter::Reports(batch) = &open.waiter {
+                open.task.abort();
+                self.confirm_to_executor(n, batch.confirmations(false));
+            } else {
+                self.nodes[n].daemon.open.insert(key, open);
             }
         }
-        let lost = self.nodes[n].unwritten.discard_all();
+        let lost = self.nodes[n].daemon.unwritten.discard_all();
         self.confirm_to_executor(n, lost);
     }
 
@@ -354,7 +293,7 @@ impl World {
         incarnation: Option<u64>,
         reports: Vec<executor::Report>,
     ) {
-        if seeded(Bug::LoseResults) && self.random_below(4) == 0 {
+        if seeded(Bug::LoseResults) && self.one_in(4) {
             let (me, name) = (self.nodes[n].id, self.nodes[n].name.clone());
             let mut lost = reports.into();
             while let Some(batch) = ReportBatch::take_next(&mut lost, me, &name) {
@@ -362,7 +301,8 @@ impl World {
             }
             return;
         }
-        let lost = self.nodes[n].unwritten.enqueue((0, incarnation), reports);
+        let unwritten = &mut self.nodes[n].daemon.unwritten;
+        let lost = unwritten.enqueue((0, incarnation), reports);
         self.confirm_to_executor(n, lost);
         self.flush_reports(n);
     }
@@ -371,37 +311,17 @@ impl World {
     fn flush_reports(&mut self, n: usize) {
         let node = &mut self.nodes[n];
         let writes = |open: &PendingWrite| matches!(open.waiter, Waiter::Reports(_));
-        if !node.open.values().any(writes)
-            && let Some((batch, command)) = node.unwritten.next_batch(&node.state)
+        if !node.daemon.open.values().any(writes)
+            && let Some((batch, command)) = node.daemon.unwritten.next_batch(&node.view.state.cib)
         {
             let command = self.with_origin(n, command, "executor");
             self.write(n, command, None, Waiter::Reports(batch));
         }
     }
+}
 
-    pub(super) fn handle_raft_output(&mut self, n: usize, out: Vec<raft::RaftOutput>) {
-        for out in out {
-            match out {
-                raft::RaftOutput::Send(..) if self.nodes[n].raft.is_disabled => {}
-                raft::RaftOutput::Send(to, msg) => {
-                    self.check_sent_term(n, &msg);
-                    let voted = matches!(msg, raft::Msg::Voted { granted: true, .. });
-                    self.send(n, node_index(to), NetMessage::Raft(msg));
-                    if voted && self.may_crash_after_voting() && self.random_below(6) == 0 {
-                        let at = self.now + self.random_below(40);
-                        self.schedule_at(at, SimEvent::CrashAfterVote(n));
-                    }
-                }
-                raft::RaftOutput::ScheduleFlush => {
-                    self.schedule_daemon_event(n, 1, DaemonEvent::Flush)
-                }
-                raft::RaftOutput::Sync(upto) => {
-                    let after = self.fsync_ms();
-                    let raft = &self.nodes[n].raft;
-                    let done = DaemonEvent::Synced(raft.generation, (upto, raft.commit));
-                    self.schedule_daemon_event(n, after, done);
-                }
-            }
-        }
-    }
+/// Returns the event that begins to notify the current coordinator that an action will not run.
+pub(super) fn not_run_notice(key: TransitionKey, why: String) -> DaemonEvent {
+    let times = NOTIFY_ATTEMPTS;
+    DaemonEvent::NotDone { key, why, times }
 }

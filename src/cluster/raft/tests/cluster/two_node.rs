@@ -305,3 +305,24 @@ async fn the_peer_is_fenced_only_after_the_loss_timeout_and_can_return_before_th
     cluster.wait_leader().await;
     wait_until_both_vote(&cluster).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_whose_whole_log_is_purged_find_each_other_after_a_restart() {
+    let cluster = two_node_cluster().await;
+    wait_until_both_vote(&cluster).await;
+    for id in [ONE, TWO] {
+        let node = cluster.node(id);
+        node.snapshot_now().await.expect("written");
+        let (core, applied) = (node.inner.core(), node.local().index);
+        core.trigger().purge_log(applied).await.expect("running");
+        let is_purged = || core.metrics().borrow().purged.map(|it| it.index) >= Some(applied);
+        cluster.wait_until("the log is purged", is_purged).await;
+    }
+    for id in [ONE, TWO] {
+        cluster.kill(id).await;
+    }
+    for id in [ONE, TWO] {
+        cluster.start(id).await;
+    }
+    wait_until_both_vote(&cluster).await;
+}

@@ -1,0 +1,124 @@
+//! S16: no node is fenced and no service is stopped without a reason. The reasons are taken from the
+//! ground truth of the current burst of faults, not from what the cluster believes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::node::Standing;
+use super::workload::ServiceKind;
+use super::world::World;
+
+/// Interruptions that are less than this far apart count as one.
+const RECOVERY_GAP_MS: u64 = 1_000;
+/// An interruption may come this close to the loss timeout and must still be harmless.
+const LOSS_TIMEOUT_MARGIN_MS: u64 = 1_000;
+
+/// The reasons for fencing and stops since the cluster last settled.
+#[derive(Debug, Default)]
+pub(super) struct Burst {
+    /// Whether the cluster was settled when the burst began. If not, nothing is checked.
+    began_settled: bool,
+    /// The nodes that the cluster may fence.
+    disturbed: BTreeSet<usize>,
+    /// Whether a command or a failure may have made the policy stop any service.
+    pub(super) has_moved_services: bool,
+    pub(super) has_used_maintenance: bool,
+    /// The nodes that are interrupted: since when, and when they were last without a majority.
+    interruptions: BTreeMap<usize, (u64, u64)>,
+}
+
+impl Burst {
+    pub(super) fn disturb(&mut self, n: usize) {
+        self.disturbed.insert(n);
+    }
+
+    pub(super) fn is_disturbed(&self, n: usize) -> bool {
+        !self.began_settled || self.disturbed.contains(&n)
+    }
+
+    /// Whether no node is disturbed.
+    pub(super) fn is_undisturbed(&self) -> bool {
+        self.began_settled && self.disturbed.is_empty()
+    }
+}
+
+impl World {
+    pub(super) fn begin_settled_burst(&mut self) {
+        self.checks.agents_failed = false;
+        self.checks.burst = Burst {
+            began_settled: self.has_takeover(),
+            ..Burst::default()
+        };
+    }
+
+    /// Returns the longest interruption that must have no consequence.
+    pub(super) fn tolerated_silence_ms(&self) -> u64 {
+        self.workload.loss_timeout_ms - LOSS_TIMEOUT_MARGIN_MS
+    }
+
+    /// Marks the nodes that have been without a majority for too long.
+    pub(super) fn track_disturbances(&mut self) {
+        if !self.checks.burst.began_settled {
+            return;
+        }
+        let (now, tolerated_ms) = (self.now, self.tolerated_silence_ms());
+        // Loss and delay can make an interruption of any length.
+        let is_impaired = self.faults.loss > 0 || self.faults.delay > 0;
+        for n in 0..self.nodes.len() {
+            let node = &self.nodes[n];
+            let has_contact = match node.standing {
+                Standing::Spare | Standing::Removed => continue,
+                Standing::Member => node.is_running(now) && self.reaches_majority(n),
+                // The connection may be on any member.
+                Standing::Remote => {
+                    node.is_running(now)
+                        && self.checks.burst.disturbed.is_empty()
+                        && (self.surviving_members())
+                            .all(|it| it.is_running(now) && self.is_linked(it.id.0 as usize - 1, n))
+                }
+            };
+            let burst = &mut self.checks.burst;
+            if has_contact {
+                let is_over = |(_, last): &(u64, u64)| now >= last + RECOVERY_GAP_MS;
+                if burst.interruptions.get(&n).is_some_and(is_over) {
+                    burst.interruptions.remove(&n);
+                }
+            } else {
+                let (since, last) = burst.interruptions.entry(n).or_insert((now, now));
+                *last = now;
+                if now - *since >= tolerated_ms {
+                    burst.disturb(n);
+                }
+            }
+            if is_impaired {
+                burst.disturb(n);
+            }
+        }
+    }
+
+    /// Checks that a node has been disturbed, because of `what` now happens to it.
+    pub(super) fn check_needless_fencing(&mut self, n: usize, what: &str) {
+        if !self.checks.burst.is_disturbed(n) {
+            let (name, now) = (&self.nodes[n].name, self.now);
+            let violation = format!("S16: {name} {what} at {now}, although it was never lost");
+            self.checks.record_violation(violation);
+        }
+    }
+
+    /// Checks that there is a reason to stop or demote a running service.
+    pub(super) fn check_needless_stop(&mut self, n: usize, rsc: &str, task: &str) {
+        let burst = &self.checks.burst;
+        let Some(service) = self.workload.services.get(rsc) else {
+            return;
+        };
+        let depends_on_others = service.is_tied || service.kind == ServiceKind::Promotable;
+        let has_reason = burst.has_moved_services
+            || burst.is_disturbed(n)
+            || depends_on_others && !burst.is_undisturbed()
+            || self.workload.is_independent_address(rsc);
+        if !has_reason {
+            let (name, now) = (&self.nodes[n].name, self.now);
+            let violation = format!("S16: {name} begins {task} {rsc} at {now} without a reason");
+            self.checks.record_violation(violation);
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! The simulated operator. During a burst of faults, it increments a counter and runs random
+//! commands through random nodes. Afterwards it reverts its changes, and retries until that succeeds.
+
+use super::faults::FaultMix;
+use super::node::Standing;
+use super::requests;
+use super::scenario::Takeover;
+use super::workload::GROUP;
+use super::world::{DaemonEvent, World};
+use super::writes::Waiter;
+use crate::cib::status::cleanup::resources_to_clean;
+use crate::cib::status::node_state::NodeIdentity;
+use crate::cib::status::record;
+use crate::cib::{Cib, Command};
+use crate::coordinator;
+use crate::executor;
+use crate::node::reports::flatten_transactions;
+use crate::raft::{ClusterChange, Level, MemberRole, TokenRecord};
+use crate::service::{cleanup, live_status, removal};
+use crate::terms::{NodeId, Term};
+
+/// Interval between cleanups after a burst in which an agent failed.
+const CLEANUP_INTERVAL_MS: u64 = 10_000;
+
+/// What the operator remembers.
+#[derive(Debug, Default)]
+pub(super) struct Operator {
+    /// When `level-limit` is raised.
+    raises_at: u64,
+    /// The commands to choose from in this burst.
+    commands: Vec<OperatorCommand>,
+    /// The CIB as saved before this burst.
+    saved: Option<Cib>,
+    /// The only node that is ever removed.
+    removable: Option<usize>,
+    pub(super) has_changed_voters: bool,
+    cleaned_at: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OperatorCommand {
+    Increment,
+    SetAttribute,
+    PushSavedCib,
+    DeleteHistory,
+    Cleanup,
+    Refresh,
+    Reload,
+    Maintenance,
+    Standby,
+    Move,
+    Shutdown,
+    Remove,
+    Join,
+}
+
+/// What the operator must still do before the cluster can settle.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum OperatorTask {
+    RaiseLevel,
+    RevertChanges,
+    RestoreVote(usize),
+    PowerOffRemovedNode(usize),
+    /// A node that was cut off from its storage rejoins only after a reboot.
+    RebootFencedNode(usize),
+    SetAttribute(usize),
+}
+
+impl World {
+    pub(super) fn start_operator(&mut self) {
+        // At level 3 the faults wait for the upgrade. Below it, the upgrade happens among them.
+        self.operator.raises_at = match self.has_takeover() {
+            true => 3_000,
+            false => 4_000 + self.random_below(40_000),
+        };
+        let hosts = self.scenario.nodes - u32::from(self.scenario.witness);
+        self.operator.removable = (hosts > 2).then(|| self.random_below(hosts.into()) as usize);
+        self.schedule_client_action(1_000);
+    }
+
+    /// Chooses the commands for the next burst. Each burst uses only some of them, so that many
+    /// bursts give the cluster no reason to stop anything.
+    pub(super) fn prepare_operator(&mut self) {
+        use OperatorCommand::*;
+        let mut commands = match self.scenario.takeover {
+            Takeover::Interruptions => Vec::new(),
+            Takeover::Off | Takeover::Faults => vec![Standby, Move],
+            Takeover::Mixed => vec![Standby, Move, SetAttribute, DeleteHistory],
+            Takeover::Generated => {
+                let mut all = vec![SetAttribute, PushSavedCib, DeleteHistory, Cleanup, Refresh];
+                all.extend([Reload, Maintenance]);
+                if self.faults.mix != FaultMix::Harmless && self.one_in(2) {
+                    all.extend([Standby, Move, Shutdown, Join]);
+                }
+                all.push(Remove);
+                all.retain(|_| self.random.one_in(2));
+                all
+            }
+        };
+        commands.extend([Increment; 8]);
+        self.operator.commands = commands;
+        self.operator.has_changed_voters = false;
+        let newest = &self.checks.log.newest;
+        self.operator.saved = (newest.level() >= Level::OWNERSHIP).then(|| newest.cib.clone());
+    }
+
+    /// Whether a node's daemon accepts a command that needs quorum.
+    pub(super) fn can_run_command(&self, n: usize) -> bool {
+        let node = &self.nodes[n];
+        node.standing == Standing::Member
+            && node.is_running(self.now)
+            && node.view.state.uuid.is_some()
+            && !node.daemon.machine.is_isolated()
+            && !node.daemon.shutdown.is_requested()
+    }
+
+    /// Runs one command through a random node.
+    pub(super) fn on_client(&mut self) {
+        let (n, is_busy) = (self.random_node(), self.faults.is_busy(self.now));
+        let after = 100 + self.random_below(700);
+        self.schedule_client_action(after);
+        if !self.can_run_command(n) {
+            return;
+        }
+        // A node that has just started may not have seen the operator's changes yet, and a write
+        // may take effect late. Every later action therefore repeats the check.
+        let task = self.unfinished_operator_task(n);
+        let task = task.filter(|it| !is_busy || matches!(it, OperatorTask::RaiseLevel));
+        if let Some(task) = task {
+            if !self.has_pending_writes() {
+                self.perform_task(n, task);
+            }
+        } else if is_busy {
+            let command = self.random.pick(&self.operator.commands);
+            self.run_command(n, command);
+        }
+        // Without fencing, only a cleanup retries a failed stop.
+        let is_due = self.now >= self.operator.cleaned_at.max(self.faults.to) + CLEANUP_INTERVAL_MS;
+        if is_due && self.checks.agents_failed && self.unsettled_reason().is_some() {
+            self.operator.cleaned_at = self.now;
+            self.run_command(n, OperatorCommand::Cleanup);
+        }
+    }
+
+    /// Returns what the operator must still do, as seen from this node.
+    pub(super) fn unfinished_operator_task(&self, n: usize) -> Option<OperatorTask> {
+        let state = &self.nodes[n].view.state;
+        if state.level() < self.workload.last_level && self.now >= self.operator.raises_at {
+            return Some(OperatorTask::RaiseLevel);
+        }
+        if !requests::are_changes_reverted(&state.cib) {
+            return Some(OperatorTask::RevertChanges);
+        }
+        self.nodes.iter().enumerate().find_map(|(m, node)| {
+            if node.standing == Standing::Removed && node.powered {
+                return Some(OperatorTask::PowerOffRemovedNode(m));
+            }
+            let entry = coordinator::state_of(&state.cib, node.id);
+            let fenced_boot = entry.and_then(|it| it.get(coordinator::FENCED_BOOT_ID_ATTRIBUTE));
+            if fenced_boot.is_some_and(|boot| boot.parse() == Ok(node.boot)) {
+                return Some(OperatorTask::RebootFencedNode(m));
+            }
+            if state.members.get(&node.id)?.role != self.usual_role(m) {
+                return Some(OperatorTask::RestoreVote(m));
+            }
+            let needs_marker = self.scenario.takeover.has_faults()
+                && self.runs_resources(m)
+                && !self.is_permanently_lost(m);
+            (needs_marker && !self.has_marker(&state.cib, m))
+                .then_some(OperatorTask::SetAttribute(m))
+        })
+    }
+
+    fn perform_task(&mut self, n: usize, task: OperatorTask) {
+        match task {
+            OperatorTask::RaiseLevel => {
+                self.client_write(n, requests::set_level_limit(self.workload.last_level));
+            }
+            OperatorTask::RevertChanges => self.client_write(n, requests::revert_changes()),
+            OperatorTask::RestoreVote(m) => self.set_role(n, m, self.usual_role(m)),
+            OperatorTask::PowerOffRemovedNode(m) => self.power_off(m, "removed"),
+            OperatorTask::RebootFencedNode(m) => self.power_off(m, "reboot"),
+            OperatorTask::SetAttribute(m) => self.set_marker(m),
+        }
+    }
+
+    fn run_command(&mut self, n: usize, command: OperatorCommand) {
+        use OperatorCommand::*;
+        let hosts = self.scenario.nodes - u32::from(self.scenario.witness);
+        let (host, is_on) = (self.random_below(hosts.into()) as usize, self.one_in(2));
+        let burst = &mut self.checks.burst;
+        burst.has_moved_services |= matches!(command, Standby | Move);
+        burst.has_used_maintenance |= command == Maintenance;
+        if command != Increment {
+            self.count_fault(&format!("operator: {command:?}"), n);
+        }
+        let write = match command {
+            Increment => requests::increment_counter(),
+            Standby => requests::set_node_state(host, "standby", is_on),
+            Maintenance if self.one_in(2) => requests::set_node_state(host, "maintenance", is_on),
+            Maintenance => requests::set_maintenance_mode(is_on),
+            DeleteHistory => requests::delete_history(host),
+            Move => {
+                let workload = &self.workload;
+                let singles = workload.services.keys().map(String::as_str);
+                let singles = singles.filter(|it| workload.is_singleton(it));
+                let singles = singles.filter(|it| !workload.group.iter().any(|id| id == it));
+                let movable: Vec<&str> = singles.chain([GROUP]).collect();
+                requests::move_resource(self.random.pick(&movable), host)
+            }
+            PushSavedCib => return self.push_saved_cib(n),
+            SetAttribute if self.runs_resources(n) => return self.set_marker(n),
+            Cleanup | Refresh => return self.clean_up(n, command == Refresh),
+            Reload if self.one_in(3) => return self.request_reload(n),
+            Shutdown if self.one_in(3) => return self.shut_down(n),
+            Remove => return self.remove_node(n),
+            Join => return self.admit_spare(n),
+            SetAttribute | Reload | Shutdown => return,
+        };
+        self.client_write(n, write);
+    }
+
+    pub(super) fn shut_down(&mut self, n: usize) {
+        self.checks.burst.has_moved_services = true;
+        self.checks.burst.disturb(n);
+        self.request_shutdown(n);
+    }
+
+    fn push_saved_cib(&mut self, n: usize) {
+        let (Some(saved), current) = (&self.operator.saved, self.nodes[n].cib()) else {
+            return;
+        };
+        let mut push = requests::push_saved(saved, current);
+        if live_status::preserve_live_status(current, &mut push).is_ok() {
+            self.client_write(n, push);
+        }
+    }
+
+    /// Clears failures, or the whole history of one service, as `crm resource cleanup` and
+    /// `crm resource refresh` do.
+    fn clean_up(&mut self, n: usize, is_refresh: bool) {
+        let state = self.nodes[n].view.state.clone();
+        let term = Term(self.nodes[n].view.term);
+        let all: Vec<&String> = self.workload.services.keys().collect();
+        let only = is_refresh.then(|| self.random.pick(&all).clone());
+        let mut commands = Vec::new();
+        for m in 0..self.nodes.len() {
+            let node = &self.nodes[m];
+            let identity = match node.is_remote() {
+                true => crate::remote::status_location(&node.name),
+                false => NodeIdentity::new(node.id, node.name.clone()),
+            };
+            let mut hosts = crate::remote::remote_node_hosts(&state.cib).into_iter();
+            let to = match (node.is_remote(), hosts.next()) {
+                (false, _) => Some((node.id, false)),
+                (true, host) => host
+                    .and_then(|(_, host)| state.member_named(host?.as_str()))
+                    .map(|host| (host.id, true)),
+            };
+            for rsc in resources_to_clean(&state.cib, &identity.id, only.as_deref(), is_refresh) {
+                commands.push(record::cleaned(&identity, &rsc));
+                let key = cleanup::cleanup_key();
+                let forget = executor::Command::Forget { term, rsc, key };
+                if let Some(to) = to {
+                    self.send_cleanup(n, to, term, forget);
+                }
+            }
+        }
+        if !commands.is_empty() {
+            self.client_write(n, Command::transaction(flatten_transactions(commands)));
+        }
+    }
+
+    fn send_cleanup(&mut self, n: usize, to: (NodeId, bool), term: Term, it: executor::Command) {
+        match (to.0 == self.nodes[n].id, to.1) {
+            (false, _) => self.send_command(n, to, term, it),
+            (true, true) => drop(self.send_to_remote(n, crate::rpc::ToRemote::Execute(it.into()))),
+            (true, false) => {
+                let event = DaemonEvent::Executor(executor::Event::Command(it.into()));
+                self.schedule_daemon_event(n, 0, event);
+            }
+        }
+    }
+
+    /// Gives a node's vote back, or takes it away if no other voter has lost its vote.
+    pub(super) fn change_a_vote(&mut self, target: usize) {
+        let (n, members) = (self.random_node(), self.checks.log.newest.members.clone());
+        let mut all = members.values().map(|it| (it.id.0 as usize - 1, it.role));
+        let changed = all.find(|(m, role)| *role != self.usual_role(*m));
+        let voters = members.values().filter(|it| it.role.votes()).count();
+        let role = members.get(&self.nodes[target].id).map(|it| it.role);
+        match (changed, role) {
+            _ if !self.can_run_command(n) => {}
+            (Some((m, _)), _) => self.set_role(n, m, self.usual_role(m)),
+            (None, Some(MemberRole::Learner)) => self.set_role(n, target, MemberRole::Voter),
+            (None, Some(MemberRole::Voter)) if voters > 2 => {
+                self.set_role(n, target, MemberRole::Learner)
+            }
+            _ => {}
+        }
+    }
+
+    /// Runs `crm cluster role`.
+    fn set_role(&mut self, n: usize, target: usize, role: MemberRole) {
+        let id = self.nodes[target].id;
+        self.operator.has_changed_voters = true;
+        self.trace(format_args!("{} makes {id} a {role}", n + 1));
+        self.spawn(n, |raft| async move {
+            let state = raft.barrier().await.ok()?;
+            if !role.votes() {
+                raft.check_majority_without(&state, id).await.ok()?;
+            }
+            raft.change(ClusterChange::SetRole { id, role })
+                .await
+                .ok()?;
+            None
+        });
+    }
+
+    /// Runs `crm cluster remove`, which must refuse unless the node certainly runs nothing.
+    fn remove_node(&mut self, n: usize) {
+        let Some(target) = self.operator.removable.filter(|it| *it != n) else {
+            return;
+        };
+        let (id, now_s) = (self.nodes[target].id, self.wall_s());
+        self.operator.has_changed_voters = true;
+        self.spawn(n, |raft| async move {
+            raft.barrier().await.ok()?;
+            removal::check_stopped(&raft, id, "").await.ok()?;
+            let state = raft.barrier().await.ok()?;
+            raft.check_majority_without(&state, id).await.ok()?;
+            raft.change(ClusterChange::Remove { id, now_s })
+                .await
+                .ok()?;
+            None
+        });
+    }
+
+    /// Issues a token, and lets the spare machine join with it.
+    fn admit_spare(&mut self, n: usize) {
+        let Some(spare) = self.nodes.iter().find(|it| it.standing == Standing::Spare) else {
+            return;
+        };
+        let (name, now_s) = (spare.name.clone(), self.wall_s());
+        let hash = self.next_id().to_string();
+        let token = TokenRecord {
+            hash: hash.clone(),
+            expires_s: now_s + 3_600,
+            role: MemberRole::Voter,
+            used: None,
+            remote: None,
+        };
+        let join = ClusterChange::Join {
+            hash,
+            now_s,
+            name,
+            addresses: Vec::new(),
+            key: String::new(),
+            speaks: Level::MAX_SUPPORTED,
+        };
+        self.operator.has_changed_voters = true;
+        self.checks.burst.has_moved_services = true;
+        self.spawn(n, |raft| async move {
+            raft.change(ClusterChange::AddToken(token)).await.ok()?;
+            raft.change(join).await.ok()?;
+            None
+        });
+    }
+
+    /// Whether a client is waiting for a response.
+    fn has_pending_writes(&self) -> bool {
+        let up = self.nodes.iter().filter(|node| node.up);
+        let mut open = up.flat_map(|node| node.daemon.open.values());
+        open.any(|open| matches!(open.waiter, Waiter::Client))
+    }
+}

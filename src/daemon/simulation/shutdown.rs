@@ -1,0 +1,185 @@
+//! How a simulated daemon exits on request: a reload, which keeps resources running, or a graceful
+//! shutdown. The decisions of a shutdown are those of the production code.
+
+use std::time::Duration;
+
+use super::world::{DaemonEvent, World};
+use super::writes::Waiter;
+use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
+use crate::executor;
+use crate::node::Event;
+use crate::stop::{
+    ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache,
+    has_shutdown_request, shutdown_request,
+};
+use crate::terms::Verb;
+
+/// How long a shutdown may take; much less than in production, so that runs stay short.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
+/// Timeout of the writes of a shutdown.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a reload waits for running operations, and for another node to take over leadership.
+const OPERATIONS_TIMEOUT_MS: u64 = 60_000;
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How a daemon exits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DaemonExit {
+    /// Killed, or shut down with resources still active.
+    Killed,
+    Reload,
+    /// Clean shutdown: the guard exits too.
+    Clean,
+}
+
+/// How far a daemon is on its way to an exit.
+#[derive(Default)]
+pub(super) enum Shutdown {
+    #[default]
+    NotRequested,
+    /// A reload waits for running operations, at most until this time.
+    Reloading(u64),
+    /// The shutdown request is being written, at most until this time.
+    Requesting(u64),
+    Stopping(ShutdownProgress, UnmanagedCache),
+    Exiting,
+}
+
+impl Shutdown {
+    pub(super) fn is_requested(&self) -> bool {
+        !matches!(self, Self::NotRequested)
+    }
+}
+
+impl World {
+    pub(super) fn request_reload(&mut self, n: usize) {
+        self.nodes[n].daemon.shutdown = Shutdown::Reloading(self.now + OPERATIONS_TIMEOUT_MS);
+    }
+
+    pub(super) fn request_shutdown(&mut self, n: usize) {
+        let node = &mut self.nodes[n];
+        node.daemon.shutdown = Shutdown::Requesting(self.now + RECORD_TIMEOUT.as_secs() * 1_000);
+        self.write_shutdown_request(n);
+    }
+
+    fn write_shutdown_request(&mut self, n: usize) {
+        let identity = NodeIdentity::new(self.nodes[n].id, self.nodes[n].name.clone());
+        let request = shutdown_request(&identity, self.wall_s());
+        let request = self.with_origin(n, request, "systole");
+        self.write(n, request, None, Waiter::Shutdown);
+    }
+
+    pub(super) fn on_shutdown_requested(&mut self, n: usize, is_recorded: bool) {
+        let mono = self.nodes[n].local_time(self.now);
+        let shutdown = &mut self.nodes[n].daemon.shutdown;
+        if matches!(shutdown, Shutdown::Requesting(_)) {
+            let progress = ShutdownProgress::new(mono, SHUTDOWN_TIMEOUT, !is_recorded);
+            *shutdown = Shutdown::Stopping(progress, UnmanagedCache::default());
+            if !is_recorded {
+                self.step_node(n, Event::LeaveAlone);
+            }
+        }
+    }
+
+    pub(super) fn continue_shutdown(&mut self, n: usize) {
+        let (mono, wall_s) = self.clock_of(n);
+        let node = &mut self.nodes[n];
+        let (daemon, cib) = (&mut node.daemon, &node.view.state.cib);
+        match &mut daemon.shutdown {
+            Shutdown::NotRequested | Shutdown::Exiting => {}
+            Shutdown::Reloading(until) => {
+                let mut running = daemon.executor.running().into_iter();
+                if self.now >= *until || running.all(|op| op.task == Verb::Monitor) {
+                    self.reload(n);
+                }
+            }
+            Shutdown::Requesting(until) if self.now < *until => {}
+            Shutdown::Requesting(_) => self.on_shutdown_requested(n, false),
+            Shutdown::Stopping(progress, unmanaged) => {
+                let active = daemon.executor.active().into_iter();
+                let mut active: Vec<String> = active.map(|it| it.to_string()).collect();
+                crate::clock::simulated(mono, wall_s, || {
+                    let unmanaged = unmanaged.names(cib, &node.name);
+                    active.retain(|rsc| !unmanaged.contains(rsc));
+                });
+                let snapshot = ShutdownSnapshot {
+                    may_exit: daemon.may_leave,
+                    held: daemon.accepts_commands,
+                    is_request_missing: !has_shutdown_request(cib, node.id),
+                    active,
+                    running: Vec::new(),
+                    busy: daemon.executor.busy(),
+                };
+                match progress.next_step(mono, &snapshot) {
+                    ShutdownStep::Wait => {}
+                    ShutdownStep::RepeatRequest => self.write_shutdown_request(n),
+                    ShutdownStep::StopLocally => self.step_node(n, Event::LeaveAlone),
+                    ShutdownStep::Exit(outcome) => {
+                        let is_unrecorded = !daemon.may_leave && !progress.stops_locally;
+                        self.finish_shutdown(n, outcome, is_unrecorded);
+                    }
+                }
+            }
+        }
+    }
+
+    fn reload(&mut self, n: usize) {
+        self.nodes[n].daemon.shutdown = Shutdown::Exiting;
+        self.spawn(n, |raft| async move {
+            // Neither step is required for the restart.
+            let _ = raft.snapshot_now().await;
+            if raft.leadership().borrow().mine {
+                let _ = tokio::time::timeout(LEADER_TRANSFER_TIMEOUT, raft.step_down(None)).await;
+            }
+            Some(DaemonEvent::Exit(DaemonExit::Reload))
+        });
+    }
+
+    /// `is_unrecorded` is true if the node must mark itself as shut down in the CIB.
+    fn finish_shutdown(&mut self, n: usize, outcome: ShutdownOutcome, is_unrecorded: bool) {
+        self.step_executor(n, executor::Event::Leaving);
+        let node = &mut self.nodes[n];
+        node.daemon.shutdown = Shutdown::Exiting;
+        let is_idle = node.daemon.executor.active().is_empty();
+        let identity = NodeIdentity::new(node.id, node.name.clone());
+        let update = MembershipUpdate {
+            expected: Some("down"),
+            ..MembershipUpdate::default()
+        };
+        let record = self.with_origin(n, update.command(&identity, self.wall_s()), "systole");
+        self.spawn(n, |raft| async move {
+            // The daemon exits even if these steps fail.
+            if outcome == ShutdownOutcome::Clean && is_unrecorded {
+                let _ = tokio::time::timeout(RECORD_TIMEOUT, raft.propose(record)).await;
+            }
+            if raft.leadership().borrow().mine {
+                let _ = raft.step_down(None).await;
+            }
+            if is_idle {
+                raft.leave().await;
+            }
+            Some(DaemonEvent::Exit(match outcome {
+                ShutdownOutcome::Clean => DaemonExit::Clean,
+                ShutdownOutcome::Incomplete => DaemonExit::Killed,
+            }))
+        });
+    }
+
+    /// Ends a daemon and schedules its restart.
+    pub(super) fn exit_daemon(&mut self, n: usize, how: DaemonExit) {
+        self.trace(format_args!("{} exits: {how:?}", n + 1));
+        self.faults.changed_at = self.now;
+        self.kill_daemon(n);
+        if how == DaemonExit::Clean {
+            self.end_guard(n);
+        }
+        self.restart_daemon_within(
+            n,
+            if how == DaemonExit::Reload {
+                300
+            } else {
+                3_000
+            },
+        );
+    }
+}

@@ -1,0 +1,278 @@
+//! What a simulated cluster runs: its services, their constraints, its fencing, and the CIB that
+//! configures them.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use super::scenario::Scenario;
+use crate::raft::Level;
+
+/// The name of the remote node and of its connection resource.
+pub(super) const REMOTE_NODE: &str = "r1";
+/// The promotable service, its clone, and the group.
+pub(super) const DATABASE: &str = "db";
+pub(super) const DATABASE_CLONE: &str = "db-clone";
+pub(super) const GROUP: &str = "grp";
+/// The ID of the option `level-limit`.
+pub(super) const LEVEL_LIMIT_ID: &str = "o-level-limit";
+
+/// How the loss of a node is proven.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fencing {
+    Off,
+    Power {
+        slowest_ms: u64,
+        /// Whether the device refuses a request while it handles another.
+        is_exclusive: bool,
+    },
+    /// The device revokes access to storage, and the node keeps running.
+    Fabric,
+    Watchdog,
+    /// A poison pill on a shared disk, and a watchdog.
+    SharedDisk,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ServiceKind {
+    /// It must never be active on more than one node.
+    Single,
+    /// A single virtual IP address.
+    Address,
+    Clone,
+    Promotable,
+    /// It runs on the first node from the beginning, and the cluster must not stop it.
+    Unmanaged,
+}
+
+/// Whether a service can be killed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Containment {
+    /// One of our own agents.
+    Native,
+    /// A third-party agent whose service stays in its cgroup.
+    Observed,
+    /// It runs under another daemon, so only its agent can stop it.
+    External,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Service {
+    pub(super) kind: ServiceKind,
+    pub(super) containment: Containment,
+    /// The longest time that a stop or demotion takes.
+    pub(super) slowest_stop_ms: u64,
+    /// The timeout of all its operations.
+    pub(super) timeout_ms: u64,
+    /// Whether a group or constraint ties it to another service.
+    pub(super) is_tied: bool,
+}
+
+impl Service {
+    /// Returns a service of our own agents that stops at once.
+    pub(super) fn new(kind: ServiceKind) -> Self {
+        Self {
+            kind,
+            containment: Containment::Native,
+            slowest_stop_ms: 0,
+            timeout_ms: 20_000,
+            is_tied: false,
+        }
+    }
+
+    fn primitive(&self, id: &str) -> String {
+        let provider = match self.containment {
+            Containment::Native => "systole",
+            _ => "vendor",
+        };
+        let (agent, meta, monitor) = match self.kind {
+            ServiceKind::Address => ("IPaddr2", String::new(), String::new()),
+            ServiceKind::Promotable => (
+                "Stateful",
+                String::new(),
+                format!(r#"<op id="{id}-monp" name="monitor" role="Promoted" interval="4s"/>"#),
+            ),
+            ServiceKind::Unmanaged => ("Dummy", meta(id, "is-managed", "false"), String::new()),
+            _ => ("Dummy", String::new(), String::new()),
+        };
+        let mut operations =
+            format!(r#"<op id="{id}-mon" name="monitor" interval="5s"/>{monitor}"#);
+        for name in ["start", "stop", "demote"] {
+            if name != "demote" || self.kind == ServiceKind::Promotable {
+                let ms = self.timeout_ms;
+                let _ = write!(
+                    operations,
+                    r#"<op id="{id}-{name}" name="{name}" interval="0" timeout="{ms}ms"/>"#
+                );
+            }
+        }
+        format!(
+            r#"<primitive id="{id}" class="ocf" provider="{provider}" type="{agent}">{meta}
+            <operations>{operations}</operations></primitive>"#
+        )
+    }
+}
+
+fn meta(id: &str, name: &str, value: &str) -> String {
+    format!(
+        r#"<meta_attributes id="{id}-meta"><nvpair id="{id}-{name}" name="{name}" value="{value}"/>
+        </meta_attributes>"#
+    )
+}
+
+/// The services and settings of one run.
+#[derive(Debug, Clone)]
+pub(super) struct Workload {
+    pub(super) services: BTreeMap<String, Service>,
+    /// The members of [`GROUP`], in order.
+    pub(super) group: Vec<String>,
+    /// Mandatory orderings between single services outside the group, as (first, then).
+    pub(super) orders: Vec<(String, String)>,
+    /// Further constraints, as XML.
+    pub(super) constraints: String,
+    pub(super) fencing: Fencing,
+    pub(super) no_quorum_policy: &'static str,
+    pub(super) loss_timeout_ms: u64,
+    /// Whether the promotable agent sets promotion scores. If not, constraints do.
+    pub(super) agent_sets_scores: bool,
+    pub(super) has_remote: bool,
+    /// Whether there is a machine that the operator can add to the cluster.
+    pub(super) has_spare: bool,
+    /// The cluster level at the start, and after the operator has raised `level-limit`.
+    pub(super) first_level: Level,
+    pub(super) last_level: Level,
+}
+
+impl Workload {
+    pub(super) fn kind(&self, rsc: &str) -> Option<ServiceKind> {
+        self.services.get(rsc).map(|it| it.kind)
+    }
+
+    pub(super) fn containment(&self, rsc: &str) -> Containment {
+        let service = self.services.get(rsc);
+        service.map_or(Containment::Native, |it| it.containment)
+    }
+
+    /// Whether a resource must never be active on more than one node.
+    pub(super) fn is_singleton(&self, rsc: &str) -> bool {
+        matches!(
+            self.kind(rsc),
+            Some(ServiceKind::Single | ServiceKind::Address)
+        )
+    }
+
+    /// Whether a resource is an address that may move after the short lease.
+    pub(super) fn is_independent_address(&self, rsc: &str) -> bool {
+        let is_independent = |it: &Service| it.kind == ServiceKind::Address && !it.is_tied;
+        self.fencing == Fencing::Off && self.services.get(rsc).is_some_and(is_independent)
+    }
+
+    /// Returns an upper bound on the time to stop all services one after another.
+    pub(super) fn total_stop_ms(&self) -> u64 {
+        let steps = |it: &Service| 1 + u64::from(it.kind == ServiceKind::Promotable);
+        let all = self.services.values();
+        all.map(|it| steps(it) * it.timeout_ms).sum()
+    }
+
+    /// Returns the initial CIB.
+    pub(super) fn cib(&self, scenario: &Scenario) -> String {
+        let hosts = 1..=scenario.nodes - u32::from(scenario.witness);
+        let node = |n| format!(r#"<node id="{n}" uname="h{n}"/>"#);
+        let nodes: String = hosts.map(node).collect();
+        let option = |(name, value): (&str, String)| {
+            format!(r#"<nvpair id="o-{name}" name="{name}" value="{value}"/>"#)
+        };
+        let has_watchdog = self.fencing == Fencing::Watchdog;
+        let options = [
+            ("stonith-enabled", scenario.fencing.to_string()),
+            ("no-quorum-policy", self.no_quorum_policy.into()),
+            // A large cluster would have a hundred thousand probes.
+            ("enable-startup-probes", (scenario.more == 0).to_string()),
+            ("node-loss-timeout", format!("{}ms", self.loss_timeout_ms)),
+            ("level-limit", self.first_level.to_string()),
+            (
+                "stonith-watchdog-timeout",
+                if has_watchdog { "10s" } else { "0" }.into(),
+            ),
+        ];
+        format!(
+            r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0">
+            <configuration>
+            <crm_config><cluster_property_set id="o">{}</cluster_property_set></crm_config>
+            <nodes>{nodes}</nodes><resources>{}</resources><constraints>{}</constraints>
+            <rsc_defaults><meta_attributes id="rd">
+            <nvpair id="rd-s" name="resource-stickiness" value="1000"/>
+            <nvpair id="rd-f" name="failure-timeout" value="12s"/></meta_attributes></rsc_defaults>
+            </configuration><status/></cib>"#,
+            options.map(option).concat(),
+            self.resources(),
+            self.all_constraints(scenario),
+        )
+    }
+
+    fn resources(&self) -> String {
+        let mut xml = String::new();
+        for (id, service) in &self.services {
+            let primitive = service.primitive(id);
+            let _ = match service.kind {
+                _ if self.group.contains(id) => Ok(()),
+                ServiceKind::Clone => write!(xml, r#"<clone id="{id}-clone">{primitive}</clone>"#),
+                ServiceKind::Promotable => {
+                    let meta = meta(DATABASE_CLONE, "promotable", "true");
+                    write!(xml, r#"<clone id="{id}-clone">{meta}{primitive}</clone>"#)
+                }
+                _ => write!(xml, "{primitive}"),
+            };
+        }
+        let members = self.group.iter().map(|id| self.services[id].primitive(id));
+        let members: String = members.collect();
+        let _ = write!(xml, r#"<group id="{GROUP}">{members}</group>"#);
+        let device = match self.fencing {
+            Fencing::Off | Fencing::Watchdog => None,
+            Fencing::Power { .. } => Some(("fence_hook", String::new())),
+            Fencing::Fabric => Some(("fence_scsi", meta("power", "provides", "unfencing"))),
+            Fencing::SharedDisk => Some(("fence_sbd", String::new())),
+        };
+        if let Some((agent, meta)) = device {
+            let _ = write!(
+                xml,
+                r#"<primitive id="power" class="stonith" type="{agent}">{meta}
+                <instance_attributes id="pi"><nvpair id="pi-c" name="pcmk_host_check" value="none"/>
+                </instance_attributes></primitive>"#
+            );
+        }
+        if self.has_remote {
+            let _ = write!(
+                xml,
+                r#"<primitive id="{REMOTE_NODE}" class="ocf" provider="pacemaker" type="remote">
+                <operations><op id="rm" name="monitor" interval="10s" timeout="20s"/>
+                <op id="rs" name="start" interval="0" timeout="20s"/></operations></primitive>"#
+            );
+        }
+        xml
+    }
+
+    fn all_constraints(&self, scenario: &Scenario) -> String {
+        let mut xml = self.constraints.clone();
+        for (first, then) in &self.orders {
+            let _ = write!(
+                xml,
+                r#"<rsc_order id="{first}-{then}" first="{first}" then="{then}"/>"#
+            );
+        }
+        if scenario.stateful && !self.agent_sets_scores {
+            let members = (1..=scenario.nodes + 1).map(|n| format!("h{n}"));
+            let remote = self.has_remote.then(|| REMOTE_NODE.to_owned());
+            for (rank, name) in remote.into_iter().chain(members).enumerate() {
+                let _ = write!(
+                    xml,
+                    r##"<rsc_location id="lp{rank}" rsc="{DATABASE_CLONE}">
+                    <rule id="lr{rank}" role="Promoted" score="{}">
+                    <expression id="le{rank}" attribute="#uname" operation="eq" value="{name}"/>
+                    </rule></rsc_location>"##,
+                    100 - rank
+                );
+            }
+        }
+        xml
+    }
+}
