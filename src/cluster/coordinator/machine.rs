@@ -27,6 +27,7 @@ mod backoff;
 mod dispatch;
 mod failure;
 mod foreign_operations;
+mod interrupted;
 mod invariants;
 mod membership;
 mod ownership_check;
@@ -35,6 +36,7 @@ mod results;
 mod startup;
 
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
+use interrupted::InterruptedCommand;
 use ownership_check::{OwnershipCheck, is_stop_or_demote};
 #[doc(hidden)]
 pub use startup::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
@@ -92,6 +94,8 @@ pub struct CoordinatorMachine {
     /// Commands that this coordinator abandoned because their node became unresponsive, keyed by
     /// (node, resource).
     abandoned: BTreeMap<(String, String), (OpKey, TransitionKey)>,
+    /// Commands that were in flight when the authority ended, until the CIB records them.
+    interrupted: Vec<InterruptedCommand>,
     /// Whether starts are checked against the ownership record. This requires that all members
     /// maintain the record.
     checks_ownership: bool,
@@ -194,6 +198,7 @@ impl CoordinatorMachine {
             fencing_failures: BTreeMap::new(),
             foreign: BTreeSet::new(),
             abandoned: BTreeMap::new(),
+            interrupted: Vec::new(),
             checks_ownership: false,
             is_blocked: false,
             probed_again: BTreeSet::new(),
@@ -312,7 +317,8 @@ impl CoordinatorMachine {
         if authority == self.authority {
             return;
         }
-        // No state carries over when the command authority changes: start from the CIB alone.
+        self.save_interrupted_commands();
+        // No other state carries over when the command authority changes: start from the CIB alone.
         self.authority = authority;
         self.authority_changes += 1;
         self.uuid = uuid_of(self.settings.seed, self.authority_changes);
@@ -343,6 +349,7 @@ impl CoordinatorMachine {
             CommandAuthority::Leader(term) => {
                 effects.push(Effect::Say(format!("this node became DC in term {term}")));
                 self.write_initial_state(effects);
+                self.record_interrupted_commands(term, effects);
                 self.request_plan(PlanReason::StateChanged);
             }
             CommandAuthority::Alone(_) => {

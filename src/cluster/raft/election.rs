@@ -4,8 +4,7 @@
 //!
 //! When leadership flaps because nodes are overloaded, each election makes it worse. A node that
 //! has recently started several terms therefore backs off, in both its election timeout and its
-//! retry interval. It retries without backoff after a pre-vote that some voters granted: a
-//! candidate with a shorter log, which cannot win, would otherwise keep taking their pre-votes.
+//! retry interval.
 
 use crate::clock::Mono;
 
@@ -48,14 +47,6 @@ pub(crate) enum ElectionAction {
     Wait(Mono),
 }
 
-/// Which of the other voters granted a pre-vote.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PreVoteSupport {
-    Nobody,
-    Minority,
-    Majority,
-}
-
 /// State machine of the heartbeat and election timers.
 #[derive(Debug)]
 pub(crate) struct ElectionTimers {
@@ -64,8 +55,6 @@ pub(crate) struct ElectionTimers {
     last_attempt: Option<Mono>,
     /// Attempt counter, mixed into the jitter so that two candidates do not stay in lockstep.
     attempts: u64,
-    /// The result of the last pre-vote.
-    support: PreVoteSupport,
     seed: u64,
     next_heartbeat: Mono,
     /// Number of terms that this node started recently, and when that number last changed.
@@ -78,7 +67,6 @@ impl ElectionTimers {
             timing,
             last_attempt: None,
             attempts: 0,
-            support: PreVoteSupport::Nobody,
             seed,
             next_heartbeat: Mono::default(),
             recent_campaigns: (0, Mono::default()),
@@ -88,11 +76,6 @@ impl ElectionTimers {
     /// Records that this node is starting a new term.
     pub(crate) fn record_campaign(&mut self, now: Mono) {
         self.recent_campaigns = (self.recent_campaigns.0 + 1, now);
-    }
-
-    /// Records the result of a pre-vote.
-    pub(crate) fn record_pre_vote(&mut self, support: PreVoteSupport) {
-        self.support = support;
     }
 
     /// Returns the backoff factor for timeouts.
@@ -139,9 +122,6 @@ impl ElectionTimers {
             None => input
                 .last_contact
                 .plus(self.timing.election_ms * backoff + input.rank * self.timing.stagger_ms),
-            Some(last_attempt) if self.support == PreVoteSupport::Minority => {
-                last_attempt.plus(self.timing.lease_ms + self.jitter_ms())
-            }
             Some(last_attempt) => {
                 last_attempt.plus((self.timing.lease_ms + self.jitter_ms()) * backoff)
             }
@@ -253,23 +233,6 @@ mod tests {
             timeout_ms(&mut election, now);
         }
         assert_eq!(timeout_ms(&mut election, now), once);
-    }
-
-    #[test]
-    fn pre_vote_that_some_voters_granted_is_retried_without_backoff() {
-        let timing = Timing::default();
-        for (support, is_prompt) in [
-            (PreVoteSupport::Nobody, false),
-            (PreVoteSupport::Minority, true),
-            (PreVoteSupport::Majority, false),
-        ] {
-            let (mut election, now) = (ElectionTimers::new(timing, 7), Mono(100_000));
-            (0..7).for_each(|_| election.record_campaign(now));
-            assert_eq!(election.step(now, INPUT), ElectionAction::PreVote);
-            election.record_pre_vote(support);
-            let retry = election.step(now.plus(timing.lease_ms + 3 * timing.stagger_ms), INPUT);
-            assert_eq!(retry == ElectionAction::PreVote, is_prompt, "{support:?}");
-        }
     }
 
     #[test]

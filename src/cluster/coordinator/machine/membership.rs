@@ -91,6 +91,7 @@ impl CoordinatorMachine {
             PeerLiveness::Alive { incarnation } => {
                 if self.incarnations.insert(id, incarnation) != Some(incarnation) {
                     self.drop_abandoned(id);
+                    self.await_interrupted_commands(id, incarnation);
                     self.ensure_live_nodes(effects);
                 }
                 effects.push(Effect::Life(id, Some(incarnation)));

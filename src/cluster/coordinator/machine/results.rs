@@ -92,6 +92,7 @@ impl CoordinatorMachine {
     }
 
     fn on_op(&mut self, node: &str, entry: &OpHistoryEntry, effects: &mut Vec<Effect>) {
+        self.forget_interrupted_command(&entry.key);
         let is_new_foreign =
             entry.op.interval_ms == 0 && self.update_foreign_operation(node, entry.op.rsc.as_str());
         if entry.is_pending() {

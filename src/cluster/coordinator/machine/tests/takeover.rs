@@ -254,6 +254,26 @@ fn boot_id_of_already_joined_node_is_recorded() {
     assert_eq!(state.get(crate::coordinator::BOOT_ID_ATTRIBUTE), Some("77"));
 }
 
+/// The first start may reach its node only after the second has been sent.
+#[test]
+fn start_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
+    for (term, starts) in [(3, 1), (4, 2)] {
+        let mut w = World::new(&[]);
+        w.lead();
+        w.plan(vec![run(1, "start", 2, &[])]);
+        for authority in [CommandAuthority::None, CommandAuthority::Leader(Term(term))] {
+            w.step(Event::Authority(authority, w.cib.clone()));
+        }
+        for id in 1..=3 {
+            let incarnation = u64::from(id) * 10;
+            w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
+        }
+        w.plan(vec![run(1, "start", 3, &[])]);
+        w.plan(vec![run(1, "start", 3, &[])]);
+        assert_eq!(w.commands.len(), starts, "term {term}");
+    }
+}
+
 /// After a refresh, the policy plans to restart what depends on the resource without history.
 #[test]
 fn stops_wait_for_the_probe_of_an_owned_resource() {
@@ -271,6 +291,7 @@ fn stops_wait_for_the_probe_of_an_owned_resource() {
         let mut probe = run(1, "monitor", node, &[]);
         let expected = ("CRM_meta_op_target_rc".into(), "7".into());
         probe.action.attributes.push(expected);
+        w.step(Event::Missed);
         w.plan(vec![probe, run(2, "stop", 1, &[])]);
         assert_eq!(tasks(&w), before);
         let probe = w.commands.iter().find(|it| it.action.task == Verb::Monitor);
