@@ -15,6 +15,8 @@ const ELECTIONS_BEFORE_BACKOFF: u64 = 3;
 /// The count of recent elections drops by one after this many leader lease periods (30 seconds)
 /// without an election.
 const BACKOFF_DECAY_PERIODS: u64 = 100;
+/// After this many election timeouts without a leader, the elections count as stalled.
+const STALLED_AFTER_TIMEOUTS: u64 = 4;
 
 /// The node's Raft state, as input to the election timers.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -168,6 +170,18 @@ pub(crate) fn should_grant_pre_vote(
     !has_leader && !last_grant.is_some_and(fresh) && candidate_log >= own_log
 }
 
+/// Returns whether a candidate may get this node's pre-vote although another candidate has just got
+/// it. A candidate that cannot win keeps asking, and would otherwise starve the one with the
+/// longest log, which may be the only one that can.
+pub(crate) fn overrides_earlier_grants(
+    timing: &Timing,
+    leaderless_ms: u64,
+    candidate_log: (u64, u64),
+    own_log: (u64, u64),
+) -> bool {
+    leaderless_ms > STALLED_AFTER_TIMEOUTS * timing.election_ms && candidate_log > own_log
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -233,6 +247,17 @@ mod tests {
             timeout_ms(&mut election, now);
         }
         assert_eq!(timeout_ms(&mut election, now), once);
+    }
+
+    #[test]
+    fn longer_log_overrides_earlier_grants_once_elections_have_stalled() {
+        let timing = Timing::default();
+        let overrides = |timeouts: u64, index| {
+            overrides_earlier_grants(&timing, timeouts * timing.election_ms, (3, index), (3, 9))
+        };
+        assert!(overrides(5, 10));
+        assert!(!overrides(5, 9));
+        assert!(!overrides(2, 10));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::election::{
-    ElectionAction, ElectionInput, ElectionTimers, PreVoteSupport, should_grant_pre_vote,
+    ElectionAction, ElectionInput, ElectionTimers, overrides_earlier_grants, should_grant_pre_vote,
 };
 use super::handle::{Inner, TRANSFER_TIMEOUT_MS};
 use super::membership;
@@ -54,9 +54,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 now.plus(inner.config.timing.heartbeat_ms)
             }
             ElectionAction::PreVote => {
-                let support = inner.run_pre_vote().await;
-                election.record_pre_vote(support);
-                if support == PreVoteSupport::Majority {
+                if inner.run_pre_vote().await {
                     election.record_campaign(Mono::now());
                     inner.campaign().await;
                 }
@@ -304,9 +302,9 @@ impl Inner {
         }
     }
 
-    /// Runs a pre-vote. Returns as soon as a majority would vote for this node. This node counts
+    /// Runs a pre-vote. Returns true once a majority would vote for this node. This node counts
     /// towards the majority.
-    async fn run_pre_vote(&self) -> PreVoteSupport {
+    async fn run_pre_vote(&self) -> bool {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let request = PreVoteRequest {
@@ -336,7 +334,7 @@ impl Inner {
                 granted_by.insert(id);
             }
             if is_majority(&granted_by) {
-                return PreVoteSupport::Majority;
+                return true;
             }
         }
         tracing::debug!(
@@ -344,10 +342,7 @@ impl Inner {
             "pre-vote for node {} got no majority; granted by {granted_by:?}",
             self.me
         );
-        match granted_by.len() {
-            1 => PreVoteSupport::Nobody,
-            _ => PreVoteSupport::Minority,
-        }
+        false
     }
 
     pub(super) fn handle_pre_vote(&self, from: NodeId, request: &PreVoteRequest) -> bool {
@@ -355,11 +350,17 @@ impl Inner {
         let candidate_log = request.last.map_or((0, 0), position);
         let own_log = self.log.last().map_or((0, 0), position);
         let (timing, now) = (self.config.timing, Mono::now());
-        let last_grant = self.last_pre_vote_grant(|to| to != from);
+        let mut last_grant = self.last_pre_vote_grant(|to| to != from);
+        let mut input = self.election_input();
+        let leader_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
+        if overrides_earlier_grants(&timing, now.since(leader_contact), candidate_log, own_log) {
+            last_grant = self.last_pre_vote_grant(|to| to == self.me);
+            input.last_contact = leader_contact;
+        }
         let granted = should_grant_pre_vote(
             &timing,
             now,
-            self.election_input(),
+            input,
             self.majority_ack_time(),
             last_grant,
             candidate_log,
@@ -383,7 +384,7 @@ impl Inner {
         )
         .await;
         for _ in 0..10 {
-            if self.run_pre_vote().await == PreVoteSupport::Majority {
+            if self.run_pre_vote().await {
                 self.campaign().await;
                 return;
             }
