@@ -59,7 +59,9 @@ fn contents(dir: &Path) -> Result<String, Error> {
     let log = store.read_log(0, u64::MAX);
     store.close();
     let log: Vec<_> = log?.into_iter().map(|(entry, _)| entry).collect();
-    Ok(format!("{contents:?} {log:?}"))
+    let ends = log.first().zip(log.last());
+    let range = ends.map(|(first, last)| (first.log_id.index, last.log_id.index));
+    Ok(format!("{contents:?} log: {range:?} {log:?}"))
 }
 
 fn copy(from: &Path) -> TempDir {
