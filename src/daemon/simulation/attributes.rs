@@ -1,47 +1,22 @@
 //! Drives each node's attribute manager, and checks that transient attributes are kept.
 
-use std::collections::BTreeMap;
+mod state;
 
+pub(super) use self::state::Attributes;
 use super::network::NetMessage;
 use super::node::node_index;
 use super::world::{DaemonEvent, World};
-use crate::attributes::{
-    AckMode, AttributeManager, AttributeSelector, CurrentTime, Effect, Event, Request,
-};
+use crate::attributes::{AckMode, AttributeSelector, CurrentTime, Effect, Event, Request};
 use crate::cib::Cib;
-use crate::cib::status::attribute;
 use crate::cib::status::node_state::NodeState;
-use crate::clock::Mono;
-use crate::coordinator;
-use crate::node;
-use crate::terms::{FEATURE_SET, NodeId, NodeName};
 use crate::xml::Element;
+use crate::{coordinator, node};
 
 /// The transient attribute that the operator sets. Its value is the node's boot number.
 const MARKER_ATTRIBUTE: &str = "marker";
 
 /// A message that is not acknowledged within this time counts as undelivered.
 const SEND_TIMEOUT_MS: u64 = 1_500;
-
-/// A daemon's attribute manager, and the recipients of its unacknowledged messages.
-pub(super) struct Attributes {
-    manager: AttributeManager,
-    sending: BTreeMap<u64, NodeId>,
-}
-
-impl Attributes {
-    pub(super) fn new(me: NodeId, name: NodeName, now: CurrentTime) -> Self {
-        Self {
-            manager: AttributeManager::new(me, name, now)
-                .with_attribute_on_join(attribute::FEATURE_SET, FEATURE_SET),
-            sending: BTreeMap::new(),
-        }
-    }
-
-    pub(super) fn next_wake(&self) -> Option<Mono> {
-        self.manager.next_wake()
-    }
-}
 
 /// Returns the value of a transient attribute in a node's status entry.
 pub(super) fn transient_value<'a>(state: &'a Element, name: &str) -> Option<&'a str> {

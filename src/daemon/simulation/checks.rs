@@ -2,62 +2,18 @@
 //! which nodes have power, and which writes were acknowledged. The state machines are consulted
 //! only to check whether the cluster has settled.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod state;
 
-use super::disruption::Burst;
-use super::log_checks::LogHistory;
+use std::collections::BTreeSet;
+
+pub(super) use self::state::Checks;
 use super::node::{LEASE_TIMING, node_index};
 use super::scenario::Takeover;
-use super::terms::TermHistory;
 use super::workload::{Fencing, ServiceKind};
 use super::world::World;
 use crate::cib::Cib;
-use crate::executor;
 use crate::graph::{self, Graph};
-use crate::policy;
-
-/// The ground truth, and the first violation found.
-#[derive(Debug, Default)]
-pub(super) struct Checks {
-    /// The first violation.
-    pub(super) violation: Option<String>,
-    /// The active resources, keyed by resource and node. The value is true if the resource is
-    /// promoted.
-    pub(super) active: BTreeMap<(String, usize), bool>,
-    /// Resources whose node lost power, mapped to that node and a deadline. These resources must
-    /// not start elsewhere until the node's loss is proven or the deadline has passed.
-    unproven_losses: BTreeMap<String, (usize, u64)>,
-    /// When each service that is shutting down will exit.
-    pub(super) stopping: BTreeMap<(String, usize), u64>,
-    /// The nodes whose access to storage a fabric device has revoked. What they run cannot harm
-    /// data.
-    pub(super) without_storage: BTreeSet<usize>,
-    pub(super) log: LogHistory,
-    pub(super) burst: Burst,
-    /// The notifications and commands of each term.
-    pub(super) terms: TermHistory,
-    /// Whether any agent failed, and whether any was slow.
-    pub(super) agents_failed: bool,
-    pub(super) agents_slow: bool,
-    /// The time at which a node was permanently lost, and its resources that are not yet recovered.
-    recovering: (u64, BTreeSet<String>),
-    /// When each resource was last started on a node.
-    pub(super) started: BTreeMap<(usize, String), u64>,
-    /// Maps a node and call ID to the command that was executed. `call_ids` is the reverse mapping.
-    executions: BTreeMap<(usize, i64), String>,
-    call_ids: BTreeMap<(usize, u64, String), i64>,
-}
-
-impl Checks {
-    pub(super) fn record_violation(&mut self, what: String) {
-        self.violation.get_or_insert(what);
-    }
-
-    pub(super) fn active_nodes(&self, rsc: &str) -> Vec<usize> {
-        let range = (rsc.to_owned(), 0)..=(rsc.to_owned(), usize::MAX);
-        self.active.range(range).map(|((_, n), _)| *n).collect()
-    }
-}
+use crate::{executor, policy};
 
 impl World {
     /// S9: a service starts only after its predecessors, and stops only after its successors. The

@@ -87,7 +87,8 @@ impl World {
             let is_outdated = |it: &crate::xml::Element| {
                 it.get(coordinator::BOOT_ID_ATTRIBUTE) != Some(&node.boot.to_string())
             };
-            node.view.state.level() >= Level::OWNERSHIP && state.is_some_and(is_outdated)
+            let is_host = self.runs_resources(super::node::node_index(node.id));
+            is_host && node.view.state.level() >= Level::OWNERSHIP && state.is_some_and(is_outdated)
         })?;
         Some(format!(
             "S20: the current boot ID of {} is not recorded",

@@ -1,8 +1,9 @@
 //! S16: no node is fenced and no service is stopped without a reason. The reasons are taken from the
 //! ground truth of the current burst of faults, not from what the cluster believes.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod state;
 
+pub(super) use self::state::Burst;
 use super::node::Standing;
 use super::workload::ServiceKind;
 use super::world::World;
@@ -11,35 +12,6 @@ use super::world::World;
 const RECOVERY_GAP_MS: u64 = 1_000;
 /// An interruption may come this close to the loss timeout and must still be harmless.
 const LOSS_TIMEOUT_MARGIN_MS: u64 = 1_000;
-
-/// The reasons for fencing and stops since the cluster last settled.
-#[derive(Debug, Default)]
-pub(super) struct Burst {
-    /// Whether the cluster was settled when the burst began. If not, nothing is checked.
-    began_settled: bool,
-    /// The nodes that the cluster may fence.
-    disturbed: BTreeSet<usize>,
-    /// Whether a command or a failure may have made the policy stop any service.
-    pub(super) has_moved_services: bool,
-    pub(super) has_used_maintenance: bool,
-    /// The nodes that are interrupted: since when, and when they were last without a majority.
-    interruptions: BTreeMap<usize, (u64, u64)>,
-}
-
-impl Burst {
-    pub(super) fn disturb(&mut self, n: usize) {
-        self.disturbed.insert(n);
-    }
-
-    pub(super) fn is_disturbed(&self, n: usize) -> bool {
-        !self.began_settled || self.disturbed.contains(&n)
-    }
-
-    /// Whether no node is disturbed.
-    pub(super) fn is_undisturbed(&self) -> bool {
-        self.began_settled && self.disturbed.is_empty()
-    }
-}
 
 impl World {
     pub(super) fn begin_settled_burst(&mut self) {

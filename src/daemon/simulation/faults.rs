@@ -1,8 +1,12 @@
 //! Fault injection. Faults come in bursts separated by quiet periods. Each burst has its own mix of
 //! faults, because combined faults find bugs that single faults do not.
 
+mod state;
+
 use std::collections::BTreeMap;
 
+use self::state::{Fault, OngoingFault};
+pub(super) use self::state::{FaultMix, Faults};
 use super::fencing::FenceDeviceBehavior;
 use super::guard::{MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::node::{LEASE_TIMING, Standing};
@@ -12,71 +16,6 @@ use super::workload::Fencing;
 use super::world::{SimEvent, World};
 use crate::presence::LONGEST_LEASE_MS;
 use crate::raft::{self, simulated};
-
-/// The mix of faults in a burst.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum FaultMix {
-    /// All fault classes are about equally likely.
-    #[default]
-    Anything,
-    /// Leaders crash, and voters crash during elections. Machines reboot within about a second.
-    Elections,
-    /// Nodes are fenced by unreliable devices while messages are delayed.
-    Fencing,
-    /// Messages are delayed, duplicated, or delivered to a later incarnation of their target.
-    Late,
-    /// Interruptions that are shorter than the loss timeout, one at a time.
-    Harmless,
-    /// One fault at a time, each lasting about as long as one of the cluster's timeouts.
-    Timeouts,
-    /// One fault at a time, each lasting until the node's services can have been recovered. Its
-    /// daemon may be restarted as the fault begins.
-    Outages,
-    /// The operator changes voters, and leaders fail during the changes.
-    Voters,
-}
-
-#[derive(Debug)]
-enum OngoingFault {
-    Cut(Vec<(usize, usize)>),
-    Loss,
-    Delay,
-    Late,
-    Disk,
-    Storage,
-    Agents,
-    Failures,
-    Device,
-    SharedDisk(usize),
-}
-
-/// A kind of fault, without its target node.
-#[derive(Debug, Clone, Copy)]
-enum Fault {
-    Kill,
-    Pause,
-    PowerOff,
-    PowerOffMany,
-    Partition,
-    CutSymmetric,
-    CutAsymmetric,
-    Leave,
-    Loss,
-    Delay,
-    Late,
-    Disk,
-    /// Storage stalls on all nodes, as during a snapshot.
-    Storage,
-    Device,
-    Failures,
-    Agents,
-    /// The operator takes a node's vote away until the end of the burst.
-    Voter,
-    /// The whole machine hangs, with its guard.
-    Freeze,
-    /// The leader purges its log, so that lagging nodes need a snapshot.
-    Compaction,
-}
 
 const GENERAL_FAULTS: [Fault; 21] = [
     Fault::Freeze,
@@ -165,36 +104,6 @@ const VOTER_FAULTS: [Fault; 5] = [
     Fault::Compaction,
 ];
 
-/// The currently active faults.
-#[derive(Debug, Default)]
-pub(super) struct Faults {
-    /// Start and end of the current burst.
-    pub(super) from: u64,
-    pub(super) to: u64,
-    pub(super) mix: FaultMix,
-    /// Number of faults that block each directed link.
-    pub(super) cuts: BTreeMap<(usize, usize), u32>,
-    pub(super) loss: u64,
-    pub(super) delay: u64,
-    /// Whether messages are duplicated seconds later.
-    pub(super) late: bool,
-    /// Until this time delayed messages may still arrive, even over cut links.
-    pub(super) delayed_until: u64,
-    pub(super) slow_disk: bool,
-    /// No disk write completes before this time.
-    pub(super) stalled_until: u64,
-    pub(super) slow_agents: bool,
-    pub(super) failing_agents: bool,
-    pub(super) device: FenceDeviceBehavior,
-    /// When the fence device finishes its current request.
-    pub(super) device_busy_until: u64,
-    /// Number of faults that keep each node from reaching the shared disk.
-    pub(super) without_shared_disk: BTreeMap<usize, u32>,
-    ongoing: BTreeMap<u64, OngoingFault>,
-    /// When a fault last began or ended.
-    pub(super) changed_at: u64,
-}
-
 /// Upper bounds on the delay of late duplicates and of delayed messages.
 pub(super) const MAX_DUPLICATE_DELAY_MS: u64 = 6_200;
 pub(super) const MAX_MESSAGE_DELAY_MS: u64 = 5_000;
@@ -204,18 +113,6 @@ const FIRST_BURST_MS: u64 = 25_000;
 /// A lost node's resources must be recovered elsewhere, and the cluster must have settled, within
 /// this time, plus the time for slow stops.
 const RECOVERY_LIMIT_MS: u64 = 30_000;
-
-impl Faults {
-    /// Whether the network has no loss, delay or duplication.
-    pub(super) fn is_network_healthy(&self, now: u64) -> bool {
-        self.loss == 0 && self.delay == 0 && !self.late && now >= self.delayed_until
-    }
-
-    /// Whether clients and faults are active at this time.
-    pub(super) fn is_busy(&self, now: u64) -> bool {
-        (self.from..self.to).contains(&now)
-    }
-}
 
 impl World {
     /// In the fixed scenarios, the first burst hits a cluster that is still starting. In the others,
@@ -385,6 +282,10 @@ impl World {
     fn inject_fault(&mut self, fault: Fault, n: usize, duration_ms: u64) -> &'static str {
         match fault {
             Fault::Kill => {
+                // A remote node is lost as soon as its connection closes.
+                if self.nodes[n].is_remote() {
+                    self.checks.burst.disturb(n);
+                }
                 self.exit_daemon(n, DaemonExit::Killed);
                 "process: killed"
             }

@@ -1,29 +1,13 @@
 //! Simulated fence devices. What a device reports is independent of what it does to its target,
 //! and a device finishes an accepted action even if its caller dies.
 
+mod state;
+
+pub(super) use self::state::{DeviceAction, FenceDeviceBehavior};
 use super::guard::MSGWAIT_MS;
 use super::workload::Fencing;
 use super::world::{DaemonEvent, SimEvent, World};
 use crate::fencer::{self, AgentRun, Failure, FenceAgentFeatures, RunId};
-
-/// The behaviour of the fence device.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum FenceDeviceBehavior {
-    #[default]
-    Works,
-    Fails,
-    /// The node is fenced, but the device times out.
-    DoneUnknown,
-    /// The node is not fenced, and the device times out.
-    NotDoneUnknown,
-}
-
-/// What a device does to its target.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum DeviceAction {
-    Fence,
-    Unfence,
-}
 
 /// The exit status of a status query for a node that is off.
 const STATUS_OFF: i32 = 2;

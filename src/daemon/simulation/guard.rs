@@ -1,9 +1,12 @@
 //! The simulated guard process: the production state machine, with the effects of its stop plan,
 //! the watchdog and the SBD slot.
 
+mod state;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub(super) use self::state::{Guard, MSGWAIT_MS, WATCHDOG_TIMEOUT_MS};
 use super::workload::{Containment, Fencing, ServiceKind};
 use super::world::{SimEvent, World};
 use crate::coordinator::ownership;
@@ -16,33 +19,10 @@ use crate::node::stop_plan::StopPlan;
 use crate::node::stop_rules::{LocalResources, StopRules};
 use crate::terms::{Disks, RscId};
 
-/// The timeout of each node's watchdog, and the interval between its keepalives.
-pub(super) const WATCHDOG_TIMEOUT_MS: u64 = 5_000;
 const KEEPALIVE_INTERVAL_MS: u64 = 1_000;
-/// The time that `fence_sbd` waits for a poison pill to take effect.
-pub(super) const MSGWAIT_MS: u64 = 2 * WATCHDOG_TIMEOUT_MS;
 const SLOT_POLL_INTERVAL_MS: u64 = 500;
 /// How long the agent of a service that stops at once takes.
 const AGENT_RUN_MS: u64 = 20;
-
-/// A node's guard process, and the devices that it uses.
-#[derive(Debug, Default)]
-pub(super) struct Guard {
-    /// `None` while no guard runs.
-    state: Option<GuardState>,
-    /// Whether it has killed the daemon and is stopping resources.
-    pub(super) is_busy: bool,
-    /// The whole machine hangs until this time. Its services and its watchdog keep running.
-    pub(super) frozen_until: u64,
-    /// When the watchdog was last fed; `None` while it is disarmed.
-    fed_at: Option<u64>,
-    sbd: Option<SbdState>,
-    polled_at: u64,
-    /// Whether this node's SBD slot has a poison pill that was written during this boot.
-    pub(super) has_pill: bool,
-    /// What the daemon last reported about the watchdog and the disks.
-    reported: Option<Disks>,
-}
 
 impl World {
     /// Connects a starting daemon to its guard, and starts one if necessary. Returns whether a

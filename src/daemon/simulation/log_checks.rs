@@ -1,40 +1,20 @@
 //! Invariants of the replicated log: all nodes apply the same writes in the same order, once, and
 //! every acknowledged write is among them.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod state;
 
+use self::state::AppliedWrite;
+pub(super) use self::state::LogHistory;
 use super::requests::{counter_value, is_counter_increment};
 use super::world::World;
 use super::writes::WriteKey;
-use crate::cib::Cib;
-use crate::raft::{Change, Outcome, State, WriteBody};
+use crate::raft::{Change, Outcome, WriteBody};
 
 /// The CIBs of different nodes are compared in full at one in this many log indexes. At the others,
 /// only their versions are.
 const FULL_COMPARISON_INTERVAL: u64 = 16;
 /// Maximum log growth in ten seconds.
 const MAX_LOG_GROWTH: u64 = 4_000;
-
-/// What the first node that applied a write observed.
-#[derive(Debug)]
-struct AppliedWrite {
-    index: u64,
-    version: crate::cib::Version,
-    cib: Option<Cib>,
-}
-
-/// The log as the nodes have applied it.
-#[derive(Debug, Default)]
-pub(super) struct LogHistory {
-    /// The newest state that any node has applied.
-    pub(super) newest: Arc<State>,
-    writes: BTreeMap<WriteKey, AppliedWrite>,
-    /// The index and result of the last write that any node has applied.
-    last: Option<(u64, Cib)>,
-    /// A recent log index, and when it was sampled.
-    sample: (u64, u64),
-}
 
 impl World {
     /// S5 and S6: checks a write that a node has applied.

@@ -1,6 +1,10 @@
 //! The simulated operator. During a burst of faults, it increments a counter and runs random
 //! commands through random nodes. Afterwards it reverts its changes, and retries until that succeeds.
 
+mod state;
+
+use self::state::OperatorCommand;
+pub(super) use self::state::{Operator, OperatorTask};
 use super::faults::FaultMix;
 use super::node::Standing;
 use super::requests;
@@ -8,63 +12,18 @@ use super::scenario::Takeover;
 use super::workload::GROUP;
 use super::world::{DaemonEvent, World};
 use super::writes::Waiter;
+use crate::cib::Command;
 use crate::cib::status::cleanup::resources_to_clean;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
-use crate::cib::{Cib, Command};
-use crate::coordinator;
-use crate::executor;
 use crate::node::reports::flatten_transactions;
 use crate::raft::{ClusterChange, Level, MemberRole, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
+use crate::{coordinator, executor};
 
 /// Interval between cleanups after a burst in which an agent failed.
 const CLEANUP_INTERVAL_MS: u64 = 10_000;
-
-/// What the operator remembers.
-#[derive(Debug, Default)]
-pub(super) struct Operator {
-    /// When `level-limit` is raised.
-    raises_at: u64,
-    /// The commands to choose from in this burst.
-    commands: Vec<OperatorCommand>,
-    /// The CIB as saved before this burst.
-    saved: Option<Cib>,
-    /// The only node that is ever removed.
-    removable: Option<usize>,
-    pub(super) has_changed_voters: bool,
-    cleaned_at: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OperatorCommand {
-    Increment,
-    SetAttribute,
-    PushSavedCib,
-    DeleteHistory,
-    Cleanup,
-    Refresh,
-    Reload,
-    Maintenance,
-    Standby,
-    Move,
-    Shutdown,
-    Remove,
-    Join,
-}
-
-/// What the operator must still do before the cluster can settle.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum OperatorTask {
-    RaiseLevel,
-    RevertChanges,
-    RestoreVote(usize),
-    PowerOffRemovedNode(usize),
-    /// A node that was cut off from its storage rejoins only after a reboot.
-    RebootFencedNode(usize),
-    SetAttribute(usize),
-}
 
 impl World {
     pub(super) fn start_operator(&mut self) {

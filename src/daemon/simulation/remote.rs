@@ -1,71 +1,29 @@
 //! A simulated remote node, and the members' connections to it. The state machines at both ends and
 //! the writer of the remote node's results are the production code.
 
-use std::collections::{BTreeMap, VecDeque};
+mod state;
 
-use tokio::sync::{mpsc, watch};
+use std::collections::VecDeque;
 
+use self::state::{OpenConnection, Stream};
+pub(super) use self::state::{RemoteEnd, RemoteEvent, RemoteLinks};
+use super::workload::REMOTE_NODE;
 use super::world::{DaemonEvent, World};
 use super::writes::not_run_notice;
 use crate::coordinator;
-use crate::executor::{self, OperationCommand, Report, RunId};
+use crate::executor::{self, OperationCommand, RunId};
 use crate::node::reports;
-use crate::remote::machine::Machine;
 use crate::remote::session::{self, ConnectionId, RemoteSession};
 use crate::remote::types::{AttemptId, ConnectionTask, Effect, Event};
 use crate::remote::write::{ConnectionWriter, disconnect_command};
 use crate::rpc::{CommandStamp, FromRemote, ToRemote};
 use crate::terms::{NodeName, RscId, Term};
-
-use super::workload::REMOTE_NODE;
+use tokio::sync::mpsc;
 
 /// A connection without contact for this long is lost.
 const CONNECTION_LOSS_TIMEOUT_MS: u64 = 8_000;
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 const QUEUE_CAPACITY: usize = 1024;
-
-/// An event at either end of a connection.
-#[derive(Debug)]
-pub(super) enum RemoteEvent {
-    /// For a member.
-    Connection(Event),
-    Message(AttemptId, FromRemote),
-    /// For the remote node.
-    Session(session::Event),
-}
-
-/// A daemon's end: a member has the connection state machine, and the remote node the session.
-#[derive(Default)]
-pub(super) struct RemoteEnd {
-    machine: Machine,
-    open: Option<OpenConnection>,
-    isolations: watch::Sender<u64>,
-    session: Option<RemoteSession>,
-}
-
-struct OpenConnection {
-    attempt: AttemptId,
-    out: mpsc::Sender<ToRemote>,
-    reports: Option<mpsc::UnboundedSender<(u64, Vec<Report>)>>,
-}
-
-/// The streams between members and the remote node, and the stamp on the remote node's disk.
-#[derive(Default)]
-pub(super) struct RemoteLinks {
-    streams: BTreeMap<ConnectionId, Stream>,
-    stamp: Option<CommandStamp>,
-}
-
-/// A TCP connection: ordered and reliable, but stalled while its link is cut.
-struct Stream {
-    /// Each end's node and incarnation.
-    ends: [(usize, u64); 2],
-    attempt: AttemptId,
-    to_remote: mpsc::Receiver<ToRemote>,
-    to_member: VecDeque<FromRemote>,
-    is_closed_by_remote: bool,
-    contact_at: u64,
-}
 
 impl World {
     /// Passes an operation on the connection resource to the member's state machine.

@@ -1,12 +1,12 @@
 //! Connects each node's Raft to the simulated network and disk, and to the rest of its daemon, as
 //! the daemon's main loop does.
 
+mod state;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::task::AbortHandle;
-use uuid::Uuid;
-
+pub(super) use self::state::RaftView;
 use super::network::NetMessage;
 use super::node::{Standing, node_index};
 use super::replica::{Clock, Output, Replica};
@@ -16,31 +16,13 @@ use crate::clock;
 use crate::node::{self, Event};
 use crate::presence::{self, VoterConfigId};
 use crate::raft::simulated::Disk;
-use crate::raft::{
-    Config, Identity, Leadership, Level, Member, MemberRole, PeerLoss, Raft, State, Timing,
-    TwoNodePhase,
-};
+use crate::raft::{Config, Identity, Level, Member, MemberRole, Raft, State, Timing};
 use crate::terms::{NodeId, Term};
+use tokio::task::AbortHandle;
+use uuid::Uuid;
 
 /// Entries between two snapshots; far fewer than in production, so that short runs have some.
 const SNAPSHOT_INTERVAL: u64 = 100;
-
-/// A node's Raft state after its last run. It is kept while the daemon is down.
-#[derive(Debug, Default)]
-pub(super) struct RaftView {
-    pub(super) state: Arc<State>,
-    /// The highest known term.
-    pub(super) term: u64,
-    pub(super) leadership: Leadership,
-    /// The voter sets: one, or two in a joint configuration.
-    pub(super) voters: Vec<BTreeSet<NodeId>>,
-    pub(super) two_node: Option<TwoNodePhase>,
-    pub(super) lost_peer: Option<PeerLoss>,
-    newest_voters: (u64, u64),
-    /// What the state machines were last told.
-    announced_voters: VoterConfigId,
-    announced_level: Level,
-}
 
 pub(super) fn identity(id: NodeId) -> Identity {
     Identity {

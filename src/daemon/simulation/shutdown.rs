@@ -1,8 +1,11 @@
 //! How a simulated daemon exits on request: a reload, which keeps resources running, or a graceful
 //! shutdown. The decisions of a shutdown are those of the production code.
 
+mod state;
+
 use std::time::Duration;
 
+pub(super) use self::state::{DaemonExit, Shutdown};
 use super::world::{DaemonEvent, World};
 use super::writes::Waiter;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
@@ -21,35 +24,6 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a reload waits for running operations, and for another node to take over leadership.
 const OPERATIONS_TIMEOUT_MS: u64 = 60_000;
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How a daemon exits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DaemonExit {
-    /// Killed, or shut down with resources still active.
-    Killed,
-    Reload,
-    /// Clean shutdown: the guard exits too.
-    Clean,
-}
-
-/// How far a daemon is on its way to an exit.
-#[derive(Default)]
-pub(super) enum Shutdown {
-    #[default]
-    NotRequested,
-    /// A reload waits for running operations, at most until this time.
-    Reloading(u64),
-    /// The shutdown request is being written, at most until this time.
-    Requesting(u64),
-    Stopping(ShutdownProgress, UnmanagedCache),
-    Exiting,
-}
-
-impl Shutdown {
-    pub(super) fn is_requested(&self) -> bool {
-        !matches!(self, Self::NotRequested)
-    }
-}
 
 impl World {
     pub(super) fn request_reload(&mut self, n: usize) {

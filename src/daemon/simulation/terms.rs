@@ -1,48 +1,16 @@
 //! Invariants on terms and incarnations: which node may lead and issue commands, and how long a
 //! command stays valid. They are checked against the actual sequence of messages and actions.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod state;
 
+use std::collections::BTreeSet;
+
+pub(super) use self::state::{IssuedCommand, TermHistory};
 use super::node::{Standing, node_index};
 use super::world::World;
 use crate::coordinator::CommandAuthority;
 use crate::executor;
 use crate::terms::{NodeName, Term};
-
-/// A command for an executor. Holds the node, resource, task and term, and the incarnation that the
-/// node had when the command was issued.
-#[derive(Debug)]
-pub(super) struct IssuedCommand {
-    operation: (usize, String, String),
-    term: u64,
-    incarnation: u64,
-}
-
-/// The observed history of terms and incarnations.
-#[derive(Debug, Default)]
-pub(super) struct TermHistory {
-    /// The leader of each term.
-    leaders: BTreeMap<u64, usize>,
-    /// When each node was last the leader.
-    led_at: BTreeMap<usize, u64>,
-    /// The last time at which there was a leader, or no majority that could have elected one.
-    leaderless_since: u64,
-    /// The target's incarnation when each command was issued, by transition key.
-    issued: BTreeMap<String, u64>,
-    /// Term and incarnation of accepted commands that have not started, by node, resource and task.
-    accepted: BTreeMap<(usize, String, String), (u64, u64)>,
-    /// The newest term in which any node began a start or promotion.
-    pub(super) newest_start: u64,
-    /// The newest term in which fencing of each node was requested.
-    fencing: BTreeMap<usize, u64>,
-    /// Fencing requests as (coordinator, target) pairs. A coordinator's entries are cleared when
-    /// its `CommandAuthority` changes.
-    fencing_requested: BTreeSet<(usize, usize)>,
-    /// The incarnation that was reported dead, by coordinator and fenced node.
-    reported_dead: BTreeMap<(usize, usize), u64>,
-    /// The last incarnation that was reported alive, by coordinator and node.
-    reported_alive: BTreeMap<(usize, usize), u64>,
-}
 
 /// All nodes know the leader at most this long after the last network change.
 const LEADER_KNOWN_WITHIN_MS: u64 = 1_500;

@@ -1,71 +1,29 @@
 //! A daemon's outgoing requests: Raft writes, reports, and commands that are retried until they get
 //! a response.
 
+mod state;
+
 use std::time::Duration;
 
-use tokio::task::AbortHandle;
-use uuid::Uuid;
-
+use self::state::WriteKind;
+pub(super) use self::state::{Delivery, PendingWrite, Waiter, WriteKey};
 use super::network::NetMessage;
 use super::node::node_index;
 use super::world::{DaemonEvent, World};
-use crate::attributes;
 use crate::cib::Command;
-use crate::coordinator;
-use crate::deliver;
-use crate::executor;
 use crate::node::Event;
 use crate::node::reports::ReportBatch;
 use crate::raft::{ClientWrite, Raft};
 use crate::result_writer::{WriteResult, write_and_apply, write_until_done};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeId, Term, TransitionKey};
+use crate::{attributes, coordinator, deliver, executor};
 
 /// Retry interval, in milliseconds.
 const RETRY_INTERVAL_MS: u64 = 100;
 
 /// Number of times the coordinator is notified that an action will not run.
 const NOTIFY_ATTEMPTS: u32 = 10;
-
-/// A write's client and sequence number.
-pub(super) type WriteKey = (Uuid, u64);
-
-#[derive(Clone, Copy)]
-enum WriteKind {
-    Report,
-    Node,
-    Other,
-}
-
-/// The component that waits for a write's result.
-#[derive(Debug)]
-pub(super) enum Waiter {
-    Coordinator(coordinator::WriteId),
-    Attributes(attributes::WriteId),
-    Reports(ReportBatch),
-    Client,
-    /// The request for a graceful shutdown.
-    Shutdown,
-}
-
-/// A write that has no response yet.
-#[derive(Debug)]
-pub(super) struct PendingWrite {
-    pub(super) waiter: Waiter,
-    task: AbortHandle,
-}
-
-/// A command that its target has not accepted yet.
-#[derive(Debug)]
-pub(super) struct Delivery {
-    to: NodeId,
-    incarnation: u64,
-    is_for_remote: bool,
-    term: Term,
-    command: executor::Command,
-    retry_at: u64,
-    rejections: u32,
-}
 
 /// Submits a write with the function that the daemon uses for this kind of write.
 async fn submit(raft: Raft, write: ClientWrite, kind: WriteKind) -> Result<(), String> {

@@ -1,5 +1,9 @@
 //! What the simulator needs to run the production Raft code: a disk in memory, a way to start on
 //! that disk, and the seeded bugs that stand for bugs inside openraft.
+//!
+//! Inputs: a simulated disk, a transport, and Raft messages to alter.
+//! Outputs: a running Raft.
+//! Side effects: none outside that disk and transport.
 
 mod disk;
 

@@ -1,0 +1,38 @@
+//! The observed history of terms, incarnations and commands.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A command for an executor. Holds the node, resource, task and term, and the incarnation that the
+/// node had when the command was issued.
+#[derive(Debug)]
+pub(in crate::simulation) struct IssuedCommand {
+    pub(super) operation: (usize, String, String),
+    pub(super) term: u64,
+    pub(super) incarnation: u64,
+}
+
+/// The observed history of terms and incarnations.
+#[derive(Debug, Default)]
+pub(in crate::simulation) struct TermHistory {
+    /// The leader of each term.
+    pub(super) leaders: BTreeMap<u64, usize>,
+    /// When each node was last the leader.
+    pub(super) led_at: BTreeMap<usize, u64>,
+    /// The last time at which there was a leader, or no majority that could have elected one.
+    pub(super) leaderless_since: u64,
+    /// The target's incarnation when each command was issued, by transition key.
+    pub(super) issued: BTreeMap<String, u64>,
+    /// Term and incarnation of accepted commands that have not started, by node, resource and task.
+    pub(super) accepted: BTreeMap<(usize, String, String), (u64, u64)>,
+    /// The newest term in which any node began a start or promotion.
+    pub(in crate::simulation) newest_start: u64,
+    /// The newest term in which fencing of each node was requested.
+    pub(super) fencing: BTreeMap<usize, u64>,
+    /// Fencing requests as (coordinator, target) pairs. A coordinator's entries are cleared when
+    /// its `CommandAuthority` changes.
+    pub(super) fencing_requested: BTreeSet<(usize, usize)>,
+    /// The incarnation that was reported dead, by coordinator and fenced node.
+    pub(super) reported_dead: BTreeMap<(usize, usize), u64>,
+    /// The last incarnation that was reported alive, by coordinator and node.
+    pub(super) reported_alive: BTreeMap<(usize, usize), u64>,
+}
