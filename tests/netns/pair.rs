@@ -227,8 +227,8 @@ fn replaces_keepalived() {
     assert!(lab.is_running(&backup));
 
     pair.expect_no_effect("the backup is replaced", || {
-        let output = pair.succeeds("host2", "systole pair FILE");
-        assert!(output.contains("backup of 10.77.0.1"), "{output}");
+        pair.succeeds("host2", "systole pair FILE");
+        pair.await_status("host2", "backup of 10.77.0.1");
     });
     pair.expect("the master is replaced", "host1", GAP_MS, || {
         pair.succeeds("host1", "systole pair FILE");

@@ -264,12 +264,12 @@ fn upgrade_causes_no_resource_action(commit: &str) {
     assert_eq!(it.read("actions"), before);
 }
 
-/// A node that crashes shortly after the daemons' start counts as online for several seconds.
+/// A node that is cut off counts as online until the loss timeout.
 fn status_says_what_recovery_waits_for() {
     crate::cluster::on_stage_of(3, false, |stage| {
         let lost = stage.active();
         let survivor = if lost == "host1" { "host2" } else { "host1" };
-        stage.lab.crash(&lost).unwrap();
+        stage.lab.cut(&lost).unwrap();
         let line = format!("NOT RESPONDING: {lost}. Recovery waits for");
         let is_shown = || {
             let status = stage.cluster.crm(survivor, &["status"]);
