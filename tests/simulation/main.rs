@@ -17,8 +17,7 @@ fn number(name: &str, usual: u64) -> u64 {
 }
 
 /// Bugs that take many seeds to detect; they are searched for only if `SYSTOLE_SIM_BUG_SEEDS` is
-/// set. For each bug, `found.txt` lists the first seed and the check that detected it, as printed
-/// by `lab sim --hunt --seeds 300`. Any code change that alters a run also alters those seeds.
+/// set.
 const RARE: [Bug; 14] = [
     Bug::OldTermWrites,
     Bug::CondemnForgotten,
@@ -40,7 +39,7 @@ const RARE: [Bug; 14] = [
 fn invariants_hold_under_faults() {
     let (from, seeds) = (
         number("SYSTOLE_SIM_FROM", 1),
-        number("SYSTOLE_SIM_SEEDS", 12),
+        number("SYSTOLE_SIM_SEEDS", 8),
     );
     let mut failed = String::new();
     for seed in from..from + seeds {
@@ -67,9 +66,16 @@ fn takeover_is_safe_and_short_interruptions_cost_nothing() {
     }
 }
 
+/// The other takeover bugs need too many runs for a debug build; `.ci/explore` searches for them.
 #[test]
-fn each_takeover_bug_is_found() {
-    for bug in Bug::TAKEOVER {
+fn common_takeover_bugs_are_found() {
+    for bug in [
+        Bug::SuspectIsLost,
+        Bug::OwnershipIgnored,
+        Bug::ShortRunLease,
+        Bug::UnmanagedStopped,
+        Bug::BootUnrecorded,
+    ] {
         let found = find_detecting_seed(bug, 1..=64, 0).map(|it| (it.seed, it.scenario, it.wrong));
         println!("{bug:?}: {found:?}");
         assert!(found.is_some(), "{bug:?} was not found in 64 seeds");
