@@ -12,7 +12,7 @@ type Files = [Vec<u8>; 2];
 
 /// A simulated disk. Clones share it.
 ///
-/// A sync returns at once, but takes effect only at [`Disk::flush`]. Until then, the simulator
+/// A sync returns at once, but takes effect only at `Disk::flush`. Until then, the simulator
 /// treats the writing thread as blocked, so the power can fail anywhere in a commit.
 #[derive(Debug, Clone, Default)]
 pub struct Disk(Arc<Mutex<DiskState>>);
