@@ -52,10 +52,7 @@ fn walk<'a>(
 fn is_simple_step(step: &Step) -> bool {
     step.axis == Axis::Child
         && step.test != NodeTest::Any
-        && step
-            .predicates
-            .iter()
-            .all(|predicate| evaluate_predicate(predicate, &mut |_, _| true).is_some())
+        && (step.predicates.iter()).all(|predicate| evaluate_predicate(predicate, None).is_some())
 }
 
 fn matches_step(element: &Element, step: &Step) -> bool {
@@ -63,35 +60,43 @@ fn matches_step(element: &Element, step: &Step) -> bool {
         NodeTest::Name(name) => element.is(name),
         NodeTest::Named | NodeTest::Any => true,
     };
-    named
-        && step.predicates.iter().all(|predicate| {
-            let has = &mut |name: &str, value: Option<&str>| match value {
-                Some(value) => element.get(name) == Some(value),
-                None => element.has(name),
-            };
-            evaluate_predicate(predicate, has) == Some(true)
-        })
+    let holds = |predicate| evaluate_predicate(predicate, Some(element)) == Some(true);
+    named && step.predicates.iter().all(holds)
 }
 
-/// Evaluates a predicate that consists of attribute tests, calling `has` for each test. Returns
-/// `None` for any other kind of predicate.
-fn evaluate_predicate(
-    expr: &Expr,
-    has: &mut dyn FnMut(&str, Option<&str>) -> bool,
-) -> Option<bool> {
+/// Whether a relative path of simple steps selects anything below `element`.
+fn has_match(element: &Element, steps: &[Step]) -> bool {
+    steps.split_first().is_none_or(|(step, rest)| {
+        (element.children()).any(|child| matches_step(child, step) && has_match(child, rest))
+    })
+}
+
+/// Evaluates a predicate that tests for attributes, their values, and descendants on simple paths.
+/// Returns `None` for any other kind of predicate, which does not depend on the element.
+fn evaluate_predicate(expr: &Expr, element: Option<&Element>) -> Option<bool> {
     match expr {
-        Expr::And(a, b) => Some(evaluate_predicate(a, has)? & evaluate_predicate(b, has)?),
+        Expr::And(a, b) => Some(evaluate_predicate(a, element)? & evaluate_predicate(b, element)?),
         Expr::Call(Function::Not, arguments) => match arguments.as_slice() {
-            [argument] => evaluate_predicate(argument, has).map(|holds| !holds),
+            [argument] => evaluate_predicate(argument, element).map(|holds| !holds),
             _ => None,
         },
         Expr::Compare(Comparison::Equal, a, b) => match (&**a, &**b) {
             (Expr::Literal(value), path) | (path, Expr::Literal(value)) => {
-                Some(has(attribute_name(path)?, Some(value)))
+                let name = attribute_name(path)?;
+                Some(element.and_then(|it| it.get(name)) == Some(value))
             }
             _ => None,
         },
-        path => Some(has(attribute_name(path)?, None)),
+        Expr::Path {
+            absolute: false,
+            steps,
+        } if !steps.is_empty() && steps.iter().all(is_simple_step) => {
+            Some(element.is_some_and(|it| has_match(it, steps)))
+        }
+        path => {
+            let name = attribute_name(path)?;
+            Some(element.is_some_and(|it| it.has(name)))
+        }
     }
 }
 

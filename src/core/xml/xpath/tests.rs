@@ -158,6 +158,10 @@ fn fast_path_matches_general_evaluation() {
         "/cib/status/node_state[@id='2' and not(@uname='n2')]",
         "/cib/status/node_state[not(@crmd)]",
         "/cib/status/node_state[not(@uname)]",
+        "/cib[status/node_state[@id='2'][not(@uname='n1')]]",
+        "/cib[not(status/node_state[@id='2'])]",
+        "/cib[not(status/node_state[@id='3'])]",
+        "/cib/configuration/resources/*[primitive and @id]",
     ] {
         assert_eq!(find(path), find(&format!("({path})")), "{path}");
     }
