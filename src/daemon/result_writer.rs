@@ -130,7 +130,7 @@ impl WriterTask {
             }
             let cib = self.raft.local().cib.clone();
             waiting.rules.clone_from(&self.rules.borrow());
-            let Some((batch, command)) = waiting.next_batch(&cib) else {
+            let Some((mut batch, command)) = waiting.next_batch(&cib) else {
                 continue;
             };
             let origin = cib::Origin {
@@ -147,6 +147,7 @@ impl WriterTask {
                 _ = isolation_watch.changed() => WriteResult::Abandoned,
             };
             if let WriteResult::Rejected = written {
+                waiting.requeue_results(&mut batch);
                 for (key, why) in batch.unrecorded_actions() {
                     self.notifier.notify_not_executed(key.clone(), why);
                 }

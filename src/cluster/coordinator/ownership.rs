@@ -230,12 +230,29 @@ pub(crate) fn identity_element(node_id: &str, resource: &str) -> Element {
 
 /// Creates an entry, or merges into the existing one.
 pub(crate) fn merge(owner: Element) -> Command {
+    merge_if(owner, "")
+}
+
+/// Like [`merge`], but fails if another node has an entry for the resource. With `role`, only an
+/// entry in that role counts. Entries that the coordinator's own check may disregard do not count.
+pub(crate) fn merge_exclusively(owner: Element, role: Option<&str>) -> Command {
+    let [resource, node_id] =
+        ["resource", "node-id"].map(|name| literal(owner.get(name).unwrap_or_default()));
+    let role = role.map(|role| format!("[@role={}]", literal(role)));
+    let rival = format!(
+        "owner[@resource={resource}][not(@node-id={node_id})][not(@guest='true')]\
+         [not(@on-loss='{}')]{}",
+        LeaseExpiryAction::Ignore.as_str(),
+        role.unwrap_or_default()
+    );
+    merge_if(owner, &format!("[not(ownership/{rival})]"))
+}
+
+/// Merges an entry if the status section meets `condition`, a list of XPath predicates.
+fn merge_if(owner: Element, condition: &str) -> Command {
     let status = Element::new("status").with_child(Element::new("ownership").with_child(owner));
-    Command::new(
-        Op::Modify,
-        Target::XPath("/cib/status".into()),
-        Some(status),
-    )
+    let target = Target::XPath(format!("/cib/status{condition}"));
+    Command::new(Op::Modify, target, Some(status))
 }
 
 /// Merges into an entry; fails if there is none.

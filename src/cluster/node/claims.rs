@@ -1,11 +1,15 @@
 //! This node's writes to the ownership record. Claims (new entries) and releases are written in the
 //! same transaction as the executor reports that cause them.
+//!
+//! The claim for a start or promotion is exclusive: Raft rejects it if another node holds the
+//! resource. Of two commands that are in flight at once, only one therefore runs.
 
 use super::stop_rules::StopRules;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::cib::{Cib, Command, Op};
 use crate::coordinator::{self, ownership};
 use crate::executor::{Execution, Report};
+use crate::seeded::{Bug, seeded};
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 use crate::xml::{Element, xpath::literal};
 
@@ -16,6 +20,8 @@ pub(super) struct OwnershipClaims<'a> {
     pub(super) identity: &'a NodeIdentity,
     pub(super) incarnation: Option<u64>,
     pub(super) rules: Option<&'a StopRules>,
+    /// Whether all members maintain the record. Otherwise it may have outdated entries.
+    pub(super) is_record_complete: bool,
 }
 
 impl OwnershipClaims<'_> {
@@ -70,7 +76,17 @@ impl OwnershipClaims<'_> {
             }
             _ => return None,
         };
-        Some(ownership::merge(owner.with("pending", key)))
+        let owner = owner.with("pending", key);
+        let is_enforced = self.is_record_complete && !seeded(Bug::OwnershipIgnored);
+        Some(match execution.op.task {
+            Verb::Start if is_enforced && is_single_instance(self.cib, rsc) => {
+                ownership::merge_exclusively(owner, None)
+            }
+            Verb::Promote if is_enforced && has_single_promoted_instance(self.cib, rsc) => {
+                ownership::merge_exclusively(owner, Some(ownership::PROMOTED))
+            }
+            _ => ownership::merge(owner),
+        })
     }
 
     fn command_for_result(&self, execution: &Execution, condition: &str) -> Option<Command> {
@@ -155,6 +171,36 @@ pub fn guarded_targets(cib: &Cib, write: &Command, source: &str) -> Vec<(String,
         .filter(|it| it.is("owner"))
         .filter_map(target)
         .collect()
+}
+
+/// Returns the top-level resource that is or contains this primitive.
+fn top_level_resource<'a>(cib: &'a Cib, rsc: &RscId) -> Option<&'a Element> {
+    fn contains(resource: &Element, id: &str) -> bool {
+        match resource.tag() {
+            "primitive" => resource.id() == Some(id),
+            "group" | "clone" | "master" => resource.children().any(|it| contains(it, id)),
+            _ => false,
+        }
+    }
+    let mut all = cib.section("resources")?.children();
+    all.find(|it| contains(it, rsc.base()))
+}
+
+fn is_single_instance(cib: &Cib, rsc: &RscId) -> bool {
+    top_level_resource(cib, rsc).is_some_and(|it| it.is("primitive") || it.is("group"))
+}
+
+/// Whether the configuration certainly allows only one promoted instance, whatever its rules and
+/// references resolve to.
+fn has_single_promoted_instance(cib: &Cib, rsc: &RscId) -> bool {
+    let may_allow_more = |it: &Element| {
+        let is_limit = matches!(it.get("name"), Some("promoted-max" | "master-max"));
+        it.has("id-ref") || is_limit && it.get("value") != Some("1")
+    };
+    top_level_resource(cib, rsc).is_some_and(|clone| {
+        let sources = cib.section("rsc_defaults").into_iter().chain([clone]);
+        !sources.flat_map(Element::descendants).any(may_allow_more)
+    })
 }
 
 /// Whether the resource belongs in the ownership record. Fence devices have nothing to stop, and a

@@ -19,6 +19,10 @@ pub struct ReportBatch {
     reports: Vec<Report>,
     /// The stop rules that supply the expiry commitments of new claims. A remote node has none.
     rules: Option<Arc<StopRules>>,
+    /// Whether the cluster level is high enough that all members maintain the ownership record.
+    pub is_record_complete: bool,
+    /// The incarnation of the queue from which the batch was taken.
+    incarnation: ReportIncarnation,
 }
 
 impl ReportBatch {
@@ -44,6 +48,8 @@ impl ReportBatch {
             identity: identity.clone(),
             reports,
             rules: None,
+            is_record_complete: false,
+            incarnation: (0, None),
         })
     }
 
@@ -81,6 +87,7 @@ impl ReportBatch {
             identity,
             incarnation,
             rules: self.rules.as_deref(),
+            is_record_complete: self.is_record_complete,
         };
         let claims = self
             .reports
@@ -94,6 +101,16 @@ impl ReportBatch {
             commands.insert(0, record::require_incarnation(identity, incarnation));
         }
         Some(Command::transaction(commands))
+    }
+
+    /// Handles a rejected write. The cause may be an exclusive claim of a pending entry, so all
+    /// other reports return to the front of the queue, to be written without those entries.
+    pub fn requeue_results(&mut self, waiting: &mut VecDeque<Report>) {
+        let is_pending = |report: &Report| matches!(report, Report::Pending(_));
+        if self.reports.iter().any(is_pending) {
+            let others: Vec<Report> = self.reports.extract_if(.., |it| !is_pending(it)).collect();
+            (others.into_iter().rev()).for_each(|report| waiting.push_front(report));
+        }
     }
 
     /// Returns the executor events that acknowledge the batch's pending entries.
@@ -171,11 +188,20 @@ impl ReportQueue {
         lost
     }
 
+    /// Handles the rejection of the batch that was taken last; see [`ReportBatch::requeue_results`].
+    pub fn requeue_results(&mut self, batch: &mut ReportBatch) {
+        if batch.incarnation == self.incarnation {
+            batch.requeue_results(&mut self.reports);
+        }
+    }
+
     /// Returns the next batch and its write, or `None` if no queued report affects the CIB.
     pub fn next_batch(&mut self, cib: &Cib) -> Option<(ReportBatch, Command)> {
         loop {
             let mut batch = ReportBatch::take_next_for(&mut self.reports, &self.identity)?;
             batch.rules.clone_from(&self.rules);
+            batch.is_record_complete = self.rules.is_some();
+            batch.incarnation = self.incarnation;
             if let Some(command) = batch.command(cib, self.incarnation.1) {
                 return Some((batch, command));
             }

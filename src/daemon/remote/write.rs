@@ -19,7 +19,7 @@ use crate::cib::{self, Cib, Command, Op, Target};
 use crate::clock::wall_s;
 use crate::executor::{self, Event, Report};
 use crate::node::reports::ReportBatch;
-use crate::raft::{ClientWrite, Raft};
+use crate::raft::{ClientWrite, Level, Raft};
 use crate::result_writer::{self, WriteResult};
 use crate::rpc::{CommandStamp, ToRemote};
 use crate::terms::{ExecStatus, NodeName, OpKey, Term, TransitionKey};
@@ -79,8 +79,9 @@ impl ConnectionWriter {
             let cib = self.raft.local().cib.clone();
             let mut waiting: VecDeque<Report> = reports.into();
             waiting.retain(|report| !is_already_recorded(&cib, &self.node, report));
-            while let Some(batch) = ReportBatch::take_next_for(&mut waiting, &identity) {
+            while let Some(mut batch) = ReportBatch::take_next_for(&mut waiting, &identity) {
                 let cib = self.raft.local().cib.clone();
+                batch.is_record_complete = self.raft.local().level() >= Level::OWNERSHIP;
                 let Some(command) = batch.command(&cib, None) else {
                     continue;
                 };
@@ -94,6 +95,7 @@ impl ConnectionWriter {
                         Some(by) => return format!("the CIB records a newer connection ({by})"),
                         None => return "the remote node was fenced".into(),
                     }
+                    batch.requeue_results(&mut waiting);
                     for (key, why) in batch.unrecorded_actions() {
                         (self.notify_not_executed)(key.clone(), why);
                     }

@@ -196,7 +196,10 @@ impl World {
             Waiter::Attributes(id) => {
                 self.step_attributes(n, attributes::Event::Written(id, result));
             }
-            Waiter::Reports(batch) => {
+            Waiter::Reports(mut batch) => {
+                if result.is_err() {
+                    self.nodes[n].daemon.unwritten.requeue_results(&mut batch);
+                }
                 for (key, why) in batch.unrecorded_actions().filter(|_| result.is_err()) {
                     self.schedule_not_run_notice(n, key.clone(), why, false);
                 }

@@ -153,3 +153,90 @@ fn a_claim_precedes_the_start_and_only_a_stop_or_probe_ends_it() {
         Some((true, false, false))
     );
 }
+
+/// Two nodes that write to one CIB.
+struct Rivals {
+    cib: Cib,
+    queues: [ReportQueue; 2],
+}
+
+impl Rivals {
+    fn new(resources: &str, is_record_complete: bool) -> Self {
+        let text = format!(
+            "<cib><configuration><resources>{resources}</resources></configuration><status/></cib>"
+        );
+        let queue = |id: u32| ReportQueue {
+            rules: is_record_complete.then(Arc::default),
+            ..ReportQueue::new(NodeId(id), &NodeName::from(format!("h{id}")))
+        };
+        Self {
+            cib: Cib::parse(&text, &crate::xml::Limits::default()).expect("a CIB"),
+            queues: [queue(1), queue(2)],
+        }
+    }
+
+    /// Writes a node's reports. Returns whether all of its pending operations may run.
+    fn report(&mut self, node: usize, reports: Vec<Report>) -> bool {
+        let (queue, mut may_run) = (&mut self.queues[node], true);
+        queue.enqueue((0, None), reports);
+        while let Some((mut batch, command)) = queue.next_batch(&self.cib) {
+            let applied = apply(&self.cib, &command);
+            if applied.answer.is_err() {
+                queue.requeue_results(&mut batch);
+                assert_eq!(batch.unrecorded_actions().count(), 0, "a result is lost");
+                may_run = false;
+            }
+            self.cib = applied.cib;
+        }
+        may_run
+    }
+
+    fn begins(&mut self, node: usize, op: &str) -> bool {
+        self.report(node, vec![Report::Pending(execution(op, 193))])
+    }
+}
+
+#[test]
+fn only_one_of_two_starts_in_flight_may_run() {
+    let primitive = r#"<primitive id="a"/>"#;
+    for resources in [primitive, &format!(r#"<group id="g">{primitive}</group>"#)] {
+        let mut nodes = Rivals::new(resources, true);
+        assert!(nodes.begins(0, "a_start_0"));
+        assert!(nodes.begins(0, "a_start_0"), "its own claim is no obstacle");
+        assert!(!nodes.begins(1, "a_start_0"));
+        nodes.report(0, vec![result("a_stop_0", 0)]);
+        assert!(nodes.begins(1, "a_start_0"));
+    }
+}
+
+#[test]
+fn rejected_claim_loses_no_result_of_its_batch() {
+    let mut nodes = Rivals::new(r#"<primitive id="a"/>"#, true);
+    nodes.begins(0, "a_start_0");
+    let start = Report::Pending(execution("a_start_0", 193));
+    assert!(!nodes.report(1, vec![result("b_monitor_0", 7), start]));
+    assert!(nodes.cib.root().find_id("b_last_0").is_some());
+}
+
+#[test]
+fn promotion_is_exclusive_unless_the_clone_allows_more() {
+    let second_promotion_runs = |meta: &str| {
+        let clone = format!(
+            r#"<clone id="c"><meta_attributes id="m">{meta}</meta_attributes><primitive id="a"/></clone>"#
+        );
+        let mut nodes = Rivals::new(&clone, true);
+        assert!(nodes.begins(0, "a_start_0") && nodes.begins(1, "a_start_0"));
+        assert!(nodes.begins(0, "a_promote_0"));
+        nodes.begins(1, "a_promote_0")
+    };
+    assert!(!second_promotion_runs(""));
+    assert!(second_promotion_runs(
+        r#"<nvpair id="p" name="promoted-max" value="2"/>"#
+    ));
+}
+
+#[test]
+fn claims_are_not_exclusive_while_the_record_is_incomplete() {
+    let mut nodes = Rivals::new(r#"<primitive id="a"/>"#, false);
+    assert!(nodes.begins(0, "a_start_0") && nodes.begins(1, "a_start_0"));
+}
