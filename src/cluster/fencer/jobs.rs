@@ -497,7 +497,8 @@ impl Jobs {
         is_sbd && slot_states.is_some_and(|(incarnation, now)| now == (incarnation, Disks::NONE))
     }
 
-    fn sbd_slot(&self, node: &NodeName) -> (u64, Disks) {
+    /// Returns a node's incarnation, and the shared disks on which it watches its SBD slot.
+    pub(super) fn sbd_slot(&self, node: &NodeName) -> (u64, Disks) {
         let same = |name: &&NodeName| name.as_str().eq_ignore_ascii_case(node.as_str());
         let name = self.slots.keys().find(same);
         name.map_or((0, Disks::NONE), |name| self.slots[name])

@@ -224,6 +224,7 @@ impl Machine {
                 && op.request.target == request.target
                 && op.request.action == request.action
         };
+        let (target_incarnation, _) = self.jobs.sbd_slot(&request.target);
         if let Some(running) = self.operations.iter_mut().find(same) {
             tracing::info!(
                 node = %request.target,
@@ -231,7 +232,7 @@ impl Machine {
                 "fencing request for node {} merged into an operation in progress",
                 request.target
             );
-            running.merge_request(request);
+            running.merge_request(request, target_incarnation);
             return;
         }
         let id = self.allocate_op_id();
@@ -247,7 +248,8 @@ impl Machine {
         let same = |(name, _): &(&NodeName, &u64)| same_node(name, &request.target);
         let watchdog_ms = self.watchdogs.iter().find(same).map_or(0, |(_, ms)| *ms);
         let peers = &self.peers;
-        let operation = Operation::begin(now, id, request, peers, levels, watchdog_ms, out);
+        let mut operation = Operation::begin(now, id, request, peers, levels, watchdog_ms, out);
+        operation.target_incarnation = target_incarnation;
         self.publish(operation.record(now), out);
         self.operations.push(operation);
     }
@@ -524,6 +526,10 @@ impl Machine {
             for request in std::iter::once(op.request).chain(op.waiters) {
                 out.push_effect(Effect::Done(request, op.id.clone(), outcome.clone()));
             }
+            for request in op.late_requests {
+                let outcome = outcome_for_late_request(&request, &outcome);
+                out.push_effect(Effect::Done(request, op.id.clone(), outcome));
+            }
         }
     }
 
@@ -544,6 +550,22 @@ impl Machine {
                 }),
             );
         }
+    }
+}
+
+/// Returns the result for a request that names a later incarnation of the target than the operation
+/// did. Only a manual confirmation is as recent as the result itself.
+fn outcome_for_late_request(request: &Request, outcome: &Outcome) -> Outcome {
+    if outcome.result.is_err() || outcome.delegate.as_deref() == Some(MANUAL_CONFIRMATION_DELEGATE)
+    {
+        return outcome.clone();
+    }
+    Outcome {
+        delegate: None,
+        result: Err(Failure::Failed(format!(
+            "{} rejoined while an earlier operation was fencing it, and must be fenced again",
+            request.target
+        ))),
     }
 }
 

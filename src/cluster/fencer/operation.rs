@@ -58,6 +58,11 @@ pub(super) struct Operation {
     pub(super) request: Request,
     /// Identical later requests, which get the same result.
     pub(super) waiters: Vec<Request>,
+    /// The target's incarnation when the operation began, according to the CIB.
+    pub(super) target_incarnation: u64,
+    /// Requests that arrived after a device may have acted and the target had rejoined. The device's
+    /// success proves nothing about the target's new incarnation.
+    pub(super) late_requests: Vec<Request>,
     phase: Phase,
     responses: PeerCapabilities,
     /// The fencer incarnation that each peer sent in its response.
@@ -144,6 +149,8 @@ impl Operation {
             requeries_left: MAX_REQUERIES,
             request,
             waiters: Vec::new(),
+            target_incarnation: 0,
+            late_requests: Vec::new(),
             phase: Phase::Querying,
             responses: PeerCapabilities::new(),
             incarnations: BTreeMap::new(),
@@ -235,9 +242,15 @@ impl Operation {
         });
     }
 
-    /// Merges an identical request. The new requester needs a result, so an earlier withdrawal no
-    /// longer applies.
-    pub(super) fn merge_request(&mut self, request: Request) {
+    /// Merges an identical request for this incarnation of the target. The new requester needs a
+    /// result, so an earlier withdrawal no longer applies.
+    pub(super) fn merge_request(&mut self, request: Request, target_incarnation: u64) {
+        if self.phase == Phase::Querying {
+            self.target_incarnation = target_incarnation;
+        }
+        if self.target_incarnation != target_incarnation {
+            return self.late_requests.push(request);
+        }
         self.withdrawn = false;
         self.waiters.push(request);
     }
