@@ -6,6 +6,7 @@
 //!   start, monitor ─────────► monitor ────────┴─► queue of the device ──► agent ──► answer
 //! ```
 
+mod cancellation;
 mod power;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,8 +34,6 @@ const METADATA_BACKOFF_MS: (u64, u64) = (10_000, 160_000);
 const RETRY_WITHIN_PERCENT: u64 = 70;
 /// Initial and maximum backoff before a retry. It doubles with each failure.
 const RETRY_BACKOFF_MS: (u64, u64) = (1_000, 8_000);
-/// Number of cancellations remembered, in case one arrives before its [`DeviceRunRequest`].
-const MAX_CANCELLATIONS: usize = 64;
 
 /// The local fence devices and their jobs.
 #[derive(Debug, Default)]
@@ -374,53 +373,6 @@ impl Jobs {
             began: None,
             run: None,
             fenced_target: None,
-        });
-    }
-
-    /// Drops queued fencing jobs of older terms, and disables retries for running jobs of older
-    /// terms. Their target may have rejoined since they were requested. // rules/safety S4
-    pub(super) fn on_term_seen(&mut self, newest: Term, out: &mut StepOutput) {
-        self.jobs.retain_mut(|job| match &job.kind {
-            JobKind::Fence {
-                to,
-                request_id,
-                term: Some(term),
-                ..
-            } if *term < newest => {
-                if job.run.is_none() {
-                    out.send(
-                        to,
-                        Message::Answer(*request_id, FencerResponse::OldTerm(newest)),
-                    );
-                }
-                job.attempts_left = 1;
-                job.run.is_some()
-            }
-            _ => true,
-        });
-    }
-
-    /// Cancels a fencing job. If its agent is running, the job continues but is not retried.
-    pub(super) fn cancel(
-        &mut self,
-        operation: &OpId,
-        request: PeerRequestId,
-        out: &mut StepOutput,
-    ) {
-        self.cancelled.truncate(MAX_CANCELLATIONS - 1);
-        self.cancelled.push_front((operation.clone(), request));
-        self.jobs.retain_mut(|job| match &job.kind {
-            JobKind::Fence {
-                to, op, request_id, ..
-            } if op == operation && *request_id == request => {
-                if job.run.is_none() {
-                    let response = FencerResponse::Ran(Err(Failure::withdrawn()));
-                    out.send(to, Message::Answer(*request_id, response));
-                }
-                job.attempts_left = 1;
-                job.run.is_some()
-            }
-            _ => true,
         });
     }
 

@@ -78,6 +78,10 @@ impl Machine {
             next_request_id: &mut next_request_id,
         };
         let (revision, term) = (self.history.revision(), self.newest);
+        if self.jobs.has_overslept(self.stepped_at, now.mono) {
+            let reason = "the daemon that was to run the device was suspended";
+            self.jobs.abandon_coordinator_jobs(now, reason, &mut out);
+        }
         self.handle_event(now, event, &mut out);
         loop {
             self.jobs.advance(now, &mut out);
@@ -152,7 +156,12 @@ impl Machine {
             }
             Event::Peers(peers) => self.on_peers_changed(now, peers, out),
             Event::TermSeen(term) => self.on_term_seen(term, out),
-            Event::LeaseLost => self.jobs.incarnation = self.jobs.incarnation.next(),
+            Event::LeaseLost => {
+                self.jobs.incarnation = self.jobs.incarnation.next();
+                let reason =
+                    "the node that was to run the device has lost contact with the cluster";
+                self.jobs.abandon_coordinator_jobs(now, reason, out);
+            }
             Event::QueryPower(target) => {
                 if !same_node(&target, &self.me) && self.jobs.may_query_power(now, &target) {
                     let levels = self.levels_for(&target);

@@ -324,6 +324,43 @@ fn missing_agent_result_times_out() {
     assert_eq!(net.log(), "");
 }
 
+/// A poison pill resets its target long before the agent returns.
+#[test]
+fn fencing_of_an_earlier_incarnation_is_no_proof_for_a_later_request() {
+    let mut net = Network::new(&["h1", "h2"]);
+    net.configure(&["h1"], &[("f", ALL)], &[]);
+    net.fence("h1", "h2", Action::Reboot);
+    let fencer = net.nodes.get_mut(&NodeName::from("h1")).expect("a fencer");
+    fencer.jobs.slots.insert("h2".into(), (2, Disks::NONE));
+    net.fence("h1", "h2", Action::Reboot);
+    net.finish_run(0);
+    assert_eq!(
+        net.log(),
+        "h1: f reboot h2; h1: done h2 by h1; h1: done h2 failed: h2 rejoined while an earlier \
+         operation was fencing it, and must be fenced again"
+    );
+}
+
+#[test]
+fn node_that_was_out_of_contact_does_not_retry_a_coordinators_fencing() {
+    let suspend: fn(&mut Network) = |net| net.advance_to(5_000);
+    let isolate: fn(&mut Network) = |net| {
+        net.send_event("h2", Event::LeaseLost);
+        net.advance_to(1_000);
+    };
+    for lose_contact in [suspend, isolate] {
+        let mut net = Network::new(&["h1", "h2", "h3"]);
+        net.configure(&["h2"], &[("f", ALL)], &[]);
+        net.fence("h1", "h3", Action::Off);
+        net.finish_run(1);
+        net.log();
+        lose_contact(&mut net);
+        let log = net.log();
+        assert!(log.starts_with("h1: done h3 failed"), "{log}");
+        assert_eq!(net.runs.len(), 0);
+    }
+}
+
 #[test]
 fn equal_requests_are_one_operation() {
     let mut net = Network::new(&["h1", "h2"]);
