@@ -6,7 +6,10 @@
 //! has recently started several terms therefore backs off, in both its election timeout and its
 //! retry interval.
 
+use std::cmp::Reverse;
+
 use crate::clock::Mono;
+use crate::terms::NodeId;
 
 use super::types::Timing;
 
@@ -171,15 +174,16 @@ pub(crate) fn should_grant_pre_vote(
 }
 
 /// Returns whether a candidate may get this node's pre-vote although another candidate has just got
-/// it. A candidate that cannot win keeps asking, and would otherwise starve the one with the
-/// longest log, which may be the only one that can.
+/// it. Candidates that each hold some of the grants keep asking, and could block each other forever.
+/// Once elections have stalled, a longer log therefore takes precedence, and then a lower node id.
 pub(crate) fn overrides_earlier_grants(
     timing: &Timing,
     leaderless_ms: u64,
-    candidate_log: (u64, u64),
-    own_log: (u64, u64),
+    (candidate, candidate_log): (NodeId, (u64, u64)),
+    (grantee, own_log): (NodeId, (u64, u64)),
 ) -> bool {
-    leaderless_ms > STALLED_AFTER_TIMEOUTS * timing.election_ms && candidate_log > own_log
+    leaderless_ms > STALLED_AFTER_TIMEOUTS * timing.election_ms
+        && (candidate_log, Reverse(candidate)) >= (own_log, Reverse(grantee))
 }
 
 #[cfg(test)]
@@ -250,14 +254,15 @@ mod tests {
     }
 
     #[test]
-    fn longer_log_overrides_earlier_grants_once_elections_have_stalled() {
+    fn longer_log_or_lower_id_overrides_earlier_grants_once_elections_have_stalled() {
         let timing = Timing::default();
-        let overrides = |timeouts: u64, index| {
-            overrides_earlier_grants(&timing, timeouts * timing.election_ms, (3, index), (3, 9))
+        let overrides = |timeouts: u64, id, index| {
+            let (candidate, earlier) = ((NodeId(id), (3, index)), (NodeId(2), (3, 9)));
+            overrides_earlier_grants(&timing, timeouts * timing.election_ms, candidate, earlier)
         };
-        assert!(overrides(5, 10));
-        assert!(!overrides(5, 9));
-        assert!(!overrides(2, 10));
+        assert!(overrides(5, 3, 10) && overrides(5, 1, 9));
+        assert!(!overrides(5, 3, 9) && !overrides(5, 1, 8));
+        assert!(!overrides(2, 1, 10));
     }
 
     #[test]

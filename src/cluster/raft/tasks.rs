@@ -353,7 +353,10 @@ impl Inner {
         let mut last_grant = self.last_pre_vote_grant(|to| to != from);
         let mut input = self.election_input();
         let leader_contact = Mono(self.leader_contact_ms.load(Ordering::Relaxed));
-        if overrides_earlier_grants(&timing, now.since(leader_contact), candidate_log, own_log) {
+        let earlier = *self.last_vote_grant.lock().expect("no panic while held");
+        let earlier = (earlier.map_or(from, |(grantee, _)| grantee), own_log);
+        let leaderless_ms = now.since(leader_contact);
+        if overrides_earlier_grants(&timing, leaderless_ms, (from, candidate_log), earlier) {
             last_grant = self.last_pre_vote_grant(|to| to == self.me);
             input.last_contact = leader_contact;
         }
