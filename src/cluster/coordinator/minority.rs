@@ -24,6 +24,27 @@ pub fn isolated_cib(cib: &Cib, me: NodeId) -> Cib {
     Cib::new(root)
 }
 
+/// Returns the policy engine's input on an isolated node. If the node must stop its resources, all
+/// other nodes appear as cleanly shut down. Otherwise a local stop could be ordered after a stop on
+/// an unreachable node, and would never run.
+pub(super) fn isolated_planning_input(cib: &Cib, me: NodeId) -> Cib {
+    let mut options = (cib.section("crm_config").into_iter()).flat_map(Element::descendants);
+    let may_start_resources = options.any(|pair| {
+        let value = pair.get("value").unwrap_or_default().to_ascii_lowercase();
+        pair.get("name") == Some("no-quorum-policy") && matches!(&*value, "ignore" | "freeze")
+    });
+    if may_start_resources {
+        return cib.clone();
+    }
+    let (mut root, me) = (cib.root().clone(), me.to_string());
+    let states = root.child_or_new("status").children_mut();
+    for state in states.filter(|it| it.is("node_state") && it.id() != Some(&me)) {
+        state.retain_children(|part| !part.is("lrm"));
+        state.set("expected", "down");
+    }
+    Cib::new(root)
+}
+
 /// Returns the CIB with `stop-all-resources` set, for a node that shuts down without the cluster's
 /// help.
 pub fn with_all_resources_stopped(cib: &Cib) -> Cib {
@@ -80,6 +101,45 @@ mod tests {
     use super::*;
     use crate::cib::status::node_state::NodeState;
     use crate::xml::Limits;
+
+    /// `app` runs on h2 and is ordered after the clone, which has an instance on the isolated h1.
+    #[test]
+    fn isolated_node_stops_a_clone_that_a_resource_elsewhere_depends_on() {
+        let started = |rsc: &str| {
+            format!(
+                r#"<lrm_resource id="{rsc}" class="ocf" provider="x" type="S"><lrm_rsc_op id="{rsc}_last_0"
+                operation="start" call-id="1" rc-code="0" op-status="0" interval="0"/></lrm_resource>"#
+            )
+        };
+        let state = |id: u32, history: String| {
+            format!(
+                r#"<node_state id="{id}" uname="h{id}" in_ccm="true" crmd="online" join="member"
+                expected="member"><lrm id="{id}"><lrm_resources>{history}</lrm_resources></lrm></node_state>"#
+            )
+        };
+        let text = format!(
+            r#"<cib validate-with="pacemaker-3.9"><configuration><crm_config/>
+            <nodes><node id="1" uname="h1"/><node id="2" uname="h2"/></nodes><resources>
+            <primitive id="power" class="stonith" type="fence_x"/>
+            <clone id="c"><primitive id="base" class="ocf" provider="x" type="S"/></clone>
+            <primitive id="app" class="ocf" provider="x" type="S"/></resources>
+            <constraints><rsc_order id="o" first="c" then="app"/></constraints>
+            </configuration><status>{}{}</status></cib>"#,
+            state(1, started("base")),
+            state(2, started("base") + &started("app")),
+        );
+        let cib = Cib::parse(&text, &Limits::default()).expect("a CIB");
+        let isolated = isolated_cib(&cib, NodeId(1));
+        let stops_base = |cib: &Cib| {
+            let graph =
+                crate::policy::schedule(cib.root(), &crate::policy::Input::at(1_700_000_000)).graph;
+            graph
+                .actions()
+                .any(|it| it.describe() == "base_stop_0 on h1")
+        };
+        assert!(!stops_base(&isolated));
+        assert!(stops_base(&isolated_planning_input(&isolated, NodeId(1))));
+    }
 
     #[test]
     fn node_declared_lost_is_online_in_its_local_cib() {

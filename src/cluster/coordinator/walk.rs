@@ -149,6 +149,17 @@ impl GraphExecution {
             .any(|action| activates_any_of(held, action))
     }
 
+    /// Whether a start, promotion or migration waits for this action, directly or through others.
+    pub(super) fn precedes_activation(&self, id: ActionId) -> bool {
+        let (mut open, mut seen) = (vec![id], BTreeSet::new());
+        while let Some(id) = open.pop() {
+            let dependents = self.dependents.get(&id).into_iter().flatten();
+            let unseen = dependents.filter(|i| seen.insert(**i));
+            open.extend(unseen.map(|i| self.graph.synapses[*i].action.id));
+        }
+        (seen.into_iter()).any(|i| activates(&self.graph.synapses[i].action))
+    }
+
     /// Returns the actions whose inputs are done and that have not started.
     pub(super) fn ready_actions(&self) -> impl Iterator<Item = &Action> {
         self.ready
@@ -310,12 +321,16 @@ fn runs_after_failure(synapse: &Synapse) -> bool {
     i64::from(synapse.priority) >= ABORT_ALL_PRIORITY && (is_marker || action.task == Verb::Notify)
 }
 
-fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
-    let activates = matches!(
+/// Whether an action can make a resource active or promoted.
+pub(super) fn activates(action: &Action) -> bool {
+    matches!(
         action.task,
         Task::Resource(Verb::Start | Verb::Promote | Verb::MigrateTo)
-    );
-    let rsc = action.rsc.as_ref().filter(|_| activates);
+    )
+}
+
+fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
+    let rsc = action.rsc.as_ref().filter(|_| activates(action));
     rsc.is_some_and(|rsc| held.contains(rsc.id.base()))
 }
 

@@ -1,7 +1,7 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
 use super::*;
-use crate::coordinator::ownership;
+use crate::coordinator::{ownership, walk};
 use crate::seeded::{Bug, seeded};
 
 /// How long the coordinator waits for another node to take over leadership when the coordinator's
@@ -96,12 +96,26 @@ impl CoordinatorMachine {
             ActionKind::Resource if action.task == Verb::Delete => {
                 self.cluster_action(key, &action, effects);
             }
+            ActionKind::Resource if self.may_skip(&action) => self.confirm(action.id),
             ActionKind::Resource => self.send_to_executor(key, action, effects),
             ActionKind::Cluster if self.needs_handover(&action) => {
                 self.hand_over(now, &action, effects)
             }
             ActionKind::Cluster => self.cluster_action(key, &action, effects),
         }
+    }
+
+    /// Whether an action on a remote node counts as done without being sent. A node without quorum
+    /// has closed its connections, and must stop its own resources even if their stops are ordered
+    /// after such an action.
+    fn may_skip(&self, action: &Action) -> bool {
+        let (CommandAuthority::Alone(_), State::Executing(t)) = (self.authority, &self.state)
+        else {
+            return false;
+        };
+        action.router.is_some()
+            && !walk::activates(action)
+            && !t.execution.precedes_activation(action.id)
     }
 
     /// Whether leadership must be handed over before this fencing action. A coordinator that fences

@@ -10,6 +10,7 @@
 use super::*;
 use crate::cib::status::node_state::{NodeIdentity, NodeState};
 use crate::cib::status::record;
+use crate::coordinator::minority;
 use crate::coordinator::ownership::{self, OwnershipEntry};
 use crate::coordinator::types::TimeWithoutLease;
 use crate::xml::Element;
@@ -122,6 +123,9 @@ impl CoordinatorMachine {
     /// Returns the policy engine's input: the CIB, with each released IP address banned from the
     /// suspected node that held it.
     pub(super) fn planning_input(&self) -> Cib {
+        if matches!(self.authority, CommandAuthority::Alone(_)) {
+            return minority::isolated_planning_input(&self.cib, self.settings.me);
+        }
         let is_online = |id: NodeId| {
             join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
         };

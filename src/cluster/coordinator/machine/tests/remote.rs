@@ -49,6 +49,23 @@ fn connection_loss_fails_commands_on_remote_node() {
 }
 
 #[test]
+fn isolated_node_stops_its_resources_without_its_remote_nodes() {
+    let local_commands = |task: &str| {
+        let mut w = World::new(&[]);
+        w.lead();
+        let isolated = CommandAuthority::Alone(Term(3));
+        w.step(Event::Authority(isolated, w.cib.clone()));
+        let mut demote = run_on_remote(1, "demote");
+        demote.action.router = Some("h1".into());
+        w.plan(vec![demote, run(2, task, 1, &[1])]);
+        let local = w.commands.iter().filter(|it| it.action.router.is_none());
+        local.count()
+    };
+    assert_eq!(local_commands("stop"), 1);
+    assert_eq!(local_commands("promote"), 0);
+}
+
+#[test]
 fn remote_command_is_queried_over_its_connection() {
     let mut w = World::new(&[]);
     w.lead();
