@@ -268,7 +268,7 @@ impl CoordinatorMachine {
             }
             (Task::Shutdown, Some(name)) => self.shut_down(key, action, &name, effects),
             (Task::ClearFailures, Some(_)) => {
-                let commands = failure::clear_failcount_command(action)
+                let commands = failure::clear_failcount_command(&self.cib, action)
                     .into_iter()
                     .collect();
                 self.write_and_confirm(action, commands, effects);

@@ -3,20 +3,50 @@
 //! result. // rules/cluster §11
 
 use super::*;
+use crate::cib::Op;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record::{self, FailCountOffsets};
 use crate::terms::{AgentName, ExecStatus, OcfExit};
+use crate::xml::xpath::literal;
 
 /// Returns the write for a `clear_failcount` action, which removes the fail counts and the
 /// displayed failure.
-pub(super) fn clear_failcount_command(action: &Action) -> Option<Command> {
+pub(super) fn clear_failcount_command(cib: &Cib, action: &Action) -> Option<Command> {
     let (node, rsc) = (action.node.as_ref()?, action.rsc.as_ref()?);
     let identity = NodeIdentity::new(&node.uuid, node.name.clone());
     let op = action
         .meta("operation")
         .map(|task| (Verb::from(task), action.interval_ms()));
     let op = op.as_ref().map(|(task, interval_ms)| (task, *interval_ms));
-    Some(record::failures_cleared(&identity, &rsc.id, op))
+    let mut cleared = record::failures_cleared(&identity, &rsc.id, op);
+    if let Op::CommitTransaction(parts) = &mut cleared.op {
+        parts.extend(delete_failed_monitor(cib, &identity, &rsc.id, op));
+    }
+    Some(cleared)
+}
+
+/// Returns the write that deletes the entry of the recurring operation whose failure is being
+/// cleared, unless that operation has been restarted since. The entry shows its last success, and
+/// the executor does not report an unchanged failure again. Without the entry, the policy schedules
+/// the operation anew.
+fn delete_failed_monitor(
+    cib: &Cib,
+    node: &NodeIdentity,
+    rsc: &RscId,
+    only: Option<(&Verb, u64)>,
+) -> Option<Command> {
+    let history = cib_diff::resources_of(join::state_by_id(cib, &node.id)?)?
+        .child_by_id("lrm_resource", rsc.as_str())?;
+    let failure = history.child_by_id("lrm_rsc_op", &format!("{rsc}_last_failure_0"))?;
+    let op: OpKey = failure.get("operation_key")?.parse().ok()?;
+    let is_cleared = only.is_none_or(|only| only == (&op.task, op.interval_ms));
+    (op.interval_ms > 0 && is_cleared).then(|| {
+        let call_id = failure.get("call-id").unwrap_or_default();
+        let [rsc, op, call_id] = [rsc.as_str(), &op.to_string(), call_id].map(literal);
+        Command::delete_xpath(&node.xpath(&format!(
+            "/lrm/lrm_resources/lrm_resource[@id={rsc}]/lrm_rsc_op[@id={op}][@call-id={call_id}]"
+        )))
+    })
 }
 
 /// Returns the history entry for an action whose result never arrived. // rules/cluster §9.3

@@ -172,6 +172,12 @@ impl World {
         self.step(Event::Planned { plan, graph });
     }
 
+    fn settle(&mut self) {
+        while self.machine.status().busy {
+            self.plan(vec![]);
+        }
+    }
+
     /// Reports the result of a command.
     fn result(&mut self, command: &ActionCommand, rc: i32) {
         self.report_status(command, ExecStatus::Done, rc);
@@ -285,6 +291,29 @@ fn executes_graph_in_order_then_replans() {
     assert_eq!(w.plan_requests.len(), plans_before + 1);
     w.plan(vec![]);
     assert!(!w.machine.status().busy);
+}
+
+/// A failure can expire before the resource is recovered. The monitor's earlier success must not
+/// then pass for the resource's state.
+#[test]
+fn clearing_a_monitor_failure_deletes_the_entry_of_that_monitor() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut monitor = run(1, "monitor", 1, &[]);
+    let interval = ("CRM_meta_interval".into(), "10000".into());
+    monitor.action.attributes.push(interval);
+    let mut clear = monitor.clone();
+    (clear.action.kind, clear.action.task) = (ActionKind::Cluster, Task::ClearFailures);
+    w.plan(vec![monitor]);
+    let monitor = Arc::clone(&w.commands[0]);
+    w.result(&monitor, 0);
+    w.result(&monitor, 7);
+    let has_entry = |w: &World| w.cib.root().find_id("vip_monitor_10000").is_some();
+    w.settle();
+    w.step(Event::Missed);
+    assert!(has_entry(&w));
+    w.plan(vec![clear]);
+    assert!(!has_entry(&w));
 }
 
 #[test]

@@ -30,12 +30,6 @@ fn owned(fencing: &str, commitment: ExpiryCommitment) -> World {
 }
 
 impl World {
-    fn settle(&mut self) {
-        while self.machine.status().busy {
-            self.plan(vec![]);
-        }
-    }
-
     /// Expires the lease of h2 and plans a start of `vip` on h3.
     fn recover(&mut self) {
         self.step(Event::Peer(H2, PeerLiveness::Expired));
