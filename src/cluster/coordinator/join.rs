@@ -21,7 +21,7 @@ use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
 use crate::cib::status::node_state::{CONNECTION, NodeIdentity, PROBE_ALL};
 use crate::cib::{Cib, Command};
-use crate::graph::Action;
+use crate::graph::{Action, NodeRef};
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, LeaseExpiryPolicy, NodeId, NodeName};
 use crate::xml::Element;
@@ -366,6 +366,23 @@ pub(super) fn fenced_commands(
     commands
 }
 
+/// The attributes with the digests of the devices that have unfenced a node.
+const UNFENCING_DIGESTS: [&str; 2] = ["#digests-all", "#digests-secure"];
+
+/// Returns the commands that make the recorded unfencing of an action's target match no device.
+pub(super) fn outdated_unfencing_commands(cib: &Cib, action: &Action) -> Vec<Command> {
+    let was_unfenced = |node: &&NodeRef| state_by_id(cib, &node.uuid).is_some_and(is_unfenced);
+    let Some(node) = action.node.as_ref().filter(was_unfenced) else {
+        return Vec::new();
+    };
+    let identity = NodeIdentity {
+        remote: is_remote(cib, &node.name),
+        ..NodeIdentity::new(&node.uuid, node.name.clone())
+    };
+    let outdate = |name| attribute::set(&identity, None, name, Some("outdated"));
+    UNFENCING_DIGESTS.map(outdate).into()
+}
+
 /// Returns the commands that record when a node was unfenced and by which devices. The attributes
 /// last until the node leaves. // rules/cluster §12.1
 pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
@@ -380,8 +397,8 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
     let digests = |name| action.meta(name).map(str::to_owned);
     let attributes = [
         ("#node-unfenced", since),
-        ("#digests-all", digests("digests_all")),
-        ("#digests-secure", digests("digests_secure")),
+        (UNFENCING_DIGESTS[0], digests("digests_all")),
+        (UNFENCING_DIGESTS[1], digests("digests_secure")),
     ];
     let attributes = attributes
         .iter()

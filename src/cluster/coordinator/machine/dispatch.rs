@@ -251,6 +251,9 @@ impl CoordinatorMachine {
                 t.fencing_targets.insert(action.id, fencing_target);
                 let timeout_ms = t.execution.graph.fencing_timeout.ms;
                 let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
+                if fence_action.kills() {
+                    self.invalidate_unfencing(action, effects);
+                }
                 effects.push(Effect::Say(format!(
                     "requesting fencing of node {target} ({fence_action})"
                 )));
@@ -305,6 +308,15 @@ impl CoordinatorMachine {
             }
             // These actions need no work here.
             (Task::Resource(_) | Task::Point(_), Some(_)) | (_, None) => self.confirm(action.id),
+        }
+    }
+
+    /// Makes the policy unfence a node again if it returns before its fencing is confirmed. A
+    /// fabric device may have cut off its storage even if the agent fails or the result is lost.
+    fn invalidate_unfencing(&mut self, fencing: &Action, effects: &mut Vec<Effect>) {
+        let commands = join::outdated_unfencing_commands(&self.cib, fencing);
+        if !commands.is_empty() {
+            self.write(WritePurpose::Other, transaction(commands), effects);
         }
     }
 

@@ -54,6 +54,29 @@ fn unfencing_is_recorded() {
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
 }
 
+/// The device may cut off the storage although its agent times out.
+#[test]
+fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let identity = NodeIdentity::new(2, "h2");
+    for name in ["#node-unfenced", "#digests-all", "#digests-secure"] {
+        w.write(&crate::cib::status::attribute::set(
+            &identity,
+            None,
+            name,
+            Some("17"),
+        ));
+    }
+    w.settle();
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
+    assert_eq!(w.fenced.len(), 1);
+    let values = ["#node-unfenced", "#digests-all", "#digests-secure"];
+    let values = values.map(|name| w.attribute("2", name).unwrap_or_default());
+    assert_eq!(values, ["17", "outdated", "outdated"]);
+}
+
 #[test]
 fn failed_fencing_blocks_recovery_and_is_retried() {
     let mut w = World::new(&[("stonith-max-attempts", "2")]);
