@@ -470,12 +470,14 @@ impl CoordinatorMachine {
                 self.confirm(id);
             }
             Ok(delegate) => {
+                let is_unfencing = action.fencing_op() == Some(FenceAction::On);
+                let done = if is_unfencing { "unfenced" } else { "fenced" };
                 effects.push(Effect::Say(format!(
-                    "{} has been fenced by {delegate}",
+                    "{} has been {done} by {delegate}",
                     node.name
                 )));
                 self.fencing_failures.remove(&node.name);
-                if action.fencing_op() == Some(FenceAction::On) {
+                if is_unfencing {
                     let remote = self.id_of(&node.name).is_none();
                     let commands = join::unfenced_commands(&action, remote, self.now_s);
                     self.write_and_confirm(&action, commands, effects);
