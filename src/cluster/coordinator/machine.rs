@@ -220,16 +220,7 @@ impl CoordinatorMachine {
         let earlier_effects = effects.len();
         match event {
             Event::Authority(authority, cib) => self.on_authority(authority, cib, effects),
-            Event::Members(members) => {
-                let previous = std::mem::replace(&mut self.members, members.into_iter().collect());
-                self.peers.retain(|id, _| self.members.contains_key(id));
-                self.incarnations
-                    .retain(|id, _| self.members.contains_key(id));
-                self.fenced_incarnations
-                    .retain(|id, _| self.members.contains_key(id));
-                self.ensure_nodes(effects);
-                self.record_new_members(&previous, effects);
-            }
+            Event::Members(members) => self.on_members(members.into_iter().collect(), effects),
             Event::Peer(id, peer) => {
                 self.announced.remove(&id);
                 self.on_peer(id, peer, effects);

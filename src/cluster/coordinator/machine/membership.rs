@@ -61,11 +61,33 @@ impl CoordinatorMachine {
         }
     }
 
+    pub(super) fn on_members(
+        &mut self,
+        members: BTreeMap<NodeId, NodeName>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let removed = self.members.keys().filter(|id| !members.contains_key(id));
+        for id in removed.copied().collect::<Vec<_>>() {
+            // A node is removed only once it runs nothing, and it can report no further result.
+            effects.push(Effect::Life(id, None));
+            self.fail_actions_on_node(id, false, effects);
+            self.drop_abandoned(id);
+        }
+        let previous = std::mem::replace(&mut self.members, members);
+        self.peers.retain(|id, _| self.members.contains_key(id));
+        self.incarnations
+            .retain(|id, _| self.members.contains_key(id));
+        self.fenced_incarnations
+            .retain(|id, _| self.members.contains_key(id));
+        self.ensure_nodes(effects);
+        self.record_new_members(&previous, effects);
+    }
+
     /// For each member that was added under this leader, records that the member has never run
     /// resources. The new member's daemon may not be started until much later. Without a
     /// `node_state`, the state of its resources would be unknown, so the node would be fenced
     /// before any resource could start.
-    pub(super) fn record_new_members(
+    fn record_new_members(
         &mut self,
         previous_members: &BTreeMap<NodeId, NodeName>,
         effects: &mut Vec<Effect>,

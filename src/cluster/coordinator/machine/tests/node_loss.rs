@@ -282,3 +282,14 @@ fn node_that_ignores_quorum_is_never_lost_without_fencing() {
     w.step(Event::Peer(NodeId(2), PeerLiveness::Expired));
     assert_ne!(w.state("2", "in_ccm").as_deref(), Some("0"));
 }
+
+#[test]
+fn removal_of_a_node_ends_the_wait_for_its_actions() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.plan(vec![run(1, "monitor", 3, &[])]);
+    let plans_before = w.plan_requests.len();
+    let remaining = (1..).map(NodeId).zip(["h1", "h2"].map(NodeName::from));
+    w.step(Event::Members(remaining.collect()));
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
+}
