@@ -519,6 +519,11 @@ impl CoordinatorMachine {
     /// Starts all ready actions and ends the transition when none is in flight.
     fn advance_transition(&mut self, now: Mono, effects: &mut Vec<Effect>) {
         let (held, ownership_cib) = (self.held_resources(), self.ownership_cib());
+        let unaddressable = self.unaddressable_nodes();
+        let awaits_node = |action: &Action| {
+            action.kind == ActionKind::Resource
+                && dispatch::executor_node(action).is_some_and(|it| unaddressable.contains(it))
+        };
         let State::Executing(t) = &mut self.state else {
             return;
         };
@@ -556,7 +561,9 @@ impl CoordinatorMachine {
                 && (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote)
                 && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
             let blocked = |action: &Action| {
-                holds_stops && is_stop_or_demote(action) || !check.blockers(action).is_empty()
+                holds_stops && is_stop_or_demote(action)
+                    || awaits_node(action)
+                    || !check.blockers(action).is_empty()
             };
             let Some(action) =
                 t.execution
@@ -580,7 +587,7 @@ impl CoordinatorMachine {
             if t.execution.waits_for(&held)
                 || t.execution
                     .ready_actions()
-                    .any(|it| check.is_blocked_until_expiry(it))
+                    .any(|it| awaits_node(it) || check.is_blocked_until_expiry(it))
             {
                 return;
             }

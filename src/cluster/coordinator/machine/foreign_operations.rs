@@ -87,8 +87,8 @@ impl CoordinatorMachine {
     }
 
     /// Returns the resources that must not be activated now because they depend on an in-flight
-    /// operation. Only operations on responsive nodes count, because only their outcome is certain
-    /// to be reported. To obtain the outcomes, the coordinator has queried each responsive member
+    /// operation. Operations on lost nodes do not count, because their outcome may never be
+    /// reported. To obtain the outcomes, the coordinator has queried each responsive member
     /// about its recorded operations. A remote node is queried by the member that hosts its
     /// connection.
     pub(super) fn held_resources(&self) -> BTreeSet<String> {
@@ -102,10 +102,12 @@ impl CoordinatorMachine {
         with_ordered_dependents(self.cib.configuration(), in_flight.collect())
     }
 
-    /// Whether the node with this id is alive. For a remote node, checks the member that hosts its
-    /// connection.
+    /// Whether the node with this id is alive, or may still turn out to be. For a remote node, checks
+    /// the member that hosts its connection.
     fn is_node_alive(&self, node: &str) -> bool {
-        let alive = |id: &NodeId| matches!(self.peers.get(id), Some(PeerLiveness::Alive { .. }));
+        let alive = |id: &NodeId| {
+            matches!(self.peers.get(id), Some(PeerLiveness::Alive { .. })) || self.is_in_doubt(*id)
+        };
         if let Ok(id) = node.parse().map(NodeId)
             && self.members.contains_key(&id)
         {

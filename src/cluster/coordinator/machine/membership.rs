@@ -1,6 +1,7 @@
 //! Reconciles membership in the CIB with the failure detector on every step.
 
 use super::*;
+use crate::cib::status::node_state::NodeState;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
@@ -625,6 +626,26 @@ impl CoordinatorMachine {
                 .is_some_and(|state| state.get("expected") == Some("down")),
             Some(_) => true,
         })
+    }
+
+    /// Whether a node is unresponsive but still online in the CIB. It will either respond or be
+    /// declared lost.
+    pub(super) fn is_in_doubt(&self, id: NodeId) -> bool {
+        let is_unresponsive = matches!(
+            self.peers.get(&id),
+            Some(PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. })
+        );
+        is_unresponsive
+            && join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
+    }
+
+    /// Returns the nodes in doubt that this leader has never heard. Commands cannot be addressed to
+    /// them, because their incarnation is unknown.
+    pub(super) fn unaddressable_nodes(&self) -> BTreeSet<NodeName> {
+        let is_leader = matches!(self.authority, CommandAuthority::Leader(_));
+        let unheard = (self.peers.keys()).filter(|id| !self.incarnations.contains_key(id));
+        let in_doubt = unheard.filter(|id| is_leader && self.is_in_doubt(**id));
+        in_doubt.map(|id| self.name_of(*id)).collect()
     }
 
     pub(super) fn name_of(&self, id: NodeId) -> NodeName {

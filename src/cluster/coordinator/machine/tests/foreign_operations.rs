@@ -249,3 +249,40 @@ fn undelivered_abandoned_stop_blocks_nothing() {
     });
     assert_eq!(w.commanded_resources_from(2), ["other", "web"]);
 }
+
+/// Returns a new leader that has not heard h3 yet, where `vip` is stopping.
+fn new_leader_without_h3() -> World {
+    let mut w = vip_then_web();
+    w.plan(vec![run(1, "stop", 3, &[])]);
+    let stop = w.commands.remove(0);
+    w.step(Event::Authority(CommandAuthority::None, w.cib.clone()));
+    w.report_status(&stop, ExecStatus::Pending, 193);
+    let authority = CommandAuthority::Leader(Term(4));
+    w.step(Event::Authority(authority, w.cib.clone()));
+    for (id, incarnation) in [(1, 10), (2, 20)] {
+        w.step(Event::Peer(NodeId(id), PeerLiveness::Alive { incarnation }));
+    }
+    w.step(Event::Peer(
+        NodeId(3),
+        PeerLiveness::Suspect { heard: true },
+    ));
+    w
+}
+
+#[test]
+fn dependent_waits_for_a_stop_on_a_suspected_node() {
+    let mut w = new_leader_without_h3();
+    w.plan(vec![start(1, "web"), start(2, "other")]);
+    assert_eq!(w.commanded_resources_from(0), ["other"]);
+}
+
+/// The command would be rejected at once, and the policy would run again and again.
+#[test]
+fn command_waits_until_a_new_leader_has_heard_its_node() {
+    let mut w = new_leader_without_h3();
+    w.plan(vec![run(1, "monitor", 3, &[])]);
+    assert!(w.commands.is_empty() && w.machine.status().busy);
+    let alive = PeerLiveness::Alive { incarnation: 30 };
+    w.step(Event::Peer(NodeId(3), alive));
+    assert_eq!(w.commands.len(), 1);
+}
