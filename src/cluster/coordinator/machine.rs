@@ -29,6 +29,7 @@ mod failure;
 mod foreign_operations;
 mod interrupted;
 mod invariants;
+mod late_fencing;
 mod membership;
 mod ownership_check;
 mod release;
@@ -37,6 +38,7 @@ mod startup;
 
 use backoff::{PlanReason, RepeatTracker, SHUTDOWN_RETRY_MS};
 use interrupted::InterruptedCommand;
+use late_fencing::LateFencing;
 use ownership_check::{OwnershipCheck, is_stop_or_demote};
 #[doc(hidden)]
 pub use startup::{BOOT_ID_ATTRIBUTE, FENCED_BOOT_ID_ATTRIBUTE};
@@ -72,6 +74,8 @@ pub struct CoordinatorMachine {
     incarnations: BTreeMap<NodeId, u64>,
     /// The fenced incarnation of each node, which may not be in the CIB yet.
     fenced_incarnations: BTreeMap<NodeId, u64>,
+    /// Completed fencing that covers a rebooted node until the node is used.
+    late_fencing: BTreeMap<NodeId, LateFencing>,
     /// The lease-expiry policy that each node reported.
     expiry_policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
     state: State,
@@ -151,6 +155,8 @@ struct FencingTarget {
     latest_incarnation: Option<u64>,
     /// The incarnation recorded in the `node_state`.
     recorded_incarnation: Option<u64>,
+    /// The boot id recorded in the `node_state`.
+    recorded_boot: Option<u64>,
 }
 
 /// The purpose of a CIB write.
@@ -184,6 +190,7 @@ impl CoordinatorMachine {
             peers: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             fenced_incarnations: BTreeMap::new(),
+            late_fencing: BTreeMap::new(),
             expiry_policies: BTreeMap::new(),
             state: State::Idle,
             pending_plan: None,
@@ -328,6 +335,7 @@ impl CoordinatorMachine {
         self.peers.clear();
         self.incarnations.clear();
         self.fenced_incarnations.clear();
+        self.late_fencing.clear();
         self.expiry_policies.clear();
         self.startups.clear();
         self.announced.clear();

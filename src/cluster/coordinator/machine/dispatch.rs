@@ -78,6 +78,12 @@ impl CoordinatorMachine {
             uuid: self.uuid.clone(),
         };
         t.downed.extend(action.downed.iter().cloned());
+        if walk::activates(&action) {
+            let node = executor_node(&action).map(NodeName::as_str);
+            for name in node.into_iter().chain(action.meta("migrate_target")) {
+                self.end_late_fencing(name);
+            }
+        }
         match action.kind {
             ActionKind::Pseudo if !action.maintenance.is_empty() => {
                 let commands = action.maintenance.iter().map(maintenance_command).collect();
@@ -244,6 +250,7 @@ impl CoordinatorMachine {
                 let fencing_target = FencingTarget {
                     latest_incarnation: self.latest_incarnation_of(&target),
                     recorded_incarnation: self.incarnation_of(&target),
+                    recorded_boot: self.recorded_boot(&target),
                 };
                 let State::Executing(t) = &mut self.state else {
                     return;
@@ -456,8 +463,7 @@ impl CoordinatorMachine {
         match result {
             // The node has rejoined with a new incarnation, either before or after the fencing. Do
             // not record it as fenced: the join has already cleared the targeted incarnation's
-            // history. If the fencing also killed the new incarnation, the node becomes
-            // unresponsive and is fenced again.
+            // history. The fencing may also have killed the new incarnation; see `late_fencing`.
             Ok(delegate)
                 if recorded_incarnation != fencing_target.recorded_incarnation
                     && recorded_incarnation != fencing_target.latest_incarnation =>
@@ -467,6 +473,9 @@ impl CoordinatorMachine {
                     "{name} was fenced by {delegate} and has rejoined with a new incarnation"
                 )));
                 self.fencing_failures.remove(name);
+                if action.fencing_op() != Some(FenceAction::On) {
+                    self.note_late_fencing(name, fencing_target.recorded_boot, delegate);
+                }
                 self.confirm(id);
             }
             Ok(delegate) => {

@@ -373,7 +373,7 @@ impl CoordinatorMachine {
             return;
         }
         let grace_elapsed = self.startup_grace_deadline().is_none_or(|end| now >= end);
-        let cluster_proof = self.loss_proof();
+        let (cluster_proof, cib) = (self.loss_proof(), self.cib.clone());
         for (id, name) in self.members.clone() {
             let Some(peer) = self.peers.get(&id).copied() else {
                 continue;
@@ -384,7 +384,7 @@ impl CoordinatorMachine {
             {
                 continue;
             }
-            let state = join::state_of(&self.cib, id);
+            let state = join::state_of(&cib, id);
             let expiry_policy = self.expiry_policy_of(id);
             let proof = join::node_loss_proof(cluster_proof, expiry_policy);
             let desired = join::desired_membership(peer, state, proof, grace_elapsed);
@@ -392,7 +392,9 @@ impl CoordinatorMachine {
                 .writes
                 .values()
                 .any(|p| *p == WritePurpose::Membership(id));
-            if in_progress {
+            if in_progress
+                || desired == DesiredMembership::Offline && self.apply_late_fencing(id, effects)
+            {
                 continue;
             }
             if join::matches_desired(desired, state, expiry_policy) {

@@ -103,6 +103,7 @@ impl CoordinatorMachine {
         }
         self.resolve_abandoned(&entry.key);
         let name = self.name_of_uuid(node);
+        self.end_late_fencing(&name);
         let failed = entry.failed() && !seeded(Bug::FailedIsDone);
         let operation = format!("{} on {name}", entry.op);
         let current_id = self.current_action_id(&entry.key);

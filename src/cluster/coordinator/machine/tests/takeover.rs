@@ -189,6 +189,51 @@ fn tickets_are_dropped_only_when_no_member_stayed_up() {
     }
 }
 
+/// Returns whether h2 counts as fenced if it rejoins with this boot id while it is being fenced, and
+/// is lost again after `between`.
+fn is_covered_by_late_fencing(boot: u64, between: fn(&mut World)) -> bool {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.restart(2, 21, 5, false);
+    let lost = || Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true });
+    w.settle();
+    w.step(lost());
+    w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
+    w.restart(2, 22, boot, false);
+    let result = Ok("h1".into());
+    w.step(Event::Fenced { key, result });
+    assert_eq!(w.state("2", "join").as_deref(), Some("member"));
+    between(&mut w);
+    w.step(lost());
+    w.state("2", "expected").as_deref() == Some("down")
+}
+
+/// With a device that acts more slowly than the node boots, fencing it again would never end.
+#[test]
+fn node_that_its_fencing_kills_after_a_reboot_is_not_fenced_again() {
+    assert!(is_covered_by_late_fencing(6, |_| {}));
+    assert!(is_covered_by_late_fencing(6, |w| {
+        w.plan(vec![run(1, "monitor", 2, &[])]);
+    }));
+}
+
+#[test]
+fn late_fencing_covers_no_node_that_may_run_a_resource() {
+    assert!(
+        !is_covered_by_late_fencing(5, |_| {}),
+        "it has not rebooted"
+    );
+    assert!(!is_covered_by_late_fencing(6, |w| {
+        w.plan(vec![run(1, "start", 2, &[])]);
+    }));
+    assert!(!is_covered_by_late_fencing(6, |w| {
+        w.plan(vec![run(1, "monitor", 2, &[])]);
+        let probe = w.commands.remove(0);
+        w.result(&probe, 0);
+    }));
+}
+
 #[test]
 fn fabric_fenced_node_rejoins_only_after_reboot() {
     let mut w = owned("true", STOPS);
