@@ -79,6 +79,7 @@ pub fn decide(facts: Facts, cib: &Element, input: &Input) -> Outcome {
              orderings that form a loop";
         warnings.push(valid(text.to_owned()));
     }
+    emit::break_probe_cycles(&mut graph);
     warnings.extend(emit::describe_cycle(&plan, &graph).map(valid));
     let placed = facts
         .rscs

@@ -3,10 +3,31 @@
 //! guest node must stop before the node's container stops. Ordering the container after one of
 //! those resources requires the opposite stop order.
 //!
-//! The plan is executed unchanged; a warning tells the operator which orderings to check.
+//! A cycle through a stop that waits for a probe is broken there. Any other cycle stays, and a
+//! warning tells the operator which orderings to check.
 
 use super::super::actions::plan::{ActIdx, Plan};
 use crate::graph::{Action, Graph};
+use crate::terms::Verb;
+
+/// Removes the orderings of stops after probes that lie on a cycle. Such an ordering only avoids a
+/// needless restart. It closes a cycle if the probe is on a remote node whose connection restarts
+/// after the stop. // rules/actions §15
+pub(in super::super) fn break_probe_cycles(graph: &mut Graph) {
+    while let Some(cycle) = find_cycle(graph) {
+        let mut edges = cycle.iter().zip(cycle.iter().cycle().skip(1));
+        let edge = edges.find(|(then, first)| {
+            let is_probe = first.task == Verb::Monitor && first.interval_ms() == 0;
+            is_probe && (then.task == Verb::Stop || then.task == Verb::Demote)
+        });
+        let Some((stop, probe)) = edge.map(|(then, first)| (then.id, first.id)) else {
+            return;
+        };
+        for synapse in graph.synapses.iter_mut().filter(|it| it.action.id == stop) {
+            synapse.inputs.retain(|input| *input != probe);
+        }
+    }
+}
 
 /// Returns a warning that describes a dependency cycle, if there is one.
 pub(in super::super) fn describe_cycle(plan: &Plan, graph: &Graph) -> Option<String> {
