@@ -34,7 +34,7 @@ use crate::clock::{Mono, boot_us, wall_s};
 use crate::coordinator;
 use crate::counts;
 use crate::executor;
-use crate::graph::{self, Graph};
+use crate::graph::{self, Graph, Violation};
 use crate::node;
 use crate::policy::{self, SchedulerCache};
 use crate::raft::{self, MemberRole, Raft};
@@ -586,6 +586,21 @@ fn last_call_id(raft: &Raft, config: &NodeConfig) -> i64 {
 /// clusters, computing them would slow down failover.
 const MAX_EXPLAINED_SIZE: usize = 100_000;
 
+/// Returns the violations that block only some actions, and those that make the whole graph unsafe.
+/// Actions that a cycle blocks are removed, so that one contradictory ordering does not prevent
+/// fencing and the recovery of other resources.
+fn check_graph(graph: &mut Graph, cib: &crate::cib::Cib) -> (Vec<Violation>, Vec<Violation>) {
+    let mut violations = graph::check_against(graph, cib.root());
+    let is_cycle = |it: &mut Violation| it.rule == graph::Rule::Cycle;
+    let mut blocked: Vec<Violation> = violations.extract_if(.., is_cycle).collect();
+    if !blocked.is_empty() {
+        graph.remove_cycles();
+        violations = graph::check_against(graph, cib.root());
+    }
+    blocked.extend(violations.extract_if(.., |it| it.rule.only_blocks()));
+    (blocked, violations)
+}
+
 /// Runs the policy engine for the coordinator on this CIB, at the current time, with the previous
 /// run's cache. Inputs that lead to a transition are saved for later explanation.
 fn run_policy_engine(
@@ -601,12 +616,11 @@ fn run_policy_engine(
         ..crate::clock::input_at(now_s)
     };
     let started_at = boot_us();
-    let outcome = policy::schedule_cached(cib.root(), &input, cache);
+    let mut outcome = policy::schedule_cached(cib.root(), &input, cache);
     counts::DECISION.observe_duration(Duration::from_micros(boot_us() - started_at));
-    let violations = graph::check_against(&outcome.graph, cib.root());
-    let (blocked, invalid): (Vec<_>, Vec<_>) = violations
-        .into_iter()
-        .partition(|one| one.rule.only_blocks());
+    let fingerprint =
+        (!outcome.graph.is_empty()).then(|| scheduler_inputs::fingerprint(&outcome.graph));
+    let (blocked, invalid) = check_graph(&mut outcome.graph, cib);
     let series = if !invalid.is_empty() {
         Series::Error
     } else if !blocked.is_empty() || !outcome.warnings.is_empty() {
@@ -614,7 +628,7 @@ fn run_policy_engine(
     } else {
         Series::Input
     };
-    if !outcome.graph.is_empty() {
+    if let Some(fingerprint) = fingerprint {
         archiver.enqueue(SchedulerRun {
             cib: cib.clone(),
             now_s,
@@ -622,7 +636,7 @@ fn run_policy_engine(
             series,
             is_explained: outcome.facts.rscs.len() * outcome.facts.nodes.len() < MAX_EXPLAINED_SIZE,
             keep: crate::cib::config::options::integer(cib, series.option()),
-            outcome: scheduler_inputs::fingerprint(&outcome.graph),
+            outcome: fingerprint,
         });
     }
     for violation in &blocked {

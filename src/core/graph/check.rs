@@ -682,6 +682,18 @@ mod tests {
     }
 
     #[test]
+    fn actions_outside_a_cycle_remain_executable() {
+        let mut graph = graph(
+            "1 real stop a n1 <- 2 \n 2 real stop b n1 <- 1 \n 3 real start a n2 <- 1 \n \
+             4 real stop c n1 \n 5 real start c n2 <- 4",
+        );
+        graph.remove_cycles();
+        let left: Vec<u32> = graph.actions().map(|action| action.id.0).collect();
+        assert_eq!(left, [4, 5]);
+        assert_eq!(check(&graph, None), []);
+    }
+
+    #[test]
     fn groups_start_in_order_and_stop_in_reverse() {
         let text = r#"<configuration><resources><clone id="c"><group id="g">
             <primitive id="a"/><primitive id="b"/></group></clone></resources></configuration>"#;

@@ -11,6 +11,7 @@
 //! An action carries everything needed to execute it: node, agent, parameters and timeout. The
 //! executor makes no decisions. (rules/actions §17, §18)
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -184,6 +185,31 @@ impl Graph {
     /// Whether the graph has no actions.
     pub fn is_empty(&self) -> bool {
         self.synapses.is_empty()
+    }
+
+    /// Removes the actions that lie on a dependency cycle or wait for one.
+    #[doc(hidden)]
+    pub fn remove_cycles(&mut self) {
+        let mut missing: BTreeMap<ActionId, usize> = self.actions().map(|it| (it.id, 0)).collect();
+        let mut dependents: BTreeMap<ActionId, Vec<ActionId>> = BTreeMap::new();
+        for Synapse { action, inputs, .. } in &self.synapses {
+            let inputs = inputs.iter().filter(|input| missing.contains_key(input));
+            let inputs: Vec<ActionId> = inputs.copied().collect();
+            missing.insert(action.id, inputs.len());
+            for input in inputs {
+                dependents.entry(input).or_default().push(action.id);
+            }
+        }
+        let ready = missing.iter().filter(|(_, count)| **count == 0);
+        let mut ready: Vec<ActionId> = ready.map(|(id, _)| *id).collect();
+        while let Some(id) = ready.pop() {
+            for dependent in dependents.remove(&id).unwrap_or_default() {
+                let count = missing.entry(dependent).or_default();
+                *count -= 1;
+                ready.extend((*count == 0).then_some(dependent));
+            }
+        }
+        self.synapses.retain(|it| missing[&it.action.id] == 0);
     }
 }
 
