@@ -98,9 +98,15 @@ impl World {
                 of + 1
             ));
         }
+        self.update_majority_contact(n);
         let node = &self.nodes[n];
-        // With `freeze`, an isolated node recovers its own resources. A remote node has no lease.
-        if self.scenario.freeze && node.daemon.machine.is_isolated() || node.is_remote() {
+        // With `freeze`, an isolated node recovers its own resources; with `demote`, its unpromoted
+        // instances. A remote node has no lease.
+        let may_recover = self.scenario.freeze
+            || self.workload.no_quorum_policy == "demote"
+                && self.workload.kind(rsc) == Some(ServiceKind::Promotable)
+                && task == "start";
+        if may_recover && node.daemon.machine.is_isolated() || node.is_remote() {
             return;
         }
         // The command may arrive before Raft learns of its term.
@@ -280,6 +286,7 @@ impl World {
     pub(super) fn check_graph(&mut self, cib: &Cib, input: &policy::Input, graph: &Graph) {
         let violation = graph::check(graph, cib.configuration());
         if let Some(violation) = violation.iter().find(|w| !w.rule.only_blocks()) {
+            self.trace(format_args!("the policy's input is {}", cib.root()));
             self.checks.record_violation(format!(
                 "S9: a transition graph violates an invariant: {violation}"
             ));

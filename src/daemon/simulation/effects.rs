@@ -129,6 +129,7 @@ impl World {
             {
                 self.record_death_notice(n, &request.target);
             }
+            Event::Fenced(request, _) => self.record_fencing_failure(n, &request.target),
             _ => {}
         }
     }

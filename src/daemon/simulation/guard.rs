@@ -210,7 +210,10 @@ impl World {
     /// S19: for a running resource, the guard's stop plan is at least as strict as the commitment
     /// in the ownership record.
     fn check_stop_plan(&mut self, n: usize) {
-        let (node, newest) = (&self.nodes[n], Arc::clone(&self.checks.log.newest));
+        let node = &self.nodes[n];
+        // While a node handles new entries, it is ahead of the newest state on record.
+        let (own, known) = (&node.view.state, &self.checks.log.newest);
+        let newest = Arc::clone(std::cmp::max_by_key(own, known, |it| it.index));
         let (node_id, Some(guard)) = (node.id.to_string(), &node.guard.state) else {
             return;
         };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 pub(super) use self::state::{IssuedCommand, TermHistory};
 use super::node::{Standing, node_index};
 use super::world::World;
-use crate::coordinator::CommandAuthority;
+use crate::coordinator::{self, CommandAuthority};
 use crate::executor;
 use crate::terms::{NodeName, Term};
 
@@ -219,7 +219,8 @@ impl World {
         let Some(victim) = self.nodes.iter().position(|m| m.name == *target) else {
             return;
         };
-        self.checks.terms.fencing_requested.insert((n, victim));
+        let recorded = self.recorded_incarnation(n, victim);
+        (self.checks.terms.fencing_requested).insert((n, victim), recorded);
         let reported = self.checks.terms.reported_dead.get(&(n, victim)).copied();
         if reported == Some(self.nodes[victim].incarnation) && !self.nodes[victim].powered {
             self.checks.record_violation(format!(
@@ -230,8 +231,21 @@ impl World {
         }
     }
 
+    /// Returns the incarnation of `victim` in the CIB of node `n`.
+    fn recorded_incarnation(&self, n: usize, victim: usize) -> Option<String> {
+        let state = coordinator::state_of(self.nodes[n].cib(), self.nodes[victim].id)?;
+        state.get("incarnation").map(str::to_owned)
+    }
+
+    /// Records that a coordinator's fencing has failed, so that it must try again.
+    pub(super) fn record_fencing_failure(&mut self, n: usize, target: &NodeName) {
+        if let Some(victim) = self.nodes.iter().position(|m| m.name == *target) {
+            self.checks.terms.reported_dead.remove(&(n, victim));
+        }
+    }
+
     /// Records that a coordinator was correctly notified of a node's death. Fencing requests made
-    /// under an earlier `CommandAuthority` do not count.
+    /// under an earlier `CommandAuthority`, or before the CIB recorded a join, do not count.
     pub(super) fn record_death_notice(&mut self, n: usize, target: &NodeName) {
         let leads = matches!(
             self.nodes[n].daemon.machine.authority(),
@@ -241,7 +255,7 @@ impl World {
         if let Some(victim) = self.nodes.iter().position(|m| m.name == *target)
             && !self.nodes[victim].powered
             && leads
-            && fencing_requested.contains(&(n, victim))
+            && fencing_requested.get(&(n, victim)) == Some(&self.recorded_incarnation(n, victim))
         {
             let incarnation = self.nodes[victim].incarnation;
             self.checks
@@ -256,7 +270,10 @@ impl World {
     pub(super) fn clear_death_notices(&mut self, n: usize) {
         self.checks.terms.reported_alive.retain(|(m, _), _| *m != n);
         self.checks.terms.reported_dead.retain(|(m, _), _| *m != n);
-        self.checks.terms.fencing_requested.retain(|(m, _)| *m != n);
+        self.checks
+            .terms
+            .fencing_requested
+            .retain(|(m, _), _| *m != n);
     }
 
     /// Records that a coordinator was notified that a node is alive. A newly reported incarnation

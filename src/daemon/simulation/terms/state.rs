@@ -1,6 +1,6 @@
 //! The observed history of terms, incarnations and commands.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A command for an executor. Holds the node, resource, task and term, and the incarnation that the
 /// node had when the command was issued.
@@ -28,9 +28,9 @@ pub(in crate::simulation) struct TermHistory {
     pub(in crate::simulation) newest_start: u64,
     /// The newest term in which fencing of each node was requested.
     pub(super) fencing: BTreeMap<usize, u64>,
-    /// Fencing requests as (coordinator, target) pairs. A coordinator's entries are cleared when
-    /// its `CommandAuthority` changes.
-    pub(super) fencing_requested: BTreeSet<(usize, usize)>,
+    /// The incarnation in the CIB at each fencing request, by coordinator and target. Cleared when
+    /// the coordinator's `CommandAuthority` changes.
+    pub(super) fencing_requested: BTreeMap<(usize, usize), Option<String>>,
     /// The incarnation that was reported dead, by coordinator and fenced node.
     pub(super) reported_dead: BTreeMap<(usize, usize), u64>,
     /// The last incarnation that was reported alive, by coordinator and node.
