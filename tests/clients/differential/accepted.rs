@@ -18,6 +18,15 @@ pub(super) const SCHEDULER_VERSION: &str = "Scheduler version";
 pub(super) struct Context<'a> {
     pub(super) step: &'a Step,
     pub(super) facts: &'a [Facts; 2],
+    /// The facts of Systole after the previous step.
+    pub(super) before: Option<&'a Facts>,
+}
+
+impl Context<'_> {
+    fn is_cleanup(&self) -> bool {
+        matches!(&self.step.event, Event::Command { line, .. }
+            if ["--cleanup", "--refresh", "crm_failcount"].iter().any(|word| line.contains(word)))
+    }
 }
 
 /// An intended difference.
@@ -101,14 +110,83 @@ const ACCEPTED: &[Accepted] = &[
         applies: |it, _| it.pacemaker.is_none() && it.key.call.ends_with(":demote"),
     },
     Accepted {
-        topic: "Stop after a failed start",
+        topic: "Parameters of a stop",
         names: &[],
         applies: |it, context| {
+            let name = it.key.name.trim_start_matches("OCF_RESKEY_");
             let calls = context.facts[1].get(&Key::new(Kind::Calls, &it.key.subject));
-            ["OCF_RESKEY_value", "OCF_RESKEY_soft"].contains(&it.key.name.as_str())
+            let service = Key::new(Kind::Service, &it.key.subject);
+            let service = context.before.and_then(|facts| facts.get(&service));
+            let is_in_use = |value: &String| {
+                words(service.map(String::as_str)).contains(&format!("{name}={value}").as_str())
+                    || calls.is_some_and(|calls| calls.contains("start="))
+            };
+            ["value", "soft"].contains(&name)
                 && it.key.call.ends_with(":stop")
-                && it.systole.is_some()
-                && calls.is_some_and(|calls| calls.contains("start="))
+                && it.systole.as_ref().is_some_and(is_in_use)
+        },
+    },
+    Accepted {
+        topic: "Dependents during a cleanup",
+        names: &[],
+        applies: |it, context| {
+            let (theirs, ours) = it.values();
+            let is_disruptive =
+                |call: &&str| call.starts_with("stop") || call.starts_with("demote");
+            let is_check = |call: &&str| call.starts_with("probe") || call.starts_with("monitor");
+            let is_notified = |call: &&str| matches!(*call, "pre-stop" | "pre-demote");
+            context.is_cleanup()
+                && matches!(it.key.kind, Kind::Calls | Kind::Order)
+                && (words(theirs).iter()).any(|call| is_disruptive(call) || is_notified(call))
+                && words(ours).iter().all(is_check)
+        },
+    },
+    Accepted {
+        topic: "Configuration after a restart",
+        names: &[],
+        applies: |it, context| {
+            let has_children = |facts: &Facts| {
+                let place = format!(" in {} ", it.key.subject);
+                facts.values().any(|value| value.contains(&place))
+            };
+            it.key.kind == Kind::Configuration
+                && it.key.subject.ends_with("-meta_attributes")
+                && it.systole.is_none()
+                && !has_children(&context.facts[0])
+        },
+    },
+    Accepted {
+        topic: "Ignored failures",
+        names: &[],
+        applies: |it, context| {
+            let is_ignored = |id: &String| {
+                context.facts[1].iter().any(|(key, value)| {
+                    key.subject.starts_with(&format!("{id}-monitor"))
+                        && value.contains(r#""on-fail": "ignore""#)
+                })
+            };
+            it.key.name.starts_with("fail-count-")
+                && it.key.name.contains("#monitor")
+                && it.systole.is_none()
+                && primitives_in(&it.key.name).iter().any(is_ignored)
+        },
+    },
+    Accepted {
+        topic: "Resources left on a stopped node",
+        names: &[],
+        applies: |it, context| {
+            let ours = &context.facts[1];
+            let services = ours.keys().filter(|key| key.kind == Kind::Service);
+            let mut left = services
+                .filter_map(|key| key.subject.split_once(" on "))
+                .filter(|(_, host)| {
+                    (ours.get(&Key::new(Kind::Node, host))).is_some_and(|it| it != "running")
+                });
+            left.any(|(id, _)| match it.key.kind {
+                Kind::Rest => true,
+                Kind::Service => it.systole.is_none() && primitives_in(&it.key.subject) == [id],
+                _ => false,
+            })
         },
     },
     Accepted {
@@ -128,8 +206,6 @@ const ACCEPTED: &[Accepted] = &[
         topic: "Probes after a cleanup",
         names: &[],
         applies: |it, context| {
-            let is_cleanup = matches!(&context.step.event, Event::Command { line, .. }
-                if ["--cleanup", "--refresh", "crm_failcount"].iter().any(|word| line.contains(word)));
             let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
                 let mut calls = words(calls.as_deref());
                 calls.retain(|call| !call.starts_with("probe"));
@@ -137,7 +213,10 @@ const ACCEPTED: &[Accepted] = &[
                 calls.dedup_by(|a, b| a == b && a.starts_with("monitor"));
                 without_repeats(calls)
             });
-            is_cleanup && it.key.kind == Kind::Calls && theirs.contains(&"start") && theirs == ours
+            context.is_cleanup()
+                && it.key.kind == Kind::Calls
+                && theirs.contains(&"start")
+                && theirs == ours
         },
     },
     Accepted {

@@ -124,8 +124,9 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
     };
     let mut run = Run::default();
     for (number, step) in std::iter::once(&load).chain(&sequence.steps).enumerate() {
+        let before = run.facts.last().map(|[_, systole]| systole);
         let mut responses = request_both(&mut sides, &Request::Step(step.clone()))?;
-        let mut verdict = Verdict::new(number, step, &responses);
+        let mut verdict = Verdict::new(number, step, &responses, before);
         if verdict.facts[0][&Key::new(Kind::Rest, "")] != "true" {
             run.notes += &format!("step {number}: Pacemaker does not come to rest\n");
             run.lacks_oracle = true;
@@ -133,7 +134,7 @@ pub(super) fn run(sequence: &Sequence, program: &Path, logs: Option<&Path>) -> R
         }
         if !verdict.unexplained.is_empty() && verdict.is_at_rest() {
             responses = request_both(&mut sides, &Request::Recheck)?;
-            verdict = Verdict::new(number, step, &responses);
+            verdict = Verdict::new(number, step, &responses, before);
         }
         if verdict
             .unexplained
@@ -190,7 +191,7 @@ struct Verdict {
 }
 
 impl Verdict {
-    fn new(number: usize, step: &Step, responses: &[Response; 2]) -> Self {
+    fn new(number: usize, step: &Step, responses: &[Response; 2], before: Option<&Facts>) -> Self {
         let facts = (responses.each_ref()).map(|it| it.facts.iter().cloned().collect::<Facts>());
         let mut verdict = Self {
             facts,
@@ -223,6 +224,7 @@ impl Verdict {
             let context = accepted::Context {
                 step,
                 facts: &verdict.facts,
+                before,
             };
             match accepted::find(&difference, &context) {
                 Some(Accepted { topic, .. }) => drop(verdict.accepted.insert(topic)),

@@ -375,6 +375,13 @@ impl Generator {
             true => format!(" --node {host}"),
             false => String::new(),
         };
+        // Without a node, a move or ban of a cloned primitive applies to its first instance, and
+        // instances are numbered in the order in which the nodes joined.
+        let is_cloned = matches!(resource.shape, Shape::Clone | Shape::Promotable);
+        let source = match is_cloned && id == primitive {
+            true => format!(" --node {host}"),
+            false => node.clone(),
+        };
         match self.dice.below(13) {
             0 | 1 => {
                 let target = if role.is_empty() {
@@ -386,9 +393,9 @@ impl Generator {
                 let undo = self.dice.one_of(&[undo, meta("target-role", "Started")]);
                 self.run_and_undo(meta("target-role", target), undo);
             }
-            2 | 3 => self.run(format!("{tool} --move{node}{role}")),
+            2 | 3 => self.run(format!("{tool} --move{source}{role}")),
             4 => self.run_and_undo(
-                format!("{tool} --ban{node}{role}"),
+                format!("{tool} --ban{source}{role}"),
                 format!("{tool} --clear"),
             ),
             5 => self.run(format!("{tool} --clear{node}")),
