@@ -139,6 +139,8 @@ struct Transition {
     abort: Option<Abort>,
     /// This node's own shutdown, deferred until all other actions are done.
     deferred_shutdown: Option<TransitionKey>,
+    /// Whether the graph shuts down a node.
+    has_shutdown: bool,
     /// Nodes that are going down because of an action in this graph. Only actions that have already
     /// started are included.
     downed: Vec<String>,
@@ -513,9 +515,11 @@ impl CoordinatorMachine {
             "transition {number}: {}",
             describe_graph(&graph)
         )));
+        let has_shutdown = graph.actions().any(|it| it.task == Task::Shutdown);
         self.state = State::Executing(Box::new(Transition {
             number,
             began: now,
+            has_shutdown,
             execution: GraphExecution::new(graph),
             abort: None,
             deferred_shutdown: None,
@@ -566,10 +570,11 @@ impl CoordinatorMachine {
             };
             // Stops come first among the ready actions. Without quorum they must beat the guard.
             let holds_stops = !limits.exempts_stops
-                && (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote)
+                && (t.has_shutdown
+                    || (t.execution.ready_actions().next()).is_some_and(is_stop_or_demote))
                 && *awaits_probe.get_or_insert_with(|| check.awaits_probe_of_owner(&t.execution));
             let blocked = |action: &Action| {
-                holds_stops && is_stop_or_demote(action)
+                holds_stops && (is_stop_or_demote(action) || action.task == Task::Shutdown)
                     || awaits_node(action)
                     || !check.blockers(action).is_empty()
             };

@@ -313,6 +313,24 @@ fn start_in_flight_is_awaited_when_the_majority_returns_in_the_same_term() {
     }
 }
 
+#[test]
+fn shutdown_waits_for_the_probe_of_an_owned_resource() {
+    for (rc, may_leave) in [(0, false), (7, true)] {
+        let mut w = owned("false", STOPS);
+        let mut probe = run(1, "monitor", 2, &[]);
+        let expected = ("CRM_meta_op_target_rc".into(), "7".into());
+        probe.action.attributes.push(expected);
+        w.step(Event::Missed);
+        let shutdown = synapse(2, ActionKind::Cluster, "do_shutdown", 2, &[]);
+        w.plan(vec![probe, shutdown]);
+        assert_eq!(w.node_requests, []);
+        let probe = w.commands.remove(0);
+        w.result(&probe, rc);
+        let is_dismissed = w.node_requests == [(H2, NodeLevelAction::Shutdown)];
+        assert_eq!(is_dismissed, may_leave);
+    }
+}
+
 /// After a refresh, the policy plans to restart what depends on the resource without history.
 #[test]
 fn stops_wait_for_the_probe_of_an_owned_resource() {
