@@ -159,10 +159,12 @@ impl ChaosTest<'_> {
                 .logs
                 .insert(host.clone(), log.len())
                 .unwrap_or(0);
+            // As in Pacemaker, a fence device starts elsewhere before its node is fenced.
             let bad = |line: &&str| {
-                BUG_LOG_PATTERNS
-                    .iter()
-                    .any(|pattern| line.contains(pattern))
+                !line.contains("-fence is active on 2 nodes")
+                    && BUG_LOG_PATTERNS
+                        .iter()
+                        .any(|pattern| line.contains(pattern))
             };
             if let Some(line) = log.get(read..).unwrap_or_default().lines().find(bad) {
                 return Some(format!("the daemon on {host} logged: {line}"));
