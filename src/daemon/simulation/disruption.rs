@@ -5,6 +5,7 @@ mod state;
 
 pub(super) use self::state::Burst;
 use super::node::Standing;
+use super::remote::CONNECTION_LOSS_TIMEOUT_MS;
 use super::workload::ServiceKind;
 use super::world::World;
 
@@ -57,7 +58,12 @@ impl World {
             } else {
                 let (since, last) = burst.interruptions.entry(n).or_insert((now, now));
                 *last = now;
-                if now - *since >= tolerated_ms {
+                // The timeout of a remote node's connection does not follow the loss timeout.
+                let limit_ms = match node.is_remote() {
+                    true => tolerated_ms.min(CONNECTION_LOSS_TIMEOUT_MS - LOSS_TIMEOUT_MARGIN_MS),
+                    false => tolerated_ms,
+                };
+                if now - *since >= limit_ms {
                     burst.disturb(n);
                 }
             }

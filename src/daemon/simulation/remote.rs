@@ -21,7 +21,7 @@ use crate::terms::{NodeName, RscId, Term};
 use tokio::sync::mpsc;
 
 /// A connection without contact for this long is lost.
-const CONNECTION_LOSS_TIMEOUT_MS: u64 = 8_000;
+pub(super) const CONNECTION_LOSS_TIMEOUT_MS: u64 = 8_000;
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 const QUEUE_CAPACITY: usize = 1024;
 
