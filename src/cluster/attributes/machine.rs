@@ -449,8 +449,12 @@ impl AttributeManager {
             return Some(NodeIdentity::new(id, host.clone()));
         }
         let root = self.cib.root();
+        // An entry of a former member must not pass for a remote node: a second `node_state` with
+        // its name would hide the node's history once it joins again.
+        let has_name = |e: &crate::xml::Element| e.get("uname") == Some(host.as_str());
         let names_node = |e: &crate::xml::Element| match e.tag() {
-            "node" | "node_state" => e.get("uname") == Some(host.as_str()),
+            "node" => e.get("type") == Some("remote") && has_name(e),
+            "node_state" => e.get("remote_node") == Some("true") && has_name(e),
             "primitive" => e.get("type") == Some("remote") && e.id() == Some(host.as_str()),
             "nvpair" => {
                 e.get("name") == Some("remote-node") && e.get("value") == Some(host.as_str())

@@ -406,6 +406,18 @@ fn rejects_unknown_node() {
     );
 }
 
+/// A client can restore the entry of a removed member by pushing an old configuration.
+#[test]
+fn former_member_is_not_taken_for_a_remote_node() {
+    let text = r#"<cib><configuration><nodes><node id="3" uname="removed"/>
+        <node id="far" uname="far" type="remote"/></nodes></configuration><status/></cib>"#;
+    let cib = crate::cib::Cib::parse(text, &crate::xml::Limits::default()).expect("a CIB");
+    let mut node = Node::writer(1);
+    node.step(Event::Cib(cib));
+    let is_remote = |name: &str| node.machine.cib_location(&name.into()).map(|it| it.remote);
+    assert_eq!((is_remote("removed"), is_remote("far")), (None, Some(true)));
+}
+
 #[test]
 fn node_publishes_feature_set_after_joining() {
     let mut node = Node::writer(1);
