@@ -20,6 +20,12 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
         .or(action.node.as_ref().map(|n| &n.name))
 }
 
+/// Returns the target of an unfencing action.
+fn unfenced_node(action: &Action) -> Option<&NodeName> {
+    let is_unfencing = action.task == Task::Fence && action.fencing_op() == Some(FenceAction::On);
+    Some(&action.node.as_ref().filter(|_| is_unfencing)?.name)
+}
+
 /// Returns how long to wait for an action's result, in milliseconds.
 pub(super) fn result_timeout_ms(action: &Action, cluster_delay_ms: u64, fencing_ms: u64) -> u64 {
     let action_ms = match action.kind {
@@ -104,6 +110,14 @@ impl CoordinatorMachine {
             }
             ActionKind::Resource if self.may_skip(&action) => self.confirm(action.id),
             ActionKind::Resource => self.send_to_executor(key, action, effects),
+            ActionKind::Cluster if self.unfences_a_fencing_target(&action) => {
+                self.confirm(action.id)
+            }
+            ActionKind::Cluster if self.unfences_a_locked_out_node(&action) => {
+                if let State::Executing(t) = &mut self.state {
+                    t.execution.fail(action.id);
+                }
+            }
             ActionKind::Cluster if self.needs_handover(&action) => {
                 self.hand_over(now, &action, effects)
             }
@@ -122,6 +136,26 @@ impl CoordinatorMachine {
         action.router.is_some()
             && !walk::activates(action)
             && !t.execution.precedes_activation(action.id)
+    }
+
+    /// Whether an action unfences a node that this graph also fences. The policy engine does not
+    /// order the two, so the node could regain its storage after it counts as fenced.
+    fn unfences_a_fencing_target(&self, action: &Action) -> bool {
+        let (State::Executing(t), Some(target)) = (&self.state, unfenced_node(action)) else {
+            return false;
+        };
+        t.execution.graph.actions().any(|other| {
+            other.task == Task::Fence
+                && unfenced_node(other).is_none()
+                && other.node.as_ref().is_some_and(|it| it.name == *target)
+        })
+    }
+
+    /// Whether an action unfences a node that has not rebooted since its fabric fencing. Such a node
+    /// can be online if its join was written together with the fencing.
+    fn unfences_a_locked_out_node(&self, action: &Action) -> bool {
+        let id = unfenced_node(action).and_then(|name| self.id_of(name));
+        id.is_some_and(|id| self.awaits_reboot(id))
     }
 
     /// Whether leadership must be handed over before this fencing action. A coordinator that fences

@@ -54,6 +54,43 @@ fn unfencing_is_recorded() {
     assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
 }
 
+fn unfencing(id: u32) -> Synapse {
+    let mut on = synapse(id, ActionKind::Cluster, "stonith", 2, &[]);
+    on.action.attributes = vec![("CRM_meta_stonith_action".into(), "on".into())];
+    on
+}
+
+#[test]
+fn node_is_not_unfenced_while_it_is_being_fenced() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let off = synapse(2, ActionKind::Cluster, "stonith", 2, &[]);
+    w.plan(vec![unfencing(1), off]);
+    let requested: Vec<i64> = w.fenced.iter().map(|(key, _)| key.action).collect();
+    assert_eq!(requested, [2]);
+}
+
+#[test]
+fn fabric_fenced_node_is_not_unfenced_before_its_reboot() {
+    let requests_in_boot = |boot| {
+        let mut w = World::new(&[("stonith-enabled", "true")]);
+        w.lead();
+        let resumed = false;
+        let startup = crate::coordinator::Startup { boot, resumed };
+        w.step(Event::Started(NodeId(2), startup));
+        let state = Element::new("node_state").with("id", "2");
+        w.write(&Command::modify(
+            "status",
+            state.with(FENCED_BOOT_ID_ATTRIBUTE, "5"),
+        ));
+        w.settle();
+        w.step(Event::Missed);
+        w.plan(vec![unfencing(1)]);
+        w.fenced.len()
+    };
+    assert_eq!((requests_in_boot(5), requests_in_boot(6)), (0, 1));
+}
+
 /// The device may cut off the storage although its agent times out.
 #[test]
 fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
