@@ -28,7 +28,7 @@ pub(super) fn clear_failcount_command(cib: &Cib, action: &Action) -> Option<Comm
 /// Returns the write that deletes the entry of the recurring operation whose failure is being
 /// cleared, unless that operation has been restarted since. The entry shows its last success, and
 /// the executor does not report an unchanged failure again. Without the entry, the policy schedules
-/// the operation anew.
+/// the operation again.
 fn delete_failed_monitor(
     cib: &Cib,
     node: &NodeIdentity,
