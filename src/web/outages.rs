@@ -41,6 +41,18 @@ pub(super) struct Observation {
     pub(super) history: BTreeMap<String, Vec<RecordedChange>>,
 }
 
+impl Observation {
+    /// Whether a service is down and may have run before. Fencing erases a node's history, so any
+    /// offline node may have run it.
+    fn shows_outage(&self, service: &Service) -> bool {
+        let has_history = self
+            .history
+            .get(&service.id)
+            .is_some_and(|it| !it.is_empty());
+        service.is_down() && (has_history || !self.offline_nodes.is_empty())
+    }
+}
+
 /// A change of a service's availability, according to the operation history.
 #[derive(Debug, Clone)]
 pub(super) struct RecordedChange {
@@ -371,7 +383,7 @@ impl OutageTracker {
                 .entry(id.clone())
                 .or_insert_with(|| TrackedService {
                     state: service.state,
-                    availability: match is_first && service.is_down() {
+                    availability: match is_first && observation.shows_outage(service) {
                         // The outage began before this process started.
                         true => Availability::Interrupted(Interruption {
                             since: now,
@@ -446,6 +458,11 @@ impl OutageTracker {
 
     /// Whether observations made from `at` on must include the operation history.
     pub(super) fn needs_history(&self, at: Mono) -> bool {
+        self.services.is_none() || self.awaits_reports(at)
+    }
+
+    /// Whether the CIB may still lack events from a period without quorum.
+    fn awaits_reports(&self, at: Mono) -> bool {
         self.quorum_loss
             .as_ref()
             .is_some_and(|it| it.is_unreported(at))
@@ -469,7 +486,7 @@ impl OutageTracker {
             "Total outage time of a resource since this process started.",
             MetricKind::Counter,
         );
-        let is_unreported = self.needs_history(now);
+        let is_unreported = self.awaits_reports(now);
         for (id, tracked) in self.services.iter().flatten() {
             let (down_ms, outage_ms) = match tracked.availability {
                 Availability::Available | Availability::Disabled { .. } => (0, 0),

@@ -134,6 +134,21 @@ fn a_new_resource_is_down_until_its_first_start_but_has_no_outage() {
 }
 
 #[test]
+fn a_start_that_is_in_progress_at_the_first_observation_is_an_outage_only_after_an_earlier_run() {
+    let total = |prepare: fn(&mut Script)| {
+        let mut script = Script::default();
+        assert!(script.tracker.needs_history(Mono(1_000)));
+        prepare(&mut script);
+        script.is(1_000, Starting);
+        script.runs(3_000, "h1");
+        script.metrics(4_000)[1]
+    };
+    assert_eq!(total(|_| {}), 0.0);
+    assert_eq!(total(|it| it.record("h2", false, 0)), 2.0);
+    assert_eq!(total(|it| it.offline = ["h2".into()].into()), 2.0);
+}
+
+#[test]
 fn a_stop_without_quorum_is_counted_when_quorum_returns() {
     // The stop is recorded at the loss of quorum, later, or not at all.
     for (stop, from) in [
