@@ -26,6 +26,7 @@ use crate::terms::{
 mod backoff;
 mod dispatch;
 mod failure;
+mod fencing;
 mod foreign_operations;
 mod interrupted;
 mod invariants;

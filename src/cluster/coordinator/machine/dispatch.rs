@@ -1,15 +1,7 @@
 //! Action dispatch: where each action is sent, and its deadline. // rules/cluster §9.3
 
 use super::*;
-use crate::coordinator::{ownership, walk};
-use crate::seeded::{Bug, seeded};
-
-/// How long the coordinator waits for another node to take over leadership when the coordinator's
-/// own node must be fenced.
-const HANDOVER_TIMEOUT_MS: u64 = 3_000;
-/// Initial and maximum backoff between fencing attempts once `stonith-max-attempts` is exhausted.
-/// The backoff doubles with each attempt.
-const FENCING_BACKOFF_RANGE_MS: (u64, u64) = (5_000, 60_000);
+use crate::coordinator::walk;
 
 /// Returns the node whose executor receives an action: the action's target node or, for a remote
 /// node, the member that hosts its connection.
@@ -18,12 +10,6 @@ pub(super) fn executor_node(action: &Action) -> Option<&NodeName> {
         .router
         .as_ref()
         .or(action.node.as_ref().map(|n| &n.name))
-}
-
-/// Returns the target of an unfencing action.
-fn unfenced_node(action: &Action) -> Option<&NodeName> {
-    let is_unfencing = action.task == Task::Fence && action.fencing_op() == Some(FenceAction::On);
-    Some(&action.node.as_ref().filter(|_| is_unfencing)?.name)
 }
 
 /// Returns how long to wait for an action's result, in milliseconds.
@@ -44,13 +30,13 @@ pub(super) fn timeout_ms(action: &Action) -> u64 {
     action.timeout_ms().filter(|ms| *ms > 0).unwrap_or(20_000)
 }
 
-fn parse_duration_ms(text: Option<&str>) -> u64 {
+pub(super) fn parse_duration_ms(text: Option<&str>) -> u64 {
     crate::terms::span::ms_or_zero(text)
 }
 
 /// Wraps commands in a transaction. A single command is returned as is, because transactions cannot
 /// be nested.
-fn transaction(mut commands: Vec<Command>) -> Command {
+pub(super) fn transaction(mut commands: Vec<Command>) -> Command {
     match commands.pop() {
         Some(only) if commands.is_empty() => only,
         last => {
@@ -110,16 +96,8 @@ impl CoordinatorMachine {
             }
             ActionKind::Resource if self.may_skip(&action) => self.confirm(action.id),
             ActionKind::Resource => self.send_to_executor(key, action, effects),
-            ActionKind::Cluster if self.unfences_a_fencing_target(&action) => {
-                self.confirm(action.id)
-            }
-            ActionKind::Cluster if self.unfences_a_locked_out_node(&action) => {
-                if let State::Executing(t) = &mut self.state {
-                    t.execution.fail(action.id);
-                }
-            }
-            ActionKind::Cluster if self.needs_handover(&action) => {
-                self.hand_over(now, &action, effects)
+            ActionKind::Cluster if action.task == Task::Fence => {
+                self.start_fencing(now, key, &action, effects)
             }
             ActionKind::Cluster => self.cluster_action(key, &action, effects),
         }
@@ -136,83 +114,6 @@ impl CoordinatorMachine {
         action.router.is_some()
             && !walk::activates(action)
             && !t.execution.precedes_activation(action.id)
-    }
-
-    /// Whether an action unfences a node that this graph also fences. The policy engine does not
-    /// order the two, so the node could regain its storage after it counts as fenced.
-    fn unfences_a_fencing_target(&self, action: &Action) -> bool {
-        let (State::Executing(t), Some(target)) = (&self.state, unfenced_node(action)) else {
-            return false;
-        };
-        t.execution.graph.actions().any(|other| {
-            other.task == Task::Fence
-                && unfenced_node(other).is_none()
-                && other.node.as_ref().is_some_and(|it| it.name == *target)
-        })
-    }
-
-    /// Whether an action unfences a node that has not rebooted since its fabric fencing. Such a node
-    /// can be online if its join was written together with the fencing.
-    fn unfences_a_locked_out_node(&self, action: &Action) -> bool {
-        let id = unfenced_node(action).and_then(|name| self.id_of(name));
-        id.is_some_and(|id| self.awaits_reboot(id))
-    }
-
-    /// Whether leadership must be handed over before this fencing action. A coordinator that fences
-    /// its own node cannot record the result, so its successor would fence the node again.
-    fn needs_handover(&self, action: &Action) -> bool {
-        let me = self.settings.me;
-        let is_other = |(id, peer): (&NodeId, &PeerLiveness)| {
-            *id != me && matches!(peer, PeerLiveness::Alive { .. })
-        };
-        action.task == Task::Fence
-            && action.fencing_op() != Some(FenceAction::On)
-            && action.node.as_ref().and_then(|node| self.id_of(&node.name)) == Some(me)
-            && matches!(self.authority, CommandAuthority::Leader(_))
-            && !self.offered_handover
-            && self.peers.iter().any(is_other)
-    }
-
-    fn hand_over(&mut self, now: Mono, action: &Action, effects: &mut Vec<Effect>) {
-        self.offered_handover = true;
-        effects.push(Effect::Say(
-            "this node is to be fenced: handing over leadership first".into(),
-        ));
-        effects.push(Effect::HandOver);
-        if let State::Executing(t) = &mut self.state {
-            t.execution.fail(action.id);
-        }
-        self.abort(Abort::stop("Leadership handover"), "", effects);
-        self.recheck_at = Some(now.plus(HANDOVER_TIMEOUT_MS));
-    }
-
-    /// Returns the additional writes that follow the successful fencing of a member. The writes
-    /// release the member's ownership entries; watchdog fencing releases only those that the
-    /// watchdog covers. After fabric fencing they also record the member's boot id, which keeps the
-    /// member out of the cluster until it reboots. A manual confirmation clears that boot id.
-    fn post_fencing_commands(&self, id: NodeId, delegate: &str) -> Vec<Command> {
-        let node_id = id.to_string();
-        if delegate == join::WATCHDOG_DELEGATE {
-            return ownership::releases_proven_by_watchdog(&self.cib, &node_id);
-        }
-        let mut commands = vec![ownership::release_all(&node_id)];
-        let state = join::state_of(&self.cib, id);
-        let boot = match delegate == join::OPERATOR_DELEGATE {
-            true => state
-                .filter(|state| state.has(FENCED_BOOT_ID_ATTRIBUTE))
-                .map(|_| ""),
-            false => state
-                .filter(|state| join::is_unfenced(state))
-                .and_then(|state| state.get(BOOT_ID_ATTRIBUTE)),
-        };
-        if let Some(boot) = boot {
-            let state = crate::xml::Element::new("node_state").with("id", node_id);
-            commands.push(Command::modify(
-                "status",
-                state.with(FENCED_BOOT_ID_ATTRIBUTE, boot),
-            ));
-        }
-        commands
     }
 
     fn send_to_executor(&mut self, key: TransitionKey, action: Action, effects: &mut Vec<Effect>) {
@@ -264,7 +165,7 @@ impl CoordinatorMachine {
         ));
     }
 
-    fn fail_action(&mut self, id: ActionId, reason: &str, effects: &mut Vec<Effect>) {
+    pub(super) fn fail_action(&mut self, id: ActionId, reason: &str, effects: &mut Vec<Effect>) {
         if let State::Executing(t) = &mut self.state {
             t.execution.fail(id);
         }
@@ -276,40 +177,6 @@ impl CoordinatorMachine {
     fn cluster_action(&mut self, key: TransitionKey, action: &Action, effects: &mut Vec<Effect>) {
         let node = action.node.as_ref().map(|n| n.name.clone());
         match (&action.task, node) {
-            (Task::Fence, Some(target)) => {
-                if matches!(self.authority, CommandAuthority::Alone(_)) {
-                    self.fail_action(action.id, "no quorum: fencing is not allowed", effects);
-                    return;
-                }
-                let fencing_target = FencingTarget {
-                    latest_incarnation: self.latest_incarnation_of(&target),
-                    recorded_incarnation: self.incarnation_of(&target),
-                    recorded_boot: self.recorded_boot(&target),
-                };
-                let State::Executing(t) = &mut self.state else {
-                    return;
-                };
-                t.fencing_targets.insert(action.id, fencing_target);
-                let timeout_ms = t.execution.graph.fencing_timeout.ms;
-                let fence_action = action.fencing_op().unwrap_or(FenceAction::Reboot);
-                if fence_action.kills() {
-                    self.invalidate_unfencing(action, effects);
-                }
-                effects.push(Effect::Say(format!(
-                    "requesting fencing of node {target} ({fence_action})"
-                )));
-                effects.push(Effect::Fence {
-                    key,
-                    term: self.term(),
-                    target,
-                    action: fence_action,
-                    timeout_ms,
-                    delay_ms: parse_duration_ms(action.meta("priority_fencing_delay")),
-                });
-                if seeded(Bug::FenceNotAwaited) {
-                    self.confirm(action.id);
-                }
-            }
             (Task::Shutdown, Some(name)) => self.shut_down(key, action, &name, effects),
             (Task::ClearFailures, Some(_)) => {
                 let commands = failure::clear_failcount_command(&self.cib, action)
@@ -348,21 +215,14 @@ impl CoordinatorMachine {
                 self.write_and_confirm(action, vec![command], effects);
             }
             // These actions need no work here.
-            (Task::Resource(_) | Task::Point(_), Some(_)) | (_, None) => self.confirm(action.id),
-        }
-    }
-
-    /// Makes the policy unfence a node again if it returns before its fencing is confirmed. A
-    /// fabric device may have cut off its storage even if the agent fails or the result is lost.
-    fn invalidate_unfencing(&mut self, fencing: &Action, effects: &mut Vec<Effect>) {
-        let commands = join::outdated_unfencing_commands(&self.cib, fencing);
-        if !commands.is_empty() {
-            self.write(WritePurpose::Other, transaction(commands), effects);
+            (Task::Resource(_) | Task::Point(_) | Task::Fence, Some(_)) | (_, None) => {
+                self.confirm(action.id)
+            }
         }
     }
 
     /// Writes the commands and confirms the action once they are committed.
-    fn write_and_confirm(
+    pub(super) fn write_and_confirm(
         &mut self,
         action: &Action,
         commands: Vec<Command>,
@@ -409,178 +269,5 @@ impl CoordinatorMachine {
             effects.push(Effect::Tell(id, key, NodeLevelAction::Shutdown));
         }
         self.confirm(action.id);
-    }
-
-    /// Handles fencing that this coordinator did not request (Pacemaker's "External Fencing
-    /// Operation"). // rules/cluster §10.1
-    pub(super) fn on_external_fencing(
-        &mut self,
-        target: &NodeName,
-        delegate: &str,
-        effects: &mut Vec<Effect>,
-    ) {
-        let (id, remote) = (self.id_of(target), join::is_remote(&self.cib, target));
-        let is_already_fenced = id
-            .and_then(|id| join::state_of(&self.cib, id))
-            .is_some_and(join::is_known_dead);
-        let is_unknown_node = id.is_none() && !remote;
-        if !matches!(self.authority, CommandAuthority::Leader(_)) || is_unknown_node {
-            return;
-        }
-        if let Some(id) = id.filter(|_| is_already_fenced) {
-            // The node is already recorded as fenced, but this fencing may still require writes in
-            // two cases. If the earlier fencing was a watchdog reset, the node still owns the
-            // resources that keep running on lease expiry. If it was fabric fencing, the node is
-            // still locked out until it reboots.
-            let is_locked_out = join::state_of(&self.cib, id).is_some_and(|state| {
-                state
-                    .get(FENCED_BOOT_ID_ATTRIBUTE)
-                    .is_some_and(|boot| !boot.is_empty())
-            });
-            let owns = ownership::owners_on(&self.cib, &id.to_string())
-                .next()
-                .is_some();
-            let commands = self.post_fencing_commands(id, delegate);
-            if (owns || is_locked_out) && !commands.is_empty() {
-                self.write(WritePurpose::Other, transaction(commands), effects);
-            }
-            return;
-        }
-        effects.push(Effect::Say(format!(
-            "{target} has been fenced by {delegate}"
-        )));
-        let commands = match id {
-            Some(id) => {
-                let incarnation = self.incarnation_of(target);
-                if let Some(incarnation) = incarnation {
-                    self.mark_incarnation_dead(id, incarnation, effects);
-                }
-                let mut commands =
-                    join::fenced_commands(&id.to_string(), target, incarnation, delegate);
-                commands.extend(self.post_fencing_commands(id, delegate));
-                commands
-            }
-            None => join::remote_fenced_commands(target, delegate, self.now_s),
-        };
-        self.write(WritePurpose::Other, transaction(commands), effects);
-        self.abort(
-            Abort::restart("External Fencing Operation"),
-            target.as_str(),
-            effects,
-        );
-    }
-
-    pub(super) fn on_fenced(
-        &mut self,
-        now: Mono,
-        key: &TransitionKey,
-        result: Result<String, FencingFailureReason>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Some(id) = self.current_action_id(key) else {
-            return;
-        };
-        let State::Executing(t) = &self.state else {
-            return;
-        };
-        if !t.execution.is_in_flight(id) {
-            return;
-        }
-        let Some(action) = t.execution.action(id).cloned() else {
-            return;
-        };
-        let Some(node) = action.node.clone() else {
-            return;
-        };
-        let fencing_target = t.fencing_targets.get(&id).copied().unwrap_or_default();
-        let recorded_incarnation = self.incarnation_of(&node.name);
-        match result {
-            // The node has rejoined with a new incarnation, either before or after the fencing. Do
-            // not record it as fenced: the join has already cleared the targeted incarnation's
-            // history. The fencing may also have killed the new incarnation; see `late_fencing`.
-            Ok(delegate)
-                if recorded_incarnation != fencing_target.recorded_incarnation
-                    && recorded_incarnation != fencing_target.latest_incarnation =>
-            {
-                let name = &node.name;
-                effects.push(Effect::Say(format!(
-                    "{name} was fenced by {delegate} and has rejoined with a new incarnation"
-                )));
-                self.fencing_failures.remove(name);
-                if action.fencing_op() != Some(FenceAction::On) {
-                    self.note_late_fencing(name, fencing_target.recorded_boot, delegate);
-                }
-                self.confirm(id);
-            }
-            Ok(delegate) => {
-                let is_unfencing = action.fencing_op() == Some(FenceAction::On);
-                let done = if is_unfencing { "unfenced" } else { "fenced" };
-                effects.push(Effect::Say(format!(
-                    "{} has been {done} by {delegate}",
-                    node.name
-                )));
-                self.fencing_failures.remove(&node.name);
-                if is_unfencing {
-                    let remote = self.id_of(&node.name).is_none();
-                    let commands = join::unfenced_commands(&action, remote, self.now_s);
-                    self.write_and_confirm(&action, commands, effects);
-                    return;
-                }
-                if let (Some(id), Some(incarnation)) =
-                    (self.id_of(&node.name), fencing_target.latest_incarnation)
-                    && !seeded(Bug::CondemnForgotten)
-                {
-                    self.mark_incarnation_dead(id, incarnation, effects);
-                }
-                let commands = match self.id_of(&node.name) {
-                    Some(id) => {
-                        let mut commands = join::fenced_commands(
-                            &node.uuid,
-                            &node.name,
-                            fencing_target.latest_incarnation,
-                            &delegate,
-                        );
-                        commands.extend(self.post_fencing_commands(id, &delegate));
-                        commands
-                    }
-                    None => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
-                };
-                self.write_and_confirm(&action, commands, effects);
-            }
-            Err(failure) => {
-                let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);
-                *attempts += 1;
-                let attempts = *attempts;
-                let limit = self
-                    .cluster_option(&["fencing-max-attempts", "stonith-max-attempts"])
-                    .and_then(|v| v.parse().ok())
-                    .unwrap_or(10);
-                let attempts_exhausted = attempts >= limit;
-                if attempts_exhausted && matches!(failure, FencingFailureReason::Failed(_)) {
-                    // Schedule a retry: a busy or unreachable device may recover without the
-                    // coordinator receiving any event.
-                    let (first, longest) = FENCING_BACKOFF_RANGE_MS;
-                    let at = now.plus((first << (attempts - limit).min(8)).min(longest));
-                    self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
-                }
-                let (reason, stop) = match &failure {
-                    FencingFailureReason::NoDevice(reason) => (reason.clone(), true),
-                    FencingFailureReason::Failed(reason) => (reason.clone(), attempts_exhausted),
-                };
-                if let State::Executing(t) = &mut self.state {
-                    t.execution.fail(id);
-                }
-                effects.push(Effect::Say(format!(
-                    "fencing {} failed: {reason}",
-                    node.name
-                )));
-                let abort = if stop {
-                    Abort::stop("Stonith failed")
-                } else {
-                    Abort::restart("Stonith failed")
-                };
-                self.abort(abort, node.name.as_str(), effects);
-            }
-        }
     }
 }
