@@ -171,6 +171,8 @@ enum WritePurpose {
     Release(NodeId),
     /// Completes an action of the graph once committed.
     Confirms(ActionId, i64),
+    /// Records a member's fencing, and completes the action that requested it, if any.
+    Fenced(NodeId, Option<(ActionId, i64)>),
     /// Updates the `have-watchdog` option.
     Watchdog,
     /// Records the DC and that the cluster has quorum.
@@ -676,7 +678,11 @@ impl CoordinatorMachine {
             return;
         };
         match (purpose, result) {
-            (WritePurpose::Confirms(action, transition), Ok(())) => {
+            (
+                WritePurpose::Confirms(action, transition)
+                | WritePurpose::Fenced(_, Some((action, transition))),
+                Ok(()),
+            ) => {
                 if matches!(&self.state, State::Executing(t) if t.number == transition) {
                     self.confirm(action);
                 }

@@ -108,8 +108,8 @@ impl CoordinatorMachine {
         })
     }
 
-    /// Whether an action unfences a node that has not rebooted since its fabric fencing. Such a node
-    /// can be online if its join was written together with the fencing.
+    /// Whether an action unfences a node that has not rebooted since its fabric fencing. A leader
+    /// of an earlier release may have let such a node join.
     fn unfences_a_locked_out_node(&self, action: &Action) -> bool {
         let id = unfenced_node(action).and_then(|name| self.id_of(name));
         id.is_some_and(|id| self.awaits_reboot(id))
@@ -222,7 +222,8 @@ impl CoordinatorMachine {
             }
             None => join::remote_fenced_commands(target, delegate, self.now_s),
         };
-        self.write(WritePurpose::Other, transaction(commands), effects);
+        let purpose = id.map_or(WritePurpose::Other, |id| WritePurpose::Fenced(id, None));
+        self.write(purpose, transaction(commands), effects);
         self.abort(
             Abort::restart("External Fencing Operation"),
             target.as_str(),
@@ -292,20 +293,16 @@ impl CoordinatorMachine {
                 {
                     self.mark_incarnation_dead(id, incarnation, effects);
                 }
-                let commands = match self.id_of(&node.name) {
-                    Some(id) => {
-                        let mut commands = join::fenced_commands(
-                            &node.uuid,
-                            &node.name,
-                            fencing_target.latest_incarnation,
-                            &delegate,
-                        );
-                        commands.extend(self.post_fencing_commands(id, &delegate));
-                        commands
-                    }
-                    None => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
+                let Some(member) = self.id_of(&node.name) else {
+                    let commands = join::remote_fenced_commands(&node.name, &delegate, self.now_s);
+                    return self.write_and_confirm(&action, commands, effects);
                 };
-                self.write_and_confirm(&action, commands, effects);
+                let incarnation = fencing_target.latest_incarnation;
+                let mut commands =
+                    join::fenced_commands(&node.uuid, &node.name, incarnation, &delegate);
+                commands.extend(self.post_fencing_commands(member, &delegate));
+                let purpose = WritePurpose::Fenced(member, Some((id, key.transition)));
+                self.write(purpose, transaction(commands), effects);
             }
             Err(failure) => {
                 let attempts = self.fencing_failures.entry(node.name.clone()).or_insert(0);

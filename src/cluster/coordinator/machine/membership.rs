@@ -388,10 +388,10 @@ impl CoordinatorMachine {
             let expiry_policy = self.expiry_policy_of(id);
             let proof = join::node_loss_proof(cluster_proof, expiry_policy);
             let desired = join::desired_membership(peer, state, proof, grace_elapsed);
-            let in_progress = self
-                .writes
-                .values()
-                .any(|p| *p == WritePurpose::Membership(id));
+            // The fencing may lock the node out, which the CIB shows only after the write.
+            let in_progress = self.writes.values().any(|purpose| {
+                matches!(purpose, WritePurpose::Membership(it) | WritePurpose::Fenced(it, _) if *it == id)
+            });
             if in_progress
                 || desired == DesiredMembership::Offline && self.apply_late_fencing(id, effects)
             {

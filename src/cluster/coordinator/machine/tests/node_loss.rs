@@ -91,6 +91,36 @@ fn fabric_fenced_node_is_not_unfenced_before_its_reboot() {
     assert_eq!((requests_in_boot(5), requests_in_boot(6)), (0, 1));
 }
 
+#[test]
+fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let (boot, resumed) = (5, false);
+    w.step(Event::Started(
+        NodeId(2),
+        crate::coordinator::Startup { boot, resumed },
+    ));
+    let identity = NodeIdentity::new(2, "h2");
+    let unfenced =
+        crate::cib::status::attribute::set(&identity, None, "#node-unfenced", Some("17"));
+    w.write(&unfenced);
+    w.settle();
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
+
+    w.delayed_writes = Some(Vec::new());
+    let result = Ok("h1".to_owned());
+    w.step(Event::Fenced { key, result });
+    w.step(Event::Peer(
+        NodeId(2),
+        PeerLiveness::Alive { incarnation: 21 },
+    ));
+    w.commit_delayed_writes();
+    assert_eq!(w.state("2", FENCED_BOOT_ID_ATTRIBUTE).as_deref(), Some("5"));
+    assert_eq!(w.state("2", "join").as_deref(), Some("down"));
+}
+
 /// The device may cut off the storage although its agent times out.
 #[test]
 fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
