@@ -321,6 +321,7 @@ impl CoordinatorMachine {
             return;
         }
         self.save_interrupted_commands();
+        self.withdraw_fencing(effects);
         // No other state carries over when the command authority changes: start from the CIB alone.
         self.authority = authority;
         self.authority_changes += 1;

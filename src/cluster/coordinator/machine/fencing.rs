@@ -86,6 +86,18 @@ impl CoordinatorMachine {
         }
     }
 
+    /// Withdraws the fencing in flight when the authority ends. The majority may be in contact with
+    /// the target, and a partitioned node does not learn of the new term.
+    pub(super) fn withdraw_fencing(&self, effects: &mut Vec<Effect>) {
+        let State::Executing(t) = &self.state else {
+            return;
+        };
+        let in_flight = t.execution.in_flight();
+        let fencing = in_flight.filter(|it| t.fencing_targets.contains_key(&it.id));
+        let targets = fencing.filter_map(|it| Some(it.node.as_ref()?.name.clone()));
+        effects.extend(targets.map(Effect::Withdraw));
+    }
+
     /// Makes the policy unfence a node again if it returns before its fencing is confirmed. A
     /// fabric device may have cut off its storage even if the agent fails or the result is lost.
     fn invalidate_unfencing(&mut self, fencing: &Action, effects: &mut Vec<Effect>) {

@@ -121,6 +121,18 @@ fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
     assert_eq!(w.state("2", "join").as_deref(), Some("down"));
 }
 
+#[test]
+fn leader_that_loses_its_majority_withdraws_its_fencing() {
+    let (mut w, _) = World::fencing_h2();
+    let (event, mut effects) = (
+        Event::Authority(CommandAuthority::None, w.cib.clone()),
+        Vec::new(),
+    );
+    w.machine.step(w.now, 0, event, &mut effects);
+    let is_withdrawal = |it: &Effect| matches!(it, Effect::Withdraw(node) if node.as_str() == "h2");
+    assert!(effects.iter().any(is_withdrawal));
+}
+
 /// The device may cut off the storage although its agent times out.
 #[test]
 fn fabric_fencing_outdates_the_unfencing_before_its_result_is_known() {
