@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use openraft::error::{ClientWriteError, RaftError};
-use openraft::{EmptyNode, ServerState, SnapshotPolicy};
+use openraft::{EmptyNode, SnapshotPolicy};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
+use super::batcher::QueuedWrite;
 use super::codec::RecordEncoding;
 use super::instance::InstanceSlot;
 use super::level_upgrade::{self, ReportedLevels};
@@ -23,7 +23,7 @@ use super::network::{Acks, ConnectionFactory, Message, Reply, decode, encode, se
 use super::state::State;
 use super::store::{Contents, Identity, Store};
 use super::two_node_driver::TwoNode;
-use super::type_config::{RaftInstance, Request};
+use super::type_config::RaftInstance;
 use super::types::{
     Change, ClientWrite, ClusterChange, Error, Leadership, Level, Timing, Transport,
     TransportError, WriteResponse,
@@ -31,7 +31,6 @@ use super::types::{
 use super::wake_order::spawn_in_order;
 use crate::cib::Command;
 use crate::clock::Mono;
-use crate::counts;
 use crate::terms::{NodeId, NodeName, Term};
 
 /// Maximum size of a single write, in bytes of JSON with embedded XML.
@@ -40,9 +39,6 @@ const MAX_WRITE_BYTES: usize = 32 << 20;
 const FORWARD_OVERHEAD_BYTES: usize = 1 << 10;
 /// Capacity of the queue of writes for the leader's next entry. Writers block when it is full.
 const WRITE_QUEUE_CAPACITY: usize = 1024;
-/// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
-const MAX_BATCH_WRITES: usize = 128;
-const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Timeout of one attempt to reach the leader, before retrying with the same or a new leader.
 const LEADER_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Lowest assumed network throughput; extends the timeout for large writes.
@@ -115,12 +111,6 @@ pub(super) struct Inner {
     pub(super) diverged: OnceLock<String>,
     /// Whether a rejected snapshot has already been logged.
     snapshot_rejection_logged: AtomicBool,
-}
-
-pub(super) struct QueuedWrite {
-    write: ClientWrite,
-    bytes: usize,
-    done: oneshot::Sender<SubmitResult>,
 }
 
 /// Result of submitting a write to this node as leader.
@@ -611,7 +601,7 @@ impl Inner {
         Instant::now() + Duration::from_millis(self.config.timing.write_deadline_ms)
     }
 
-    fn leader(&self) -> Option<NodeId> {
+    pub(super) fn leader(&self) -> Option<NodeId> {
         self.core().metrics().borrow().current_leader
     }
 
@@ -652,58 +642,6 @@ impl Inner {
             Err(TransportError::Lost { .. }) => {
                 *maybe_applied = true;
                 SubmitResult::Lost
-            }
-        }
-    }
-
-    /// Batches queued writes into one log entry, so that under load many writes share one disk
-    /// sync.
-    async fn run_batcher(self: Arc<Self>, mut queue: mpsc::Receiver<QueuedWrite>) {
-        let mut stop = self.stop.subscribe();
-        let mut waiting: Vec<QueuedWrite> = Vec::new();
-        loop {
-            if waiting.is_empty() {
-                tokio::select! {
-                    biased;
-                    count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
-                    _ = stop.wait_for(|stop| *stop) => return,
-                }
-            }
-            let fits = batch_len(waiting.iter().map(|w| w.bytes));
-            let (writes, done): (Vec<_>, Vec<_>) =
-                waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
-            let is_leader = self.core().metrics().borrow().state == ServerState::Leader;
-            if !is_leader {
-                let hint = self.leader().filter(|id| *id != self.me);
-                respond_to_all(done, || SubmitResult::NotLeader(hint));
-                continue;
-            }
-            let generation = self.instances.generation();
-            let core = self.core();
-            let began = Instant::now();
-            let written = tokio::select! {
-                biased;
-                written = core.client_write(Request(writes)) => written,
-                _ = stop.wait_for(|stop| *stop) => return,
-            };
-            match written {
-                Ok(response) => {
-                    counts::COMMIT.observe_duration(began.elapsed());
-                    for (write_response, done) in response.data.0.into_iter().zip(done) {
-                        let _ = done.send(SubmitResult::Applied(write_response));
-                    }
-                }
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                    respond_to_all(done, || SubmitResult::Lost);
-                }
-                // Raft was restarted; the entry may or may not be in the log.
-                Err(_) if self.instances.generation() != generation => {
-                    respond_to_all(done, || SubmitResult::Lost);
-                }
-                Err(e) => {
-                    let why = e.to_string();
-                    respond_to_all(done, || SubmitResult::Stopped(why.clone()));
-                }
             }
         }
     }
@@ -827,43 +765,5 @@ impl Inner {
     pub(super) fn record_leader_contact(&self) {
         self.leader_contact_ms
             .fetch_max(Mono::now().0, Ordering::Relaxed);
-    }
-}
-
-/// Returns how many of these writes fit in one entry; always at least one.
-fn batch_len(sizes: impl Iterator<Item = usize>) -> usize {
-    let mut bytes = 0_usize;
-    let fits = |size: &usize| {
-        bytes = bytes.saturating_add(*size);
-        bytes <= MAX_BATCH_BYTES
-    };
-    sizes.take_while(fits).count().max(1)
-}
-
-fn respond_to_all(
-    done: Vec<oneshot::Sender<SubmitResult>>,
-    mut response: impl FnMut() -> SubmitResult,
-) {
-    for done in done {
-        // The writer may no longer be waiting.
-        let _ = done.send(response());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn large_writes_are_not_batched() {
-        let mib = |sizes: &[usize]| batch_len(sizes.iter().map(|size| size << 20));
-        assert_eq!(mib(&[1; 128]), 8);
-        assert_eq!(
-            mib(&[30, 30, 1]),
-            1,
-            "an oversized write gets its own entry"
-        );
-        assert_eq!(mib(&[7, 30]), 1);
-        assert_eq!(batch_len([100; 128].into_iter()), 128);
     }
 }

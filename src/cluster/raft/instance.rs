@@ -64,3 +64,25 @@ impl InstanceSlot {
         (now > stopped).then(|| (self.get(), now))
     }
 }
+
+/// Awaits a request that only the leader can complete. Returns `None` if this node stops leading in
+/// the current term first. openraft never completes a request whose log entry a snapshot replaces.
+pub(super) async fn while_leading<T>(
+    core: &RaftInstance,
+    request: impl Future<Output = T>,
+) -> Option<T> {
+    let mut metrics = core.server_metrics();
+    let vote = metrics.borrow().vote;
+    let deposed = async {
+        let is_deposed = metrics.wait_for(|now| now.vote != vote).await.is_ok();
+        if !is_deposed {
+            // The instance has stopped, and the request fails with the reason.
+            std::future::pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        result = request => Some(result),
+        () = deposed => None,
+    }
+}

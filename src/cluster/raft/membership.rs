@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{ChangeMembers, EmptyNode};
 
+use super::instance::while_leading;
 use super::type_config::{Metrics, RaftInstance};
 use super::types::Member;
 use crate::seeded::{Bug, seeded};
@@ -103,19 +104,15 @@ pub(crate) fn plan_step(
 
 /// Executes a step. The caller handles `HandOver`.
 pub(crate) async fn execute_step(core: &RaftInstance, step: MembershipStep) -> Result<(), String> {
-    let changed = match step {
-        MembershipStep::Add(id) => core.add_learner(id, EmptyNode {}, false).await,
-        // Former voters remain learners; `Drop` removes those that are no longer members.
-        MembershipStep::Voters(voters) => {
-            core.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)
-                .await
-        }
-        MembershipStep::Drop(nodes) => {
-            core.change_membership(ChangeMembers::RemoveNodes(nodes), true)
-                .await
-        }
+    // Former voters remain learners; `Drop` removes those that are no longer members.
+    let change = match step {
+        MembershipStep::Add(id) => ChangeMembers::AddNodes([(id, EmptyNode {})].into()),
+        MembershipStep::Voters(voters) => ChangeMembers::ReplaceAllVoters(voters),
+        MembershipStep::Drop(nodes) => ChangeMembers::RemoveNodes(nodes),
         MembershipStep::HandOver => return Ok(()),
     };
+    let changed = while_leading(core, core.change_membership(change, true)).await;
+    let changed = changed.ok_or("this node is no longer the leader")?;
     changed.map(|_| ()).map_err(|e| e.to_string())
 }
 

@@ -6,6 +6,7 @@
 //! Side effects: the data directory (redb, fsync), the clock; the network only through `Transport`.
 
 mod addresses;
+mod batcher;
 mod changed_objects;
 mod cluster_level;
 mod codec;

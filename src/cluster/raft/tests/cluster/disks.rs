@@ -33,6 +33,35 @@ async fn isolated_leader_stops_when_its_disk_fails() {
 
 /// Neither a snapshot from a newer release nor a corrupt one changes anything on disk or in memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_pending_write_was_replaced_by_a_snapshot_can_lead_again() {
+    let cluster = Cluster::with_three_voters().await;
+    let deposed = cluster.node(cluster.wait_leader().await);
+    let disconnected = || cluster.network.disconnected.lock().expect("not poisoned");
+    disconnected().insert(deposed.node());
+    assert!(deposed.propose(set("lost", "1")).await.is_err());
+    let leader = cluster.node(cluster.wait_leader().await);
+    leader.propose(set("kept", "1")).await.expect("written");
+
+    let (core, index) = (leader.inner.core(), leader.local().index);
+    let has_reached =
+        |at: Option<crate::raft::type_config::LogId>| at.is_some_and(|it| it.index >= index);
+    core.trigger().snapshot().await.expect("requested");
+    let has_snapshot = || has_reached(leader.inner.metrics().snapshot);
+    cluster.wait_until("a snapshot", has_snapshot).await;
+    core.trigger().purge_log(index).await.expect("requested");
+    let is_purged = || has_reached(leader.inner.metrics().purged);
+    cluster.wait_until("the purge", is_purged).await;
+    disconnected().clear();
+    deposed.barrier().await.expect("it is back");
+
+    let transfer = leader.step_down(Some(deposed.node())).await;
+    transfer.expect("transferred");
+    assert!(done(
+        &deposed.propose(set("later", "1")).await.expect("written")
+    ));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_snapshot_changes_nothing() {
     let cluster = Cluster::with_three_voters().await;
     let leader = cluster.wait_leader().await;

@@ -1,0 +1,120 @@
+//! The leader's write queue: combines concurrent writes into log entries and returns their results.
+
+use std::sync::Arc;
+
+use openraft::ServerState;
+use openraft::error::{ClientWriteError, RaftError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::handle::{Inner, SubmitResult};
+use super::instance::while_leading;
+use super::type_config::Request;
+use super::types::ClientWrite;
+use crate::counts;
+
+/// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
+const MAX_BATCH_WRITES: usize = 128;
+const MAX_BATCH_BYTES: usize = 8 << 20;
+
+pub(super) struct QueuedWrite {
+    pub(super) write: ClientWrite,
+    pub(super) bytes: usize,
+    pub(super) done: oneshot::Sender<SubmitResult>,
+}
+
+impl Inner {
+    /// Batches queued writes into one log entry, so that under load many writes share one disk
+    /// sync.
+    pub(super) async fn run_batcher(self: Arc<Self>, mut queue: mpsc::Receiver<QueuedWrite>) {
+        let mut stop = self.stop.subscribe();
+        let mut waiting: Vec<QueuedWrite> = Vec::new();
+        loop {
+            if waiting.is_empty() {
+                tokio::select! {
+                    biased;
+                    count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
+                    _ = stop.wait_for(|stop| *stop) => return,
+                }
+            }
+            let fits = batch_len(waiting.iter().map(|w| w.bytes));
+            let (writes, done): (Vec<_>, Vec<_>) =
+                waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
+            let is_leader = self.core().metrics().borrow().state == ServerState::Leader;
+            if !is_leader {
+                let hint = self.leader().filter(|id| *id != self.me);
+                respond_to_all(done, || SubmitResult::NotLeader(hint));
+                continue;
+            }
+            let generation = self.instances.generation();
+            let core = self.core();
+            let began = Instant::now();
+            let written = tokio::select! {
+                biased;
+                written = while_leading(&core, core.client_write(Request(writes))) => written,
+                _ = stop.wait_for(|stop| *stop) => return,
+            };
+            let Some(written) = written else {
+                respond_to_all(done, || SubmitResult::Lost);
+                continue;
+            };
+            match written {
+                Ok(response) => {
+                    counts::COMMIT.observe_duration(began.elapsed());
+                    for (write_response, done) in response.data.0.into_iter().zip(done) {
+                        let _ = done.send(SubmitResult::Applied(write_response));
+                    }
+                }
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                    respond_to_all(done, || SubmitResult::Lost);
+                }
+                // Raft was restarted; the entry may or may not be in the log.
+                Err(_) if self.instances.generation() != generation => {
+                    respond_to_all(done, || SubmitResult::Lost);
+                }
+                Err(e) => {
+                    let why = e.to_string();
+                    respond_to_all(done, || SubmitResult::Stopped(why.clone()));
+                }
+            }
+        }
+    }
+}
+
+/// Returns how many of these writes fit in one entry; always at least one.
+fn batch_len(sizes: impl Iterator<Item = usize>) -> usize {
+    let mut bytes = 0_usize;
+    let fits = |size: &usize| {
+        bytes = bytes.saturating_add(*size);
+        bytes <= MAX_BATCH_BYTES
+    };
+    sizes.take_while(fits).count().max(1)
+}
+
+fn respond_to_all(
+    done: Vec<oneshot::Sender<SubmitResult>>,
+    mut response: impl FnMut() -> SubmitResult,
+) {
+    for done in done {
+        // The writer may no longer be waiting.
+        let _ = done.send(response());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_writes_are_not_batched() {
+        let mib = |sizes: &[usize]| batch_len(sizes.iter().map(|size| size << 20));
+        assert_eq!(mib(&[1; 128]), 8);
+        assert_eq!(
+            mib(&[30, 30, 1]),
+            1,
+            "an oversized write gets its own entry"
+        );
+        assert_eq!(mib(&[7, 30]), 1);
+        assert_eq!(batch_len([100; 128].into_iter()), 128);
+    }
+}
