@@ -42,16 +42,27 @@ impl std::fmt::Display for MembershipStep {
     }
 }
 
+/// What the leader knows about another node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FollowerState {
+    Unresponsive,
+    /// It responds, but lacks too many entries to become a voter.
+    Lagging,
+    CaughtUp,
+}
+
 /// Returns the next step, if any.
 pub(crate) fn next_step(
     me: NodeId,
     members: &BTreeMap<NodeId, Member>,
     nodes: &BTreeSet<NodeId>,
     voters: &[BTreeSet<NodeId>],
-    is_caught_up: impl Fn(NodeId) -> bool,
+    state_of: impl Fn(NodeId) -> FollowerState,
 ) -> Option<MembershipStep> {
     let current: BTreeSet<NodeId> = voters.last().cloned().unwrap_or_default();
     let votes = |id: &NodeId| members.get(id).is_some_and(|member| member.role.votes());
+    let responds = |id: &&NodeId| **id == me || state_of(**id) != FollowerState::Unresponsive;
+    let is_caught_up = |id: NodeId| id == me || state_of(id) == FollowerState::CaughtUp;
     let wanted: BTreeSet<NodeId> = nodes
         .iter()
         .filter(|id| votes(id) && (current.contains(id) || is_caught_up(**id)))
@@ -59,18 +70,23 @@ pub(crate) fn next_step(
         .collect();
     // A leader that is losing its vote hands over first. This applies during and after a joint
     // configuration too: a node can be elected during its own demotion.
-    if !wanted.contains(&me) && !wanted.is_disjoint(&current) && !seeded(Bug::DemotedLeaderStays) {
+    let has_successor = wanted.intersection(&current).any(|id| responds(&id));
+    if !wanted.contains(&me) && has_successor && !seeded(Bug::DemotedLeaderStays) {
         return Some(MembershipStep::HandOver);
     }
     if let Some(id) = members.keys().find(|id| !nodes.contains(id)) {
         return Some(MembershipStep::Add(*id));
     }
-    if !wanted.is_empty() && (wanted != current || voters.len() > 1) {
-        return Some(MembershipStep::Voters(wanted));
+    // Nothing commits after a change to voters that have no responsive majority, not even its
+    // reversal. The current voters therefore stay until enough of the wanted ones respond.
+    let has_majority = wanted.iter().filter(responds).count() > wanted.len() / 2;
+    let next = if has_majority { &wanted } else { &current };
+    if *next != current || voters.len() > 1 {
+        return Some(MembershipStep::Voters(next.clone()));
     }
     let removed: BTreeSet<NodeId> = nodes
         .iter()
-        .filter(|id| !members.contains_key(id))
+        .filter(|id| !members.contains_key(id) && !current.contains(id))
         .copied()
         .collect();
     (!removed.is_empty() && !removed.contains(&me)).then_some(MembershipStep::Drop(removed))
@@ -86,20 +102,15 @@ pub(crate) fn plan_step(
     let membership = metrics.membership_config.membership();
     let nodes: BTreeSet<NodeId> = membership.nodes().map(|(id, _)| *id).collect();
     let last = metrics.last_log_index.unwrap_or(0);
-    let is_caught_up = |id: NodeId| {
-        let matched = metrics.replication.as_ref().and_then(|all| all.get(&id));
-        let near = matched
-            .and_then(|at| at.as_ref())
-            .is_some_and(|at| at.index + MAX_PROMOTION_LAG >= last);
-        near && is_responsive(id)
+    let state_of = |id: NodeId| {
+        let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
+        match matched {
+            _ if !is_responsive(id) => FollowerState::Unresponsive,
+            Some(at) if at.index + MAX_PROMOTION_LAG >= last => FollowerState::CaughtUp,
+            _ => FollowerState::Lagging,
+        }
     };
-    next_step(
-        me,
-        members,
-        &nodes,
-        membership.get_joint_config(),
-        is_caught_up,
-    )
+    next_step(me, members, &nodes, membership.get_joint_config(), state_of)
 }
 
 /// Executes a step. The caller handles `HandOver`.
@@ -119,6 +130,7 @@ pub(crate) async fn execute_step(core: &RaftInstance, step: MembershipStep) -> R
 #[cfg(test)]
 mod tests {
     use super::super::types::MemberRole;
+    use super::FollowerState::{CaughtUp, Lagging, Unresponsive};
     use super::*;
 
     fn members(text: &str) -> BTreeMap<NodeId, Member> {
@@ -150,9 +162,16 @@ mod tests {
         let step = |nodes: &str, voters: &[&str], is_caught_up: &str| {
             let voters: Vec<_> = voters.iter().map(|v| ids(v)).collect();
             let is_caught_up = ids(is_caught_up);
-            next_step(NodeId(1), &wanted, &ids(nodes), &voters, |id| {
-                is_caught_up.contains(&id)
-            })
+            next_step(
+                NodeId(1),
+                &wanted,
+                &ids(nodes),
+                &voters,
+                |id| match is_caught_up.contains(&id) {
+                    true => CaughtUp,
+                    false => Lagging,
+                },
+            )
         };
         assert_eq!(step("1", &["1"], ""), Some(MembershipStep::Add(NodeId(2))));
         assert_eq!(step("1 2 3 4", &["1"], "3"), None);
@@ -184,13 +203,39 @@ mod tests {
         let wanted = members("1:voter 2:voter 3:voter 4:learner");
         let (old, new) = (ids("1 2 3 4"), ids("1 2 3"));
         for voters in [vec![old.clone()], vec![old.clone(), new.clone()], vec![new]] {
-            let step = next_step(NodeId(4), &wanted, &old, &voters, |_| true);
+            let step = next_step(NodeId(4), &wanted, &old, &voters, |_| CaughtUp);
             assert_eq!(step, Some(MembershipStep::HandOver), "{voters:?}");
         }
         // The only voter cannot hand over until its successor has become a voter.
         let wanted = members("1:learner 2:voter");
-        let step = next_step(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| true);
+        let step = next_step(NodeId(1), &wanted, &ids("1 2"), &[ids("1")], |_| CaughtUp);
         assert_eq!(step, Some(MembershipStep::Voters(ids("2"))));
+    }
+
+    #[test]
+    fn voters_stay_until_a_majority_of_their_successors_responds() {
+        let all = ids("1 2 3");
+        let step = |wanted: &str, voters: &[BTreeSet<NodeId>]| {
+            let state_of = |id| {
+                if id == NodeId(3) {
+                    Unresponsive
+                } else {
+                    CaughtUp
+                }
+            };
+            next_step(NodeId(1), &members(wanted), &all, voters, state_of)
+        };
+        for wanted in [
+            "1:learner 2:learner 3:voter",
+            "1:voter 2:learner 3:voter",
+            "1:voter 3:voter",
+        ] {
+            assert_eq!(step(wanted, &[ids("1 2 3")]), None, "{wanted}");
+        }
+        let joint = [ids("1 2 3"), ids("1 2")];
+        let finished = Some(MembershipStep::Voters(ids("1 2")));
+        assert_eq!(step("1:voter 2:voter 3:voter", &joint), finished);
+        assert_eq!(step("1:voter 2:voter 3:learner", &joint[..1]), finished);
     }
 
     #[test]
@@ -201,7 +246,7 @@ mod tests {
             &members("2:voter 3:voter"),
             &ids("1 2 3"),
             &voters,
-            |_| true,
+            |_| CaughtUp,
         );
         assert_eq!(step, Some(MembershipStep::HandOver));
     }
@@ -230,7 +275,7 @@ mod tests {
                 let case = format!("leader {leader}, {voters:?}, wanted {wanted:?}");
                 assert!(steps <= 2, "does not converge: {case}");
                 let successors = &wanted & voters.last().expect("not empty");
-                let step = next_step(leader, &members, &all, &voters, |_| true);
+                let step = next_step(leader, &members, &all, &voters, |_| CaughtUp);
                 let must_hand_over = !wanted.contains(&leader) && !successors.is_empty();
                 assert_eq!(
                     step == Some(MembershipStep::HandOver),

@@ -149,7 +149,7 @@ pub(super) async fn reconcile_members(inner: Arc<Inner>) {
     loop {
         let mut busy = false;
         if leadership.borrow_and_update().mine && inner.two_node.is_raft_enabled() {
-            let is_responsive = |id| inner.has_responded_recently(id);
+            let is_responsive = |id| inner.has_acknowledged(id) && inner.has_responded_recently(id);
             let plan =
                 membership::plan_step(inner.me, &known_members, &inner.metrics(), is_responsive);
             if !known_members.is_empty()
@@ -441,19 +441,21 @@ impl Inner {
         }
     }
 
+    /// Whether a node has acknowledged a recent message of this leader.
+    fn has_acknowledged(&self, id: NodeId) -> bool {
+        let is_recent = |at: Mono| Mono::now().since(at) < self.config.timing.lease_ms;
+        self.acks.last_ack(id).is_some_and(is_recent)
+    }
+
     /// Returns the best voter to hand over to: one that responds, is not being demoted or removed,
     /// and is up to date.
     fn successor(&self, metrics: &Metrics) -> Option<NodeId> {
         let replication = metrics.replication.as_ref()?;
         let voters = metrics.membership_config.membership().get_joint_config();
         let members = self.state.borrow().members.clone();
-        let (now, lease_ms) = (Mono::now(), self.config.timing.lease_ms);
         let others = voters.last()?.iter().copied().filter(|id| *id != self.me);
         others.max_by_key(|id| {
-            let responds = self
-                .acks
-                .last_ack(*id)
-                .is_some_and(|at| now.since(at) < lease_ms);
+            let responds = self.has_acknowledged(*id);
             let stays = members.get(id).is_some_and(|member| member.role.votes());
             let matched = replication.get(id).copied().flatten();
             (responds, stays, matched.map(|at| at.index))
