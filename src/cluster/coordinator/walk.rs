@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Mono;
-use crate::graph::{Action, ActionId, ActionKind, Graph, Synapse, Task};
+use crate::graph::{Action, ActionId, ActionKind, Graph, RscRef, Synapse, Task};
 use crate::seeded::{Bug, seeded};
 use crate::terms::Verb;
 
@@ -132,7 +132,8 @@ impl GraphExecution {
             let is_exempt = limits.exempts_stops
                 && exempt_verbs
                     .into_iter()
-                    .any(|verb| synapse.action.task == verb);
+                    .any(|verb| synapse.action.task == verb)
+                || monitors_connection(&synapse.action);
             let has_room = || below_batch && self.node_has_capacity(&synapse.action, limits);
             synapse.action.kind == ActionKind::Pseudo
                 || ((is_exempt || has_room()) && !blocked(&synapse.action))
@@ -332,6 +333,16 @@ pub(super) fn activates(action: &Action) -> bool {
 fn activates_any_of(held: &BTreeSet<String>, action: &Action) -> bool {
     let rsc = action.rsc.as_ref().filter(|_| activates(action));
     rsc.is_some_and(|rsc| held.contains(rsc.id.base()))
+}
+
+/// Whether an action is the recurring monitor of a connection to a remote node. Only that monitor
+/// reports a lost connection, so it must not wait for actions that need the connection.
+fn monitors_connection(action: &Action) -> bool {
+    let is_connection =
+        |rsc: &RscRef| rsc.provider.as_deref() == Some("pacemaker") && &*rsc.kind == "remote";
+    action.task == Verb::Monitor
+        && action.interval_ms() > 0
+        && action.rsc.as_deref().is_some_and(is_connection)
 }
 
 fn is_migration(action: &Action) -> bool {

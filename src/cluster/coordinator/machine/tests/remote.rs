@@ -49,6 +49,17 @@ fn connection_loss_fails_commands_on_remote_node() {
 }
 
 #[test]
+fn connection_monitor_does_not_wait_for_actions_on_the_remote_node() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let mut graph: Vec<Synapse> = (1..=8).map(|id| run_on_remote(id, "monitor")).collect();
+    graph.push(connection_monitor(9));
+    w.plan(graph);
+    let sent: Vec<i64> = w.commands.iter().map(|it| it.key.action).collect();
+    assert_eq!(sent, [1, 2, 3, 4, 9]);
+}
+
+#[test]
 fn isolated_node_stops_its_resources_without_its_remote_nodes() {
     let local_commands = |task: &str| {
         let mut w = World::new(&[]);
