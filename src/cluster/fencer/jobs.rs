@@ -7,6 +7,7 @@
 //! ```
 
 mod cancellation;
+mod confirmation;
 mod power;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,6 +16,7 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeName, RscId, Term};
 
+use self::confirmation::Confirmation;
 use super::delay;
 use super::device::{HostCheck, parse_host_list};
 use super::operation::WATCHDOG_AGENT;
@@ -98,6 +100,8 @@ struct Job {
     run: Option<RunId>,
     /// The node that the running agent is fencing.
     fenced_target: Option<Target>,
+    /// Set for a fencing job of another node's operation.
+    confirmation: Option<Confirmation>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -293,6 +297,7 @@ impl Jobs {
             timeout_ms: device.timeout_ms(action_name, run.timeout_ms),
             attempts_left: device.max_attempts(action_name),
             target: Some(run.target),
+            confirmation: (from != *out.me).then(|| Confirmation::received_at(now.mono)),
             kind: JobKind::Fence {
                 to: from,
                 op: run.op,
@@ -373,6 +378,7 @@ impl Jobs {
             began: None,
             run: None,
             fenced_target: None,
+            confirmation: None,
         });
     }
 
@@ -678,6 +684,10 @@ impl Jobs {
             {
                 continue;
             }
+            if !self.jobs[at].ensure_confirmed(now.mono, out) {
+                continue;
+            }
+            let job = &self.jobs[at];
             let target = job.target.as_ref().map(NodeName::as_str);
             let features = self.features_of(&registered.device);
             let (action, input) = registered.device.agent_input(&job.action, target, features);
@@ -733,7 +743,10 @@ impl Jobs {
         };
         let late: Vec<Job> = self.jobs.extract_if(.., is_late).collect();
         for job in late {
-            let reason = format!("device '{}' was busy for too long", job.device);
+            let reason = match job.next_confirmation_request() {
+                Some(_) => "the requesting node did not confirm the delayed fencing".to_owned(),
+                None => format!("device '{}' was busy for too long", job.device),
+            };
             self.finish(now, job, Err(Failure::CannotRun(reason)), "", out);
         }
     }
@@ -780,8 +793,12 @@ impl Jobs {
             .iter()
             .filter(|query| query.allows_partial_response());
         let queries = queries.map(|query| query.until);
+        let unconfirmed = self.jobs.iter().filter_map(Job::next_confirmation_request);
         let times = waiting.map(Job::ready_at).chain(reading);
-        times.chain(queries).min()
+        times
+            .chain(queries)
+            .chain(unconfirmed.filter(|at| *at > now))
+            .min()
     }
 }
 

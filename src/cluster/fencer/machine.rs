@@ -434,6 +434,7 @@ impl Machine {
                 self.on_peer_record(notice.record, out);
             }
             Message::History(all) => {
+                self.jobs.on_history(now, &from, &all, out);
                 all.into_iter()
                     .for_each(|record| self.store_synced_record(record));
                 self.tools.mark_peer_done(&from);

@@ -38,6 +38,32 @@ impl Network {
 }
 
 #[test]
+fn delayed_fencing_does_not_run_if_its_cancellation_was_lost() {
+    let run_after = |interrupt: fn(&mut Network)| {
+        let mut net = cluster();
+        net.configure(&["h2"], &[("f", DELAYED)], &[]);
+        net.fence_unresponsive(Action::Off);
+        interrupt(&mut net);
+        net.advance_to(2_000);
+        let while_partitioned = net.runs.len();
+        net.disconnected.clear();
+        net.advance_to(3_000);
+        (while_partitioned, net.runs.len())
+    };
+    let lose_cancellation = |net: &mut Network| {
+        net.disconnected.insert("h2".into());
+        net.withdraw();
+        net.send_event("h1", Event::Unreachable("h2".into()));
+    };
+    assert_eq!(run_after(lose_cancellation), (0, 0));
+    assert_eq!(
+        run_after(|net| net.disconnected.extend(["h2".into()])),
+        (0, 1)
+    );
+    assert_eq!(run_after(|_| {}), (1, 1));
+}
+
+#[test]
 fn power_queries_are_rate_limited_and_leave_no_history() {
     let mut net = cluster();
     net.configure(&["h1"], &[("f", ALL)], &[]);
