@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::deliver::{self, CoordinatorNotifier};
+use super::deliver;
 use super::outcome::Failure;
 use super::report_part;
 use super::shared::{RouterRequest, SharedState};
@@ -45,7 +45,6 @@ pub(super) struct Service {
     pub(super) name: NodeName,
     pub(super) raft: Raft,
     pub(super) peers: Peers,
-    pub(super) notifier: CoordinatorNotifier,
     pub(super) common: rpc::CommonAdminHandler,
     pub(super) presence: presence::Handle,
     pub(super) coordinator: coordinator::Handle,

@@ -232,7 +232,6 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     });
     let service = Arc::new(Service {
         remote_connections: remote_connections.clone(),
-        notifier: notifier.clone(),
         me,
         name: name.clone(),
         raft: raft.clone(),

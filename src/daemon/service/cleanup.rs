@@ -4,12 +4,13 @@
 use std::sync::atomic::Ordering;
 
 use super::Service;
-use crate::cib::status::{cleanup::resources_to_clean, node_state::NodeIdentity, record};
+use crate::cib::status::node_state::{NodeIdentity, NodeState};
+use crate::cib::status::{cleanup::resources_to_clean, record};
 use crate::cib::{self, Cib, Command};
 use crate::clock::wall_s;
 use crate::executor;
 use crate::outcome::{Failure, check_accepted, write_failure};
-use crate::rpc::AdminResponse;
+use crate::rpc::{AdminResponse, PeerRequest};
 use crate::terms::{CrmExit, NodeId, NodeName, RscId, Term, TransitionKey};
 use crate::{deliver, remote, result_writer};
 
@@ -48,7 +49,7 @@ impl Service {
                 cleared += 1;
                 // Clear the node first, so that its state is gone before the resource is probed
                 // again.
-                self.clear_member_history(id, term, &resource).await;
+                self.clear_member_history(&cib, id, term, &resource).await;
                 let cleaned = record::cleaned(&identity, &resource);
                 commands.extend(result_writer::flatten_transactions(vec![cleaned]));
             }
@@ -61,7 +62,8 @@ impl Service {
             for resource in resources_to_clean(&cib, &identity.id, rsc, refresh) {
                 cleared += 1;
                 if let Some(host) = host {
-                    self.clear_remote_history(host, name, term, &resource).await;
+                    self.clear_remote_history(&cib, host, name, term, &resource)
+                        .await;
                 }
                 let cleaned = record::cleaned(&identity, &resource);
                 commands.extend(result_writer::flatten_transactions(vec![cleaned]));
@@ -82,6 +84,7 @@ impl Service {
     /// Clears a resource's history on a remote node, through the member that holds its connection.
     async fn clear_remote_history(
         &self,
+        cib: &Cib,
         host: &NodeName,
         remote: &NodeName,
         term: Term,
@@ -93,23 +96,13 @@ impl Service {
             self.remote_connections.send_command(remote, command).await;
             return;
         }
-        let Ok(host) = self.resolve_member(host.as_str()) else {
-            return;
-        };
-        let (highest_term, incarnations) = (&self.highest_term, &self.shared.incarnations);
-        let to = (host, Some(remote.clone()));
-        deliver::deliver_command(
-            &self.notifier,
-            highest_term,
-            incarnations,
-            to,
-            term,
-            command,
-        );
+        if let Ok(host) = self.resolve_member(host.as_str()) {
+            self.send_cleanup(cib, host, Some(remote.clone()), command);
+        }
     }
 
     /// Clears a resource's history on a member. An offline node has no state to clear.
-    async fn clear_member_history(&self, node: NodeId, term: Term, rsc: &RscId) {
+    async fn clear_member_history(&self, cib: &Cib, node: NodeId, term: Term, rsc: &RscId) {
         let (rsc, key) = (rsc.clone(), cleanup_key());
         let command = executor::Command::Forget { term, rsc, key };
         if node == self.me {
@@ -118,15 +111,24 @@ impl Service {
                 .await;
             return;
         }
-        let (highest_term, incarnations) = (&self.highest_term, &self.shared.incarnations);
-        deliver::deliver_command(
-            &self.notifier,
-            highest_term,
-            incarnations,
-            (node, None),
-            term,
-            command,
-        );
+        self.send_cleanup(cib, node, None, command);
+    }
+
+    fn send_cleanup(
+        &self,
+        cib: &Cib,
+        to: NodeId,
+        remote: Option<NodeName>,
+        command: executor::Command,
+    ) {
+        if let Some(life) = online_incarnation(cib, to) {
+            let request = PeerRequest::Execute {
+                life,
+                command,
+                remote,
+            };
+            deliver::send_once(&self.peers, to, request);
+        }
     }
 
     fn nodes(&self) -> Vec<(NodeId, NodeName)> {
@@ -137,6 +139,14 @@ impl Service {
             .map(|m| (m.id, m.name.clone()))
             .collect()
     }
+}
+
+/// Returns the incarnation whose history the CIB holds, if the member is online. Unlike the failure
+/// detector's view, it is known on every node.
+pub(crate) fn online_incarnation(cib: &Cib, node: NodeId) -> Option<u64> {
+    let state = cib.status()?.child_by_id("node_state", &node.to_string())?;
+    let incarnation = state.get("incarnation")?.parse().ok();
+    incarnation.filter(|_| NodeState::read(state).is_active())
 }
 
 /// Returns the transition key of a cleanup command. No transition waits for it.

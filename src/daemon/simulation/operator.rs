@@ -6,7 +6,8 @@ mod state;
 use self::state::OperatorCommand;
 pub(super) use self::state::{Operator, OperatorTask};
 use super::faults::FaultMix;
-use super::node::Standing;
+use super::network::NetMessage;
+use super::node::{Standing, node_index};
 use super::requests;
 use super::scenario::Takeover;
 use super::workload::GROUP;
@@ -221,7 +222,7 @@ impl World {
                 let key = cleanup::cleanup_key();
                 let forget = executor::Command::Forget { term, rsc, key };
                 if let Some(to) = to {
-                    self.send_cleanup(n, to, term, forget);
+                    self.send_cleanup(n, to, forget);
                 }
             }
         }
@@ -230,9 +231,20 @@ impl World {
         }
     }
 
-    fn send_cleanup(&mut self, n: usize, to: (NodeId, bool), term: Term, it: executor::Command) {
+    fn send_cleanup(&mut self, n: usize, to: (NodeId, bool), it: executor::Command) {
         match (to.0 == self.nodes[n].id, to.1) {
-            (false, _) => self.send_command(n, to, term, it),
+            (false, is_for_remote) => {
+                let cib = &self.nodes[n].view.state.cib;
+                if let Some(incarnation) = cleanup::online_incarnation(cib, to.0) {
+                    let message = NetMessage::Execute {
+                        id: self.next_id(),
+                        incarnation,
+                        is_for_remote,
+                        command: it.into(),
+                    };
+                    self.send(n, node_index(to.0), message);
+                }
+            }
             (true, true) => drop(self.send_to_remote(n, crate::rpc::ToRemote::Execute(it.into()))),
             (true, false) => {
                 let event = DaemonEvent::Executor(executor::Event::Command(it.into()));
