@@ -325,6 +325,14 @@ impl Machine {
         }
     }
 
+    /// Whether no voter has answered any of this incarnation's many heartbeats. A voter takes the
+    /// incarnation for an earlier one, for good, if a heartbeat from before a restart overtakes it.
+    pub(super) fn is_ignored_by_voters(&self) -> bool {
+        self.uses_quorum_leases
+            && self.quorum.answered.is_empty()
+            && self.sent_heartbeats.len() == MAX_TRACKED_HEARTBEATS
+    }
+
     /// Detects loss of contact with a majority. That indicates a network failure, after which the
     /// peers' heartbeats take a moment to resume.
     pub(super) fn check_majority_contact(&mut self, now: Mono) {

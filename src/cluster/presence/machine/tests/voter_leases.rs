@@ -305,6 +305,30 @@ fn voter_makes_long_promises_once_limit_is_persisted() {
 }
 
 #[test]
+fn node_gets_a_lease_although_its_previous_boot_was_heard_last() {
+    let mut w = World::new(3);
+    (1..=3).for_each(|id| w.step(id, Event::Level(QUORUM_LEASE_LEVEL)));
+    w.cannot_receive.insert(3);
+    w.elect(1, 1, &[1, 2, 3]);
+    w.run(500);
+    for voter in [1, 2] {
+        let delayed = crate::presence::types::QuorumHeartbeat {
+            node: NodeId(3),
+            life: 7 << 40,
+            number: 900_000,
+            ..Default::default()
+        };
+        w.step(voter, Event::Question(delayed));
+    }
+    w.run(500);
+    w.cannot_receive.clear();
+    w.run(1_000);
+    assert!(!w.held(3), "the voters ignore the current incarnation");
+    w.run(10_000);
+    assert!(w.held(3));
+}
+
+#[test]
 fn sole_voter_gets_its_lease_immediately() {
     let mut w = World::new(1);
     w.step(1, Event::Level(2));
