@@ -270,9 +270,16 @@ pub(super) fn membership_commands(
                 // may have been only a manual confirmation.
                 let id = id.to_string();
                 commands.push(erase_status_element(&id, "lrm"));
-                if !keeps_attributes {
-                    commands.push(erase_status_element(&id, "transient_attributes"));
-                }
+                commands.push(match keeps_attributes {
+                    // The previous incarnation's request may be in the log but not yet in `cib`.
+                    true => attribute::set(
+                        &NodeIdentity::new(&id, name.clone()),
+                        None,
+                        "shutdown",
+                        None,
+                    ),
+                    false => erase_status_element(&id, "transient_attributes"),
+                });
                 if recorded_incarnation.is_some() {
                     state.set(PROBE_ALL, "true");
                 }

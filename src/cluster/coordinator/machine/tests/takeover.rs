@@ -170,6 +170,17 @@ fn reload_keeps_transient_attributes_and_reboot_clears_them_and_ownership() {
 }
 
 #[test]
+fn restarted_daemon_does_not_inherit_a_shutdown_request_that_commits_just_before_its_join() {
+    let mut w = owned("false", STOPS);
+    w.delayed_writes = Some(Vec::new());
+    w.restart(2, 21, 5, true);
+    w.write(&Command::modify("status", shutdown_requested_state("2")));
+    assert!(w.attribute("2", "shutdown").is_some());
+    w.commit_delayed_writes();
+    assert_eq!(w.attribute("2", "shutdown"), None);
+}
+
+#[test]
 fn tickets_are_dropped_only_when_no_member_stayed_up() {
     for (resumed, is_kept) in [(true, true), (false, false)] {
         let mut w = owned("false", STOPS);
