@@ -36,7 +36,7 @@ pub(super) struct CachedResourceHistory {
     /// Results of recurring operations since the last state-changing operation, newest first.
     recurring: Vec<Execution>,
     /// The parameters (without `CRM_meta_*`) that a stop must use. Every start sets them, whatever
-    /// its result. A reload or monitor sets them if it finds the resource running.
+    /// its result. A reload or probe sets them if it finds the resource running.
     params: Option<Vec<(String, String)>>,
     /// Whether the resource may be running here. Unlike [`CachedResourceHistory::is_active`], this
     /// also covers probe results, starts in progress, and leftovers of a failed start.
@@ -62,10 +62,12 @@ enum MayRun {
 impl CachedResourceHistory {
     /// Records a finished agent run. A later stop gets the same parameters.
     pub(super) fn record_run(&mut self, command: &OperationCommand, outcome: &Outcome) {
-        let updates_params = matches!(
-            command.op.task,
-            Verb::Start | Verb::Reload | Verb::ReloadAgent | Verb::Monitor
-        );
+        let updates_params = match command.op.task {
+            Verb::Start | Verb::Reload | Verb::ReloadAgent => true,
+            // A recurring monitor may have parameters of its own, or ones that are not in effect.
+            Verb::Monitor => !command.recurring() || self.params.is_none(),
+            _ => false,
+        };
         let is_running =
             outcome.status == ExecStatus::Done && matches!(outcome.rc.effective().0, 0 | 8);
         if updates_params && is_running {

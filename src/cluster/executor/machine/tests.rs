@@ -340,6 +340,17 @@ fn stop_uses_start_parameters() {
 }
 
 #[test]
+fn stop_does_not_use_the_parameters_of_a_recurring_monitor() {
+    let mut harness = Harness::new();
+    harness.execute(0, "a_start_0", "ip=1.1.1.1");
+    harness.finish_run(1, 1, 0);
+    harness.execute(2, "a_monitor_10000", "ip=2.2.2.2 OCF_CHECK_LEVEL=10");
+    harness.finish_run(3, 2, 0);
+    let stop = harness.execute(4, "a_stop_0", "ip=2.2.2.2");
+    assert!(stop.ends_with("run 3 a stop ip=1.1.1.1"), "{stop}");
+}
+
+#[test]
 fn only_failures_record_an_exit_reason() {
     let mut harness = Harness::new();
     harness.execute(0, "a_stop_0", "");
