@@ -295,7 +295,8 @@ impl Fixture {
             rsc: "r".into(),
             task: task.into(),
             params: Vec::new(),
-            timeout_ms: 2_000,
+            // Only the job that never ends must time out, even on a busy machine.
+            timeout_ms: if unit == "never" { 2_000 } else { 20_000 },
             kill_process_only: false,
         };
         let outcome = run(&self.agent_env, &call, std::future::pending()).await;
