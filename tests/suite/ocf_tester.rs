@@ -84,16 +84,21 @@ fn all_own_agents_pass_ocf_tester() {
             .args(["-n", "tried"])
             .args(parameters.iter().flat_map(|it| ["-o", it]))
             .arg(place.join("agents/ocf/systole").join(agent))
-            .env("PATH", path)
+            .env("PATH", &path)
             .env("OCF_ROOT", "/usr/lib/ocf")
             .env("HA_RSCTMP", place)
             .output()
             .expect("the program starts");
-        if agent == "vrrp" {
+        if ["vrrp", "linkmonitor", "ethmonitor"].contains(&agent) {
             // ocf-tester ends with a migration to this node and does not stop the resource
             // afterwards.
-            let stopped = Command::new(place.join("agents/ocf/systole/vrrp"))
+            let stopped = Command::new(place.join("agents/ocf/systole").join(agent))
                 .arg("stop")
+                .envs(parameters.iter().filter_map(|it| {
+                    let (name, value) = it.split_once('=')?;
+                    Some((format!("OCF_RESKEY_{name}"), value))
+                }))
+                .env("PATH", &path)
                 .env("OCF_RESOURCE_INSTANCE", "tried")
                 .env("HA_RSCTMP", place)
                 .status();
