@@ -119,11 +119,16 @@ const ACCEPTED: &[Accepted] = &[
             let service = context.before.and_then(|facts| facts.get(&service));
             let is_in_use = |value: &String| {
                 words(service.map(String::as_str)).contains(&format!("{name}={value}").as_str())
+                    // An injected state has no record of the parameters.
+                    || service.is_some_and(|state| !state.contains('='))
                     || calls.is_some_and(|calls| calls.contains("start="))
             };
-            ["value", "soft"].contains(&name)
-                && it.key.call.ends_with(":stop")
-                && it.systole.as_ref().is_some_and(is_in_use)
+            let is_intended = match name {
+                "value" | "soft" => it.systole.as_ref().is_some_and(is_in_use),
+                "OCF_CHECK_LEVEL" => it.systole.is_none(),
+                _ => false,
+            };
+            it.key.call.ends_with(":stop") && is_intended
         },
     },
     Accepted {
@@ -200,6 +205,33 @@ const ACCEPTED: &[Accepted] = &[
             it.key.kind == Kind::Calls
                 && without_repeats(words(theirs)) == without_repeats(words(ours))
                 && (may_repeat || words(ours).len() < words(theirs).len())
+        },
+    },
+    Accepted {
+        topic: "Notifications during a cleanup",
+        names: &[],
+        applies: |it, context| {
+            let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
+                let mut calls = words(calls.as_deref());
+                let is_aborted = !calls.contains(&"post-start");
+                calls.retain(|call| !(is_aborted && *call == "pre-start"));
+                calls
+            });
+            context.is_cleanup() && it.key.kind == Kind::Calls && theirs == ours
+        },
+    },
+    Accepted {
+        topic: "Notification of a fenced instance",
+        names: &[],
+        applies: |it, context| {
+            let [theirs, ours] = [&it.pacemaker, &it.systole].map(|calls| {
+                let mut calls = without_repeats(words(calls.as_deref()));
+                calls.sort_by_key(|call| *call == "post-stop");
+                calls
+            });
+            let is_fenced =
+                |key: &Key| key.kind == Kind::Calls && key.subject.starts_with("fencing ");
+            it.key.kind == Kind::Calls && context.facts[1].keys().any(is_fenced) && theirs == ours
         },
     },
     Accepted {

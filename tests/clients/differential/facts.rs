@@ -1,9 +1,9 @@
 //! What is compared after each step, as a map from keys to values.
 //!
-//! Facts leave out what depends on timing: the DC, the order of unrelated actions, the node that
-//! executes a fencing action, the number of runs of a fast monitor, a successful monitor that is
-//! cancelled in the same step, timestamps, and the numbers of anonymous clone instances. Calls of
-//! `meta-data` are not recorded, because both stacks cache it.
+//! Facts leave out what depends on timing: the DC, the order of unrelated actions and of monitors,
+//! the node that executes a fencing action, the number of runs of a fast monitor, a successful
+//! monitor that is cancelled in the same step, timestamps, and the numbers of anonymous clone
+//! instances. Calls of `meta-data` are not recorded, because both stacks cache it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -99,7 +99,7 @@ fn append(facts: &mut Facts, key: Key, word: &str) {
 pub(super) fn add_calls(facts: &mut Facts, calls: &[Call], at_rest: usize) {
     let subject = |call: &Call| format!("{} on {}", call.resource, call.host);
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for (index, call) in calls.iter().enumerate() {
+    for (index, call) in with_sorted_monitors(calls) {
         let ends_monitor = |later: &Call| {
             ["stop", "promote", "demote", "migrate_to"].contains(&later.action.as_str())
                 && subject(later) == subject(call)
@@ -129,6 +129,21 @@ pub(super) fn add_calls(facts: &mut Facts, calls: &[Call], at_rest: usize) {
         append(facts, Key::new(Kind::Monitors, &subject), &summary);
         add_environment(facts, &subject, &call.operation(), call);
     }
+}
+
+/// Returns the calls with their indexes, by resource and host. Monitors that follow each other are
+/// sorted, because they start in any order.
+fn with_sorted_monitors(calls: &[Call]) -> Vec<(usize, &Call)> {
+    let mut all: Vec<(usize, &Call)> = calls.iter().enumerate().collect();
+    all.sort_by_key(|(_, call)| (&call.resource, &call.host));
+    let is_monitor = |call: &Call| call.operation().starts_with("monitor");
+    let are_unordered = |(_, a): &(usize, &Call), (_, b): &(usize, &Call)| {
+        is_monitor(a) && is_monitor(b) && (&a.resource, &a.host) == (&b.resource, &b.host)
+    };
+    for monitors in all.chunk_by_mut(are_unordered) {
+        monitors.sort_by_key(|(_, call)| call.operation());
+    }
+    all
 }
 
 fn add_environment(facts: &mut Facts, subject: &str, label: &str, call: &Call) {
