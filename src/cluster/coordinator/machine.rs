@@ -694,6 +694,16 @@ impl CoordinatorMachine {
     }
 }
 
+/// Returns the key that identifies an action of a transition in commands and results.
+fn transition_key(uuid: &str, transition: i64, action: &Action) -> TransitionKey {
+    TransitionKey {
+        action: i64::from(action.id.0),
+        transition,
+        target_rc: action.target_rc(),
+        uuid: uuid.to_owned(),
+    }
+}
+
 /// Returns a UUID that is unique to this coordinator and changes with its `CommandAuthority`.
 fn uuid_of(seed: u128, authority_changes: u32) -> String {
     let bits = (seed & !0xffff_ffff) | u128::from(authority_changes);

@@ -63,12 +63,7 @@ impl CoordinatorMachine {
             return;
         };
         let number = t.number;
-        let key = TransitionKey {
-            action: i64::from(action.id.0),
-            transition: number,
-            target_rc: action.target_rc(),
-            uuid: self.uuid.clone(),
-        };
+        let key = transition_key(&self.uuid, number, &action);
         t.downed.extend(action.downed.iter().cloned());
         if walk::activates(&action) {
             let node = executor_node(&action).map(NodeName::as_str);

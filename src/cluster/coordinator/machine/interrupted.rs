@@ -32,12 +32,7 @@ impl CoordinatorMachine {
                     term,
                     executor: id.and_then(|id| Some((id, *self.incarnations.get(&id)?))),
                     action: action.clone(),
-                    key: TransitionKey {
-                        action: i64::from(action.id.0),
-                        transition: t.number,
-                        target_rc: action.target_rc(),
-                        uuid: self.uuid.clone(),
-                    },
+                    key: transition_key(&self.uuid, t.number, action),
                 }
             });
         let commands: Vec<InterruptedCommand> = commands

@@ -257,12 +257,7 @@ impl CoordinatorMachine {
             t.execution.fail(action.id);
         }
         for action in lost.iter().filter(|_| may_still_run) {
-            let key = TransitionKey {
-                action: i64::from(action.id.0),
-                transition: number,
-                target_rc: action.target_rc(),
-                uuid: self.uuid.clone(),
-            };
+            let key = transition_key(&self.uuid, number, action);
             self.track_abandoned(action, &key);
             if let Some(command) = failure::pending_record(action, &key) {
                 self.write(WritePurpose::Other, command, effects);
@@ -286,12 +281,7 @@ impl CoordinatorMachine {
                 let (Some(node), Some(op)) = (node, action.op()) else {
                     continue;
                 };
-                let key = TransitionKey {
-                    action: i64::from(action.id.0),
-                    transition: t.number,
-                    target_rc: action.target_rc(),
-                    uuid: self.uuid.clone(),
-                };
+                let key = transition_key(&self.uuid, t.number, action);
                 let request = NodeLevelAction::Account(op);
                 effects.push(match (&action.router, &action.node) {
                     (Some(_), Some(remote)) => {

@@ -187,12 +187,7 @@ impl CoordinatorMachine {
                 continue;
             };
             t.execution.fail(id);
-            let key = TransitionKey {
-                action: i64::from(id.0),
-                transition: number,
-                target_rc: action.target_rc(),
-                uuid: self.uuid.clone(),
-            };
+            let key = transition_key(&self.uuid, number, &action);
             self.abort(Abort::restart("Action lost"), &action.key, effects);
             if action.kind == ActionKind::Resource
                 && matches!(self.authority, CommandAuthority::Leader(_))
