@@ -299,8 +299,12 @@ impl GracefulShutdown<'_> {
             .set_wait_reason("requesting a graceful shutdown from the cluster");
         let identity = NodeIdentity::new(self.me, self.name.clone());
         let request = shutdown_request(&identity, wall_s());
-        let is_recorded = is_cluster_stopping(&self.raft.local().cib, self.me)
-            || self.write(request.clone()).await;
+        let is_cluster_stop = is_cluster_stopping(&self.raft.local().cib, self.me);
+        if !is_cluster_stop {
+            // An earlier permission was for another request; resources may have started since.
+            self.shared.leave.send_replace(false);
+        }
+        let is_recorded = is_cluster_stop || self.write(request.clone()).await;
         if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"

@@ -313,6 +313,29 @@ fn isolated_node_can_be_stopped() {
 }
 
 #[test]
+fn stop_does_not_rely_on_the_approval_of_a_withdrawn_shutdown_request() {
+    let mut cluster = Cluster::start();
+    cluster.say(1, "crm configure property stonith-enabled=false");
+    cluster.say(1, "crm_attribute -N n3 -l reboot -n shutdown -v 17");
+    cluster.eventually("the shutdown is approved", |c| {
+        c.say(1, "cibadmin -Q -o status")
+            .contains(r#"expected="down""#)
+    });
+    cluster.say(1, "crm_attribute -N n3 -l reboot -n shutdown -D");
+    cluster.say(1, "crm configure primitive app ocf:systole:Dummy");
+    cluster.say(1, "crm -w resource move app n3");
+    assert_eq!(cluster.say(1, "crm_resource -W -r app -Q"), "n3\n");
+    let stops = |c: &Cluster| {
+        let log: String = (1..=3).map(|n| c.file(&format!("log{n}"))).collect();
+        log.matches("app_stop_0 on n3: OK").count()
+    };
+    let stops_before = stops(&cluster);
+    cluster.say(3, "stop");
+    cluster.daemons[2].wait().expect("the daemon exits");
+    assert!(stops(&cluster) > stops_before, "{}", cluster.logs());
+}
+
+#[test]
 fn stop_kills_a_hung_daemon_after_the_timeout() {
     let mut node = Node::start();
     let pid = rustix::process::Pid::from_child(&node.daemon);

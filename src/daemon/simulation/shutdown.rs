@@ -32,6 +32,7 @@ impl World {
 
     pub(super) fn request_shutdown(&mut self, n: usize) {
         let node = &mut self.nodes[n];
+        node.daemon.may_leave = false;
         node.daemon.shutdown = Shutdown::Requesting(self.now + RECORD_TIMEOUT.as_secs() * 1_000);
         self.write_shutdown_request(n);
     }
