@@ -320,7 +320,7 @@ pub(super) fn never_started_command(id: NodeId, name: &NodeName) -> Command {
 
 /// Returns the write that adds or corrects a member's `node` element, so that the policy engine
 /// sees the member. Returns `None` if the element is already correct. Also returns `None` if it
-/// conflicts with another node's element, which the operator must resolve.
+/// conflicts with another node's element.
 pub(super) fn node_entry_command(
     nodes: Option<&Element>,
     id: NodeId,
@@ -336,6 +336,34 @@ pub(super) fn node_entry_command(
         ExclusionReason::Behind(..) | ExclusionReason::Twice(_) => return None,
     };
     Some(Command::modify("nodes", node).or_create())
+}
+
+/// Returns the commands that delete the entries which have a member's name but no member's id, such
+/// as those of the machine's earlier membership. The policy engine would take them for a lost node
+/// and fence the member in its place. The entries of a configured remote node stay.
+pub(super) fn conflicting_entry_commands(
+    cib: &Cib,
+    name: &NodeName,
+    is_member: impl Fn(NodeId) -> bool,
+) -> Vec<Command> {
+    let conflicts = |entry: &&Element| {
+        entry
+            .get("uname")
+            .is_some_and(|it| it.eq_ignore_ascii_case(name.as_str()))
+            && !entry
+                .id()
+                .is_some_and(|id| id.parse().is_ok_and(|id| is_member(NodeId(id))))
+            && entry.get("type") != Some("remote")
+            && !super::remote::remote_node_names(cib).any(|it| entry.id() == Some(it))
+    };
+    let mut commands = Vec::new();
+    for (section, tag) in [("nodes", "node"), ("status", "node_state")] {
+        let entries = cib.section(section).into_iter();
+        let entries = entries.flat_map(|it| it.children_named(tag));
+        let ids = entries.filter(conflicts).filter_map(Element::id);
+        commands.extend(ids.map(|id| Command::delete(section, Element::new(tag).with("id", id))));
+    }
+    commands
 }
 
 /// Whether the `node_state` records that the node's latest incarnation was fenced.

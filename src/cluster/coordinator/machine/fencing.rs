@@ -306,7 +306,11 @@ impl CoordinatorMachine {
                     self.mark_incarnation_dead(id, incarnation, effects);
                 }
                 let Some(member) = self.id_of(&node.name) else {
-                    let commands = join::remote_fenced_commands(&node.name, &delegate, self.now_s);
+                    // Only a remote node has its name as its id.
+                    let commands = match *node.uuid == *node.name.as_str() {
+                        true => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
+                        false => join::fenced_commands(&node.uuid, &node.name, None, &delegate),
+                    };
                     return self.write_and_confirm(&action, commands, effects);
                 };
                 let incarnation = fencing_target.latest_incarnation;

@@ -53,11 +53,26 @@ impl CoordinatorMachine {
             return;
         }
         for (id, name) in self.members.clone() {
-            if is_selected(&self.peers, id)
-                && let Some(command) =
-                    join::node_entry_command(self.cib.section("nodes"), id, &name)
-            {
-                self.write(WritePurpose::Other, command, effects);
+            let is_member = |id| self.members.contains_key(&id);
+            let mut commands = join::conflicting_entry_commands(&self.cib, &name, is_member);
+            if !commands.is_empty() {
+                effects.push(Effect::Say(format!(
+                    "deleting CIB entries that have the name of node {name} but not its id {id}"
+                )));
+            }
+            if is_selected(&self.peers, id) {
+                commands.extend(join::node_entry_command(
+                    self.cib.section("nodes"),
+                    id,
+                    &name,
+                ));
+            }
+            if !commands.is_empty() {
+                self.write(
+                    WritePurpose::Other,
+                    dispatch::transaction(commands),
+                    effects,
+                );
             }
         }
     }

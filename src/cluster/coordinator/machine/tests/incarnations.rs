@@ -237,6 +237,51 @@ fn deleted_node_element_of_live_member_is_restored() {
 }
 
 #[test]
+fn entries_of_an_earlier_membership_are_deleted_before_the_next_plan() {
+    let mut w = World::new(&[]);
+    w.lead();
+    w.settle();
+    let entry = |tag, id, name| Element::new(tag).with("id", id).with("uname", name);
+    w.delayed_writes = Some(Vec::new());
+    let plans_before = w.plan_requests.len();
+    w.write(&Command::transaction(vec![
+        Command::create("nodes", entry("node", "7", "h2")),
+        Command::create("nodes", entry("node", "8", "future")),
+        Command::create("status", entry("node_state", "7", "h2")),
+        Command::create(
+            "status",
+            entry("node_state", "h2", "h2").with("remote_node", "true"),
+        ),
+    ]));
+    assert_eq!(w.plan_requests.len(), plans_before);
+    w.commit_delayed_writes();
+    let ids = |section| {
+        let entries = w
+            .cib
+            .section(section)
+            .into_iter()
+            .flat_map(Element::children);
+        entries
+            .filter_map(Element::id)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!([ids("nodes"), ids("status")], ["1 2 3 8", "1 2 3"]);
+}
+
+#[test]
+fn fenced_node_that_is_not_a_member_is_not_recorded_as_remote() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 7, &[])]);
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
+    let result = Ok("h1".to_owned());
+    w.step(Event::Fenced { key, result });
+    assert_eq!(w.state("7", "expected").as_deref(), Some("down"));
+    assert_eq!(w.state("h7", "remote_node"), None);
+}
+
+#[test]
 fn quorum_and_dc_are_restored_after_overwrite() {
     let mut w = World::new(&[]);
     w.lead();
