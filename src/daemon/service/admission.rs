@@ -42,8 +42,9 @@ impl Service {
         if may_touch_nodes(command) {
             let running = state.members.values().filter(|m| m.role.runs_resources());
             let running = running.map(|m| (m.id, m.name.clone())).collect();
+            let (was_removed, strictness) = (|id| state.was_removed(id), state.schema_strictness());
             if let Some(other) =
-                rewrite_for_admission(&state.cib, &running, command, state.schema_strictness())?
+                rewrite_for_admission(&state.cib, &running, was_removed, command, strictness)?
             {
                 tracing::info!(
                     "a configuration from {} lists different nodes; keeping this cluster's nodes",
@@ -209,6 +210,7 @@ fn may_touch_nodes(command: &Command) -> bool {
 fn rewrite_for_admission(
     cib: &Cib,
     running: &BTreeMap<NodeId, NodeName>,
+    was_removed: impl Fn(NodeId) -> bool,
     command: &Command,
     strictness: SchemaStrictness,
 ) -> Result<Option<Command>, Failure> {
@@ -216,10 +218,9 @@ fn rewrite_for_admission(
     let Some(after) = outcome(command) else {
         return Ok(None); // The write will be rejected anyway, with its own error.
     };
-    let Some((name, why)) = newly_excluded_member(cib, &after, running) else {
-        return Ok(None);
-    };
-    if replaces_node_list(command)
+    let excluded = newly_excluded_member(cib, &after, running);
+    if (excluded.is_some() || restores_removed_member(cib, &after, was_removed))
+        && replaces_node_list(command)
         && let Some(now) = cib.section("nodes")
     {
         let nodes = members::merge_imported_nodes(now, after.section("nodes"));
@@ -233,6 +234,9 @@ fn rewrite_for_admission(
             return Ok(Some(other));
         }
     }
+    let Some((name, why)) = excluded else {
+        return Ok(None);
+    };
     Err((
         CrmExit::CONFIG,
         format!(
@@ -276,6 +280,25 @@ fn newly_excluded_member(
         let may_be_removed = why == ExclusionReason::Missing && has_left(&id);
         (!was_excluded && !may_be_removed).then(|| (name.clone(), why))
     })
+}
+
+/// Whether the change brings back the `<node>` of a removed member, as an old configuration does.
+/// The scheduler would fence that machine, because the cluster has no state for it.
+fn restores_removed_member(
+    before: &Cib,
+    after: &Cib,
+    was_removed: impl Fn(NodeId) -> bool,
+) -> bool {
+    let has_entry = |id: &str| {
+        let nodes = before.section("nodes");
+        nodes.is_some_and(|nodes| nodes.child_by_id("node", id).is_some())
+    };
+    let nodes = after
+        .section("nodes")
+        .into_iter()
+        .flat_map(Element::children);
+    let mut added = nodes.filter_map(Element::id).filter(|id| !has_entry(id));
+    added.any(|id| id.parse().is_ok_and(|id| was_removed(NodeId(id))))
 }
 
 /// Whether the command replaces the whole node list instead of editing it.
@@ -335,7 +358,8 @@ mod tests {
     fn after(command: &Command) -> Result<String, String> {
         let (cib, running) = cluster();
         assert!(may_touch_nodes(command));
-        let other = rewrite_for_admission(&cib, &running, command, SchemaStrictness::Lenient)
+        let (was_removed, strictness) = (|id| id == NodeId(4), SchemaStrictness::Lenient);
+        let other = rewrite_for_admission(&cib, &running, was_removed, command, strictness)
             .map_err(|(_, why)| why)?;
         let applied = cib::apply(&cib, other.as_ref().unwrap_or(command));
         applied.answer.expect("the admitted write applies");
@@ -389,6 +413,7 @@ mod tests {
             "<nodes/>",
             r#"<nodes><node id="1" uname="a" type="normal"/><node id="2" uname="b" type="normal"/></nodes>"#,
             r#"<nodes><node id="1084" uname="a"/><node id="1085" uname="old"/></nodes>"#,
+            r#"<nodes><node id="1" uname="a"/><node id="2" uname="b"/><node id="3" uname="c"/><node id="4" uname="removed"/></nodes>"#,
         ] {
             let input = whole(nodes);
             let configuration = input.child("configuration").cloned();
@@ -499,15 +524,27 @@ mod tests {
         let nodes = cib.section("nodes").expect("the entry exists").to_string();
         let mut command = Command::new(Op::Replace, Target::Whole, Some(whole(&nodes)));
         assert_eq!(
-            rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient),
+            rewrite_for_admission(
+                &cib,
+                &running,
+                |_| false,
+                &command,
+                SchemaStrictness::Lenient
+            ),
             Ok(None)
         );
         // A dry run remains a dry run when its nodes are replaced.
         command.input = Some(whole("<nodes/>"));
         command.flags.dry_run = true;
-        let other = rewrite_for_admission(&cib, &running, &command, SchemaStrictness::Lenient)
-            .expect("the write is admitted")
-            .expect("the write is rewritten");
+        let other = rewrite_for_admission(
+            &cib,
+            &running,
+            |_| false,
+            &command,
+            SchemaStrictness::Lenient,
+        )
+        .expect("the write is admitted")
+        .expect("the write is rewritten");
         assert!(other.flags.dry_run);
         assert!(cib::apply(&cib, &other).preview.is_some());
         assert!(!may_touch_nodes(&Command::modify(
