@@ -91,8 +91,12 @@ impl World {
 
     /// Whether a node can reach a majority of each voter set that any running member knows.
     pub(super) fn reaches_majority(&self, n: usize) -> bool {
-        let is_reached =
-            |m: &usize| self.nodes[*m].is_running(self.now) && (*m == n || self.can_reach(n, *m));
+        // Members reject a removed node, even while it is still a voter.
+        let is_reached = |m: &usize| {
+            self.nodes[*m].is_running(self.now)
+                && self.nodes[*m].standing != Standing::Removed
+                && (*m == n || self.can_reach(n, *m))
+        };
         let members = self.surviving_members().filter(|it| it.up);
         let mut sets = members.flat_map(|it| &it.view.voters);
         !self.nodes[n].view.voters.is_empty()
