@@ -416,10 +416,16 @@ impl AttributeManager {
         });
     }
 
-    /// Whether the value is held in memory. Two kinds of values exist only in the CIB: fail counts,
-    /// which executors update there directly, and the values of offline nodes.
+    /// Whether the value is held in memory. Two kinds of values exist only in the CIB: those that
+    /// other components update there directly, which the writer would revert, and the values of
+    /// offline nodes.
     fn is_held_in_memory(&self, name: &str, identity: &NodeIdentity) -> bool {
-        if name.starts_with("fail-count-") || name.starts_with("last-failure-") {
+        let is_updated_directly = match name {
+            "shutdown" => !identity.remote,
+            "#node-unfenced" | "#digests-all" | "#digests-secure" => true,
+            _ => name.starts_with("fail-count-") || name.starts_with("last-failure-"),
+        };
+        if is_updated_directly {
             return false;
         }
         let member = self.member_id(&identity.name);

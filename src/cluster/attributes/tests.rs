@@ -394,6 +394,24 @@ fn fail_counts_are_updated_directly_in_cib() {
 }
 
 #[test]
+fn deleting_an_attribute_of_the_cluster_does_not_revert_its_next_value() {
+    for name in ["shutdown", "#node-unfenced", "#digests-all"] {
+        let mut node = Node::writer(1);
+        node.step(Event::Cib(cib(&[1])));
+        node.set(name, Some("5"));
+        for (id, _) in [writes(&node.effects.clone()), writes(&node.set(name, None))].concat() {
+            node.step(Event::Written(id, Ok(())));
+        }
+        for (id, _) in writes(&node.effects.clone()) {
+            node.step(Event::Written(id, Ok(())));
+        }
+        let set = attribute::set(&NodeIdentity::new(1, "n1"), None, name, Some("17"));
+        let effects = node.step(Event::Cib(apply(&cib(&[1]), &set).cib));
+        assert!(writes(&effects).is_empty(), "{name}");
+    }
+}
+
+#[test]
 fn rejects_unknown_node() {
     let mut request = update("a", Some("1"));
     if let Request::Update { node, .. } = &mut request {
