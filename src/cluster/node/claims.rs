@@ -13,6 +13,20 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{ExecStatus, OcfExit, RscId, Verb};
 use crate::xml::{Element, xpath::literal};
 
+/// Returns the resource for which a report may create this node's ownership entry.
+pub(super) fn claimed_resource(report: &Report) -> Option<&RscId> {
+    let (Report::Pending(execution) | Report::Result(execution)) = report else {
+        return None;
+    };
+    let is_running = matches!(execution.rc.effective(), OcfExit::OK | OcfExit::PROMOTED);
+    let claims = match execution.op.task {
+        Verb::Start | Verb::Promote | Verb::MigrateFrom => true,
+        Verb::Monitor => execution.status == ExecStatus::Done && is_running,
+        _ => false,
+    };
+    claims.then_some(&execution.op.rsc)
+}
+
 /// Turns the executor reports of one node into changes of the ownership record.
 pub(super) struct OwnershipClaims<'a> {
     /// The local copy of the CIB, which may be slightly behind.

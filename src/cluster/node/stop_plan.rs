@@ -64,6 +64,9 @@ pub(super) struct StopPlanner {
     /// Commitments that were proposed to Raft and may already be in the log, by resource.
     unconfirmed: BTreeMap<RscId, ExpiryCommitment>,
     is_writing: bool,
+    /// Resources that this daemon has claimed. While the local CIB has no entry for one, a claim
+    /// with the commitment of earlier rules may be in flight.
+    pub(super) claimed: BTreeSet<RscId>,
     /// Whether the local CIB includes this daemon's join. If so, it also includes everything that
     /// earlier daemons recorded. The CIB can lag after a restart, because the log is then applied
     /// only up to the commit index stored on disk.
@@ -91,11 +94,12 @@ impl StopPlanner {
         for (id, rule) in &self.rules.rules {
             // If the resource has no ownership entry, assume its initial commitment: a write that
             // creates the entry may be in flight.
-            let relied_on = recorded
-                .remove(id)
-                .or_else(|| self.rules.initial_commitment(id.as_str()));
+            let recorded = recorded.remove(id);
+            let may_be_claiming = recorded.is_none() && self.claimed.contains(id);
+            let earlier = self.plan.get(id).filter(|_| may_be_claiming);
             let all = [
-                relied_on,
+                recorded.or_else(|| self.rules.initial_commitment(id.as_str())),
+                earlier.map(|step| step.undertaking),
                 desired.get(id).copied(),
                 self.unconfirmed.get(id).copied(),
             ];

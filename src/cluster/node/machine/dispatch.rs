@@ -219,6 +219,7 @@ impl Machine {
             });
         }
         if !self.uses_overlay {
+            self.note_claims(&reports);
             effects.push(Effect::Record(self.authority_inputs.incarnation, reports));
             return;
         }

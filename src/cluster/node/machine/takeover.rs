@@ -14,7 +14,7 @@ use crate::clock::Mono;
 use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
 use crate::node::stop_plan::StopPlanner;
 use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
-use crate::node::{convert, devices};
+use crate::node::{claims, convert, devices};
 use crate::presence::{self, PeerState, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
@@ -153,6 +153,14 @@ impl Machine {
     pub(super) fn on_ownership_changed(&mut self) {
         if let Some(takeover) = &mut self.takeover {
             takeover.is_stale = true;
+        }
+    }
+
+    /// Tells the stop planner about the claims that these reports may cause.
+    pub(super) fn note_claims(&mut self, reports: &[executor::Report]) {
+        if let Some(takeover) = &mut self.takeover {
+            let claimed = reports.iter().filter_map(claims::claimed_resource);
+            (takeover.planner.claimed).extend(claimed.map(|rsc| RscId::from(rsc.base())));
         }
     }
 

@@ -180,3 +180,25 @@ fn seeded_bugs_are_found() {
         assert!(explore().is_err(), "{bug:?} was not found");
     }
 }
+
+#[test]
+fn maintenance_does_not_weaken_the_plan_before_a_claim_in_flight_is_applied() {
+    let action_in_maintenance = |is_claimed: bool| {
+        let World {
+            mut planner, local, ..
+        } = World::new();
+        planner.recompute(&local, TARGET);
+        planner.claimed.extend(is_claimed.then(|| VM.into()));
+        let maintenance = r#"<crm_config><cluster_property_set id="o">
+            <nvpair id="m" name="maintenance-mode" value="true"/></cluster_property_set></crm_config>"#;
+        let cib = CIB.replace("<crm_config/>", maintenance);
+        let cib = Cib::parse(cib, &Limits::default()).expect("a CIB");
+        let input = Input::at(1_800_000_000);
+        let rules = StopRules::evaluate(&cib, &input, &"h2".into(), NodeProtection::default());
+        planner.rules = Arc::new(rules);
+        planner.recompute(&cib, TARGET);
+        planner.plan[&RscId::from(VM)].undertaking.on_loss
+    };
+    assert_eq!(action_in_maintenance(true), LeaseExpiryAction::Stop);
+    assert_eq!(action_in_maintenance(false), LeaseExpiryAction::Keep);
+}
