@@ -23,6 +23,11 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
+    fn has_fencing(&self) -> bool {
+        let mut keys = self.facts[1].keys();
+        keys.any(|key| key.kind == Kind::Calls && key.subject.starts_with("fencing "))
+    }
+
     fn is_cleanup(&self) -> bool {
         matches!(&self.step.event, Event::Command { line, .. }
             if ["--cleanup", "--refresh", "crm_failcount"].iter().any(|word| line.contains(word)))
@@ -161,6 +166,18 @@ const ACCEPTED: &[Accepted] = &[
         },
     },
     Accepted {
+        topic: "Restart of a blocked resource",
+        names: &[],
+        applies: |it, context| {
+            let is_start =
+                |(key, calls): (&Key, &String)| key.kind == Kind::Calls && calls.contains("start");
+            matches!(&context.step.event, Event::Command { line, .. } if line.contains("--restart"))
+                && it.key.kind == Kind::Exit
+                && it.values() == (Some("0"), Some("1"))
+                && !context.facts[0].iter().any(is_start)
+        },
+    },
+    Accepted {
         topic: "Ignored failures",
         names: &[],
         applies: |it, context| {
@@ -229,9 +246,50 @@ const ACCEPTED: &[Accepted] = &[
                 calls.sort_by_key(|call| *call == "post-stop");
                 calls
             });
-            let is_fenced =
-                |key: &Key| key.kind == Kind::Calls && key.subject.starts_with("fencing ");
-            it.key.kind == Kind::Calls && context.facts[1].keys().any(is_fenced) && theirs == ours
+            it.key.kind == Kind::Calls && context.has_fencing() && theirs == ours
+        },
+    },
+    Accepted {
+        topic: "Notifications after the DC is fenced",
+        names: &[],
+        applies: |it, context| {
+            let [theirs, ours] =
+                [&it.pacemaker, &it.systole].map(|calls| without_repeats(words(calls.as_deref())));
+            let others = |calls: &[&str]| {
+                let is_teardown = |call: &str| call.ends_with("-stop") || call.ends_with("-demote");
+                let others = calls.iter().filter(|call| !is_teardown(call));
+                others.copied().collect::<Vec<_>>().join(" ")
+            };
+            it.key.kind == Kind::Calls
+                && context.has_fencing()
+                && context
+                    .step
+                    .fault
+                    .as_ref()
+                    .is_some_and(|fault| fault.action == "stop")
+                && theirs.len() < ours.len()
+                && others(&theirs) == others(&ours)
+        },
+    },
+    Accepted {
+        topic: "Resource on a node in maintenance",
+        names: &[],
+        applies: |it, context| {
+            let ours = &context.facts[1];
+            let runs_in_maintenance = |id: &String| {
+                ours.iter().any(|(key, value)| {
+                    let host = key.subject.split(' ').next().unwrap_or_default();
+                    (key.name.as_str(), value.as_str()) == ("maintenance", "true")
+                        && ours.contains_key(&Key::new(Kind::Service, &format!("{id} on {host}")))
+                })
+            };
+            let mut theirs = words(it.pacemaker.as_deref());
+            theirs.retain(|call| !call.starts_with("monitor"));
+            matches!(it.key.kind, Kind::Calls | Kind::Monitors)
+                && theirs == words(it.systole.as_deref())
+                && primitives_in(&it.key.subject)
+                    .iter()
+                    .any(runs_in_maintenance)
         },
     },
     Accepted {
