@@ -120,7 +120,8 @@ impl GraphExecution {
         let below_batch = limits.batch == 0 || self.in_flight.len() < limits.batch;
         let candidate = self.ready.iter().copied().find(|candidate| {
             let synapse = &self.graph.synapses[candidate.synapse];
-            if min_priority.is_some_and(|min_priority| i64::from(synapse.priority) < min_priority) {
+            let is_aborted = min_priority.is_some_and(|min| i64::from(synapse.priority) < min);
+            if is_aborted && !marks_completion(&synapse.action) {
                 return false;
             }
             if synapse.action.task == Verb::Promote && self.has_pending_probe(&synapse.action)
@@ -322,6 +323,16 @@ fn runs_after_failure(synapse: &Synapse) -> bool {
     i64::from(synapse.priority) >= ABORT_ALL_PRIORITY && (is_marker || action.task == Verb::Notify)
 }
 
+/// Whether an action only marks that other actions are complete. It runs after an abort too: in a
+/// cloned group, the post-notifications wait for it.
+fn marks_completion(action: &Action) -> bool {
+    use crate::graph::Point::{Demoted, Promoted, Running, Stopped};
+    matches!(
+        action.task,
+        Task::Point(Running | Stopped | Promoted | Demoted)
+    )
+}
+
 /// Whether an action can make a resource active or promoted.
 pub(super) fn activates(action: &Action) -> bool {
     matches!(
@@ -448,6 +459,38 @@ mod tests {
         assert_eq!(start_ready_actions(&mut execution, limits), ["a_notify_0"]);
         execution.confirm(ActionId(3));
         assert!(start_ready_actions(&mut execution, limits).is_empty());
+    }
+
+    // rules/cluster §10.1
+    #[test]
+    fn completed_starts_of_a_cloned_group_are_notified_after_an_abort() {
+        let limits = ConcurrencyLimits {
+            exempts_stops: false,
+            batch: 0,
+            per_node: 10,
+            migrations: None,
+        };
+        let mut graph = walk(&["g_running n1", "a_notify n1", "b_start n1"]).graph;
+        let running = &mut graph.synapses[0].action;
+        (running.kind, running.task) = (
+            ActionKind::Pseudo,
+            Task::read(ActionKind::Pseudo, "running"),
+        );
+        for dependent in &mut graph.synapses[1..] {
+            dependent.inputs = [ActionId(1)].into_iter().collect();
+        }
+        graph.synapses[1].priority = 1_000_000;
+        let mut execution = GraphExecution::new(graph);
+        let next = || {
+            let (aborted, held) = (Some(ABORT_ALL_PRIORITY), BTreeSet::new());
+            let action = execution.begin_next(&limits, aborted, &held, |_| false, |_| Mono(0))?;
+            execution.confirm(action.id);
+            Some(action.key)
+        };
+        assert_eq!(
+            Vec::from_iter(std::iter::from_fn(next)),
+            ["g_running_0", "a_notify_0"]
+        );
     }
 
     // rules/cluster §9.2
