@@ -306,8 +306,10 @@ impl CoordinatorMachine {
                     self.mark_incarnation_dead(id, incarnation, effects);
                 }
                 let Some(member) = self.id_of(&node.name) else {
-                    // Only a remote node has its name as its id.
-                    let commands = match *node.uuid == *node.name.as_str() {
+                    // A remote node that has never connected is known by having its name as its id.
+                    let is_remote =
+                        join::is_remote(&self.cib, &node.name) || *node.uuid == *node.name.as_str();
+                    let commands = match is_remote {
                         true => join::remote_fenced_commands(&node.name, &delegate, self.now_s),
                         false => join::fenced_commands(&node.uuid, &node.name, None, &delegate),
                     };
