@@ -1,17 +1,15 @@
 //! The leader's write queue: combines concurrent writes into log entries and returns their results.
 
-use std::sync::Arc;
-
 use openraft::ServerState;
 use openraft::error::{ClientWriteError, RaftError};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::handle::{Inner, SubmitResult};
-use super::instance::while_leading;
+use super::instance::{InstanceSlot, while_leading};
 use super::type_config::Request;
-use super::types::ClientWrite;
+use super::types::{ClientWrite, WriteResponse};
 use crate::counts;
+use crate::terms::NodeId;
 
 /// Maximum number of writes and bytes per log entry. A larger entry could not be replicated.
 const MAX_BATCH_WRITES: usize = 128;
@@ -23,59 +21,76 @@ pub(super) struct QueuedWrite {
     pub(super) done: oneshot::Sender<SubmitResult>,
 }
 
-impl Inner {
-    /// Batches queued writes into one log entry, so that under load many writes share one disk
-    /// sync.
-    pub(super) async fn run_batcher(self: Arc<Self>, mut queue: mpsc::Receiver<QueuedWrite>) {
-        let mut stop = self.stop.subscribe();
-        let mut waiting: Vec<QueuedWrite> = Vec::new();
-        loop {
-            if waiting.is_empty() {
-                tokio::select! {
-                    biased;
-                    count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
-                    _ = stop.wait_for(|stop| *stop) => return,
-                }
-            }
-            let fits = batch_len(waiting.iter().map(|w| w.bytes));
-            let (writes, done): (Vec<_>, Vec<_>) =
-                waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
-            let is_leader = self.core().metrics().borrow().state == ServerState::Leader;
-            if !is_leader {
-                let hint = self.leader().filter(|id| *id != self.me);
-                respond_to_all(done, || SubmitResult::NotLeader(hint));
-                continue;
-            }
-            let generation = self.instances.generation();
-            let core = self.core();
-            let began = Instant::now();
-            let written = tokio::select! {
+/// Result of submitting a write to this node as leader.
+pub(super) enum SubmitResult {
+    Applied(WriteResponse),
+    /// The write was not accepted. Carries a hint at the current leader, if known.
+    NotLeader(Option<NodeId>),
+    /// The write was accepted, but leadership was then lost. It may still be applied.
+    Lost,
+    Stopped(String),
+}
+
+/// Batches queued writes into one log entry, so that under load many writes share one disk
+/// sync.
+pub(super) async fn run(
+    me: NodeId,
+    instances: &InstanceSlot,
+    mut queue: mpsc::Receiver<QueuedWrite>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut waiting: Vec<QueuedWrite> = Vec::new();
+    loop {
+        if waiting.is_empty() {
+            tokio::select! {
                 biased;
-                written = while_leading(&core, core.client_write(Request(writes))) => written,
+                count = queue.recv_many(&mut waiting, MAX_BATCH_WRITES) => if count == 0 { return },
                 _ = stop.wait_for(|stop| *stop) => return,
-            };
-            let Some(written) = written else {
+            }
+        }
+        let fits = batch_len(waiting.iter().map(|w| w.bytes));
+        let (writes, done): (Vec<_>, Vec<_>) =
+            waiting.drain(..fits).map(|w| (w.write, w.done)).unzip();
+        let is_leader = instances.get().metrics().borrow().state == ServerState::Leader;
+        if !is_leader {
+            let hint = instances
+                .get()
+                .metrics()
+                .borrow()
+                .current_leader
+                .filter(|id| *id != me);
+            respond_to_all(done, || SubmitResult::NotLeader(hint));
+            continue;
+        }
+        let generation = instances.generation();
+        let core = instances.get();
+        let began = Instant::now();
+        let written = tokio::select! {
+            biased;
+            written = while_leading(&core, core.client_write(Request(writes))) => written,
+            _ = stop.wait_for(|stop| *stop) => return,
+        };
+        let Some(written) = written else {
+            respond_to_all(done, || SubmitResult::Lost);
+            continue;
+        };
+        match written {
+            Ok(response) => {
+                counts::COMMIT.observe_duration(began.elapsed());
+                for (write_response, done) in response.data.0.into_iter().zip(done) {
+                    let _ = done.send(SubmitResult::Applied(write_response));
+                }
+            }
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
                 respond_to_all(done, || SubmitResult::Lost);
-                continue;
-            };
-            match written {
-                Ok(response) => {
-                    counts::COMMIT.observe_duration(began.elapsed());
-                    for (write_response, done) in response.data.0.into_iter().zip(done) {
-                        let _ = done.send(SubmitResult::Applied(write_response));
-                    }
-                }
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                    respond_to_all(done, || SubmitResult::Lost);
-                }
-                // Raft was restarted; the entry may or may not be in the log.
-                Err(_) if self.instances.generation() != generation => {
-                    respond_to_all(done, || SubmitResult::Lost);
-                }
-                Err(e) => {
-                    let why = e.to_string();
-                    respond_to_all(done, || SubmitResult::Stopped(why.clone()));
-                }
+            }
+            // Raft was restarted; the entry may or may not be in the log.
+            Err(_) if instances.generation() != generation => {
+                respond_to_all(done, || SubmitResult::Lost);
+            }
+            Err(e) => {
+                let why = e.to_string();
+                respond_to_all(done, || SubmitResult::Stopped(why.clone()));
             }
         }
     }

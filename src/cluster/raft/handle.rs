@@ -13,7 +13,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::batcher::QueuedWrite;
+use super::batcher::{self, QueuedWrite, SubmitResult};
 use super::codec::RecordEncoding;
 use super::instance::InstanceSlot;
 use super::level_upgrade::{self, ReportedLevels};
@@ -113,16 +113,6 @@ pub(super) struct Inner {
     snapshot_rejection_logged: AtomicBool,
 }
 
-/// Result of submitting a write to this node as leader.
-pub(super) enum SubmitResult {
-    Applied(WriteResponse),
-    /// The write was not accepted. Carries a hint at the current leader, if known.
-    NotLeader(Option<NodeId>),
-    /// The write was accepted, but leadership was then lost. It may still be applied.
-    Lost,
-    Stopped(String),
-}
-
 impl Raft {
     /// Opens and verifies the data directory, then starts Raft.
     ///
@@ -209,7 +199,10 @@ impl Raft {
         raft.inner.update_voting_status();
         let inner = || Arc::clone(&raft.inner);
         spawn_in_order(super::two_node_driver::run(inner(), effect_queue));
-        spawn_in_order(inner().run_batcher(queue));
+        let node = inner();
+        spawn_in_order(async move {
+            batcher::run(node.me, &node.instances, queue, node.stop.subscribe()).await;
+        });
         spawn_in_order(super::tasks::run(inner()));
         spawn_in_order(super::tasks::stop_on_disk_failure(inner()));
         spawn_in_order(super::tasks::log_disk_stalls(inner()));
@@ -601,7 +594,7 @@ impl Inner {
         Instant::now() + Duration::from_millis(self.config.timing.write_deadline_ms)
     }
 
-    pub(super) fn leader(&self) -> Option<NodeId> {
+    fn leader(&self) -> Option<NodeId> {
         self.core().metrics().borrow().current_leader
     }
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use super::batcher::SubmitResult;
 use super::cluster_level::{self, LevelUpgradeStatus};
 use super::codec::RecordEncoding;
-use super::handle::{Inner, Raft, SubmitResult};
+use super::handle::{Inner, Raft};
 use super::network::{Message, Reply, send_request};
 use super::state::State;
 use super::types::{ClientWrite, ClusterChange, Level, Outcome, WriteResponse};
