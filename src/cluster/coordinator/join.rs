@@ -292,7 +292,8 @@ pub(super) fn membership_commands(
 
 /// Returns the commands that delete the transient attributes of a node that has left, so that
 /// agents on other nodes do not take them for its current state. `shutdown` stays: a delayed
-/// heartbeat must not make an exiting node eligible for resources. // rules/cluster §15.5
+/// heartbeat must not make an exiting node eligible for resources. `#node-unfenced` stays, so that
+/// later fencing is known to leave the node running. // rules/cluster §15.5
 fn delete_attributes(state: &Element) -> Vec<Command> {
     let (Some(id), Some(name)) = (state.id(), state.get("uname")) else {
         return Vec::new();
@@ -301,7 +302,8 @@ fn delete_attributes(state: &Element) -> Vec<Command> {
     let pairs = state.children_named("transient_attributes");
     let pairs = pairs.flat_map(Element::descendants);
     pairs
-        .filter_map(|pair| pair.get("name").filter(|name| *name != "shutdown"))
+        .filter_map(|pair| pair.get("name"))
+        .filter(|name| !matches!(*name, "shutdown" | "#node-unfenced"))
         .map(|name| attribute::set(&node, None, name, None))
         .collect()
 }

@@ -121,6 +121,36 @@ fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
     assert_eq!(w.state("2", "join").as_deref(), Some("down"));
 }
 
+/// A node can shut down with a resource in maintenance, which gets it fenced later.
+#[test]
+fn node_that_is_fabric_fenced_after_its_shutdown_is_locked_out() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let (boot, resumed) = (5, false);
+    w.step(Event::Started(
+        NodeId(2),
+        crate::coordinator::Startup { boot, resumed },
+    ));
+    let identity = NodeIdentity::new(2, "h2");
+    w.write(&crate::cib::status::attribute::set(
+        &identity,
+        None,
+        "#node-unfenced",
+        Some("17"),
+    ));
+    w.write(&Command::modify(
+        "status",
+        shutdown_requested_state("2").with("expected", "down"),
+    ));
+    w.settle();
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    w.plan(vec![synapse(1, ActionKind::Cluster, "stonith", 2, &[])]);
+    let (key, _) = w.fenced.pop().expect("fencing was requested");
+    let result = Ok("h1".to_owned());
+    w.step(Event::Fenced { key, result });
+    assert_eq!(w.state("2", FENCED_BOOT_ID_ATTRIBUTE).as_deref(), Some("5"));
+}
+
 #[test]
 fn leader_that_loses_its_majority_withdraws_its_fencing() {
     let (mut w, _) = World::fencing_h2();
