@@ -417,6 +417,15 @@ impl RaftNetwork<TypeConfig> for PeerConnection {
             }
         };
         match reply {
+            // A higher vote ends openraft's replication task, and Raft stops with a fatal error if
+            // it then hands that task a snapshot. It can do so only while no entries are in flight,
+            // so a lagging follower's vote is reported with the next entries or snapshot instead.
+            Ok(Reply::Append(Ok(AppendEntriesResponse::HigherVote(_))))
+                if is_heartbeat && prev_log_id < self.log.last() =>
+            {
+                let why = format!("node {} has a higher vote", self.to);
+                Err(NetworkError::new(&AnyError::error(why)).into())
+            }
             Ok(Reply::Append(Ok(response))) => {
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                     self.acks.record(self.to, vote.leader_id.term, sent_at);

@@ -4,18 +4,26 @@
 mod cluster;
 mod corruption;
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use openraft::RaftSnapshotBuilder as _;
-use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
+use openraft::network::{RPCOption, RaftNetwork as _, RaftNetworkFactory as _};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _, RaftStateMachine as _};
 use openraft::testing::{StoreBuilder, Suite, blank_ent};
+use openraft::{EmptyNode, RaftSnapshotBuilder as _};
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use super::codec::RecordEncoding;
 use super::log::Log;
 use super::machine::Machine;
+use super::network::{Acks, ConnectionFactory, Reply, encode};
 use super::store::{Identity, Store};
 use super::type_config::{StorageError, TypeConfig, Vote};
+use super::types::{Member, Transport, TransportError};
 use crate::terms::NodeId;
 
 pub(super) fn identity(node: u32) -> Identity {
@@ -49,6 +57,50 @@ impl StoreBuilder<TypeConfig, Log, Machine, TempDir> for Builder {
 #[test]
 fn passes_openraft_storage_suite() {
     Suite::test_all(Builder).expect("passes");
+}
+
+/// A follower that has entered a newer term.
+struct DeposingFollower;
+
+#[async_trait::async_trait]
+impl Transport for DeposingFollower {
+    async fn raft(&self, _: NodeId, _: Vec<u8>) -> Result<Vec<u8>, TransportError> {
+        let response = AppendEntriesResponse::HigherVote(Vote::new(9, NodeId(2)));
+        let reply = Reply::Append(Ok(response));
+        Ok(encode(RecordEncoding::Json, &reply, &[]))
+    }
+
+    fn members(&self, _: &BTreeMap<NodeId, Member>) {}
+}
+
+/// openraft stops if it hands a snapshot to a replication task that a higher vote has ended.
+#[tokio::test]
+async fn heartbeat_to_a_lagging_follower_does_not_end_its_replication() {
+    let (_dir, mut log, _) = Builder.build().await.expect("created");
+    let entry = blank_ent::<TypeConfig>(1, NodeId(1), 0);
+    log.blocking_append([entry.clone()]).await.expect("stored");
+    let mut factory = ConnectionFactory {
+        transport: Arc::new(DeposingFollower),
+        acks: Acks::default(),
+        log,
+        max_disk_stall_ms: u64::MAX,
+    };
+    let mut peer = factory.new_client(NodeId(2), &EmptyNode {}).await;
+    for (prev_log_id, entries, is_reported) in [
+        (None, vec![], false),
+        (Some(entry.log_id), vec![], true),
+        (None, vec![entry], true),
+    ] {
+        let request = AppendEntriesRequest {
+            vote: Vote::new_committed(1, NodeId(1)),
+            prev_log_id,
+            entries,
+            leader_commit: None,
+        };
+        let option = RPCOption::new(Duration::from_secs(1));
+        let response = peer.append_entries(request, option).await;
+        assert_eq!(response.is_ok(), is_reported, "{response:?}");
+    }
 }
 
 /// A violation must be reported as a storage error, which stops Raft and the daemon. A panic would
