@@ -12,6 +12,9 @@ const MAX_FORMER_INCARNATIONS: usize = 16;
 /// process picks its first number at random and then increments it.
 const INCARNATIONS_PER_PROCESS: u64 = 1 << 32;
 
+/// Number of challenges remembered: enough for the longest round trip.
+const MAX_CHALLENGES: usize = 64;
+
 /// The incarnations seen of a node, and the latest sequence number.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SeenIncarnations {
@@ -21,6 +24,9 @@ pub(super) struct SeenIncarnations {
     seq: u64,
     /// Earlier incarnations, newest last.
     former: VecDeque<u64>,
+    /// Incarnation and sequence number of the heartbeats from `former` incarnations that were
+    /// answered since `newest` was first seen.
+    challenges: VecDeque<(u64, u64)>,
 }
 
 impl SeenIncarnations {
@@ -48,11 +54,35 @@ impl SeenIncarnations {
             if self.former.len() > MAX_FORMER_INCARNATIONS {
                 self.former.pop_front();
             }
+            self.challenges.clear();
         } else if older {
             return false;
         }
         (self.newest, self.seq) = (incarnation, seq);
         true
+    }
+
+    /// Returns whether a rejected heartbeat needs an empty response as a challenge. A delayed
+    /// heartbeat from before a restart makes the current incarnation look like an earlier one.
+    pub(super) fn challenge(&mut self, incarnation: u64, seq: u64) -> bool {
+        let is_due =
+            self.former.contains(&incarnation) && !self.challenges.contains(&(incarnation, seq));
+        if is_due {
+            self.challenges.truncate(MAX_CHALLENGES - 1);
+            self.challenges.push_front((incarnation, seq));
+        }
+        is_due
+    }
+
+    /// Makes an incarnation the newest again if it acknowledges a challenge: it has outlived the
+    /// one that replaced it here.
+    pub(super) fn record_acknowledgement(&mut self, incarnation: u64, acknowledged: u64) {
+        if self.challenges.contains(&(incarnation, acknowledged)) {
+            self.challenges.clear();
+            self.former.retain(|it| *it != incarnation);
+            self.former.push_back(self.newest);
+            (self.newest, self.seq) = (incarnation, acknowledged);
+        }
     }
 }
 

@@ -325,8 +325,8 @@ impl Machine {
         }
     }
 
-    /// Whether no voter has answered any of this incarnation's many heartbeats. A voter takes the
-    /// incarnation for an earlier one, for good, if a heartbeat from before a restart overtakes it.
+    /// Whether no voter has answered any of this incarnation's many heartbeats. A voter of an
+    /// earlier release ignores it for good if a heartbeat from before a restart overtakes it.
     pub(super) fn is_ignored_by_voters(&self) -> bool {
         self.uses_quorum_leases
             && self.quorum.answered.is_empty()
@@ -431,18 +431,20 @@ impl Machine {
         let recent = tracker
             .last_heard
             .is_some_and(|(at, _)| now.since(at) < self.timing.suspect_ms);
-        if !tracker
-            .incarnations
-            .record_heartbeat(heartbeat.life, heartbeat.number, recent)
-        {
-            return;
-        }
         let mut response = VoterResponse {
             number: heartbeat.number,
             term: self.term,
             roll: self.quorum.voter_config,
             ..VoterResponse::default()
         };
+        let seen = &mut tracker.incarnations;
+        seen.record_acknowledgement(heartbeat.life, heartbeat.heard);
+        if !seen.record_heartbeat(heartbeat.life, heartbeat.number, recent) {
+            if seen.challenge(heartbeat.life, heartbeat.number) {
+                effects.push(Effect::Reply(node, response));
+            }
+            return;
+        }
         if self.loss_ms > 0 && heartbeat.roll < response.roll {
             response.voters.clone_from(&self.voters);
         }

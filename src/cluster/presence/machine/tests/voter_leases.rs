@@ -322,10 +322,35 @@ fn node_gets_a_lease_although_its_previous_boot_was_heard_last() {
     }
     w.run(500);
     w.cannot_receive.clear();
-    w.run(1_000);
-    assert!(!w.held(3), "the voters ignore the current incarnation");
-    w.run(10_000);
+    w.run(2_000);
     assert!(w.held(3));
+}
+
+#[test]
+fn voter_that_heard_a_previous_daemon_last_still_backs_the_lease() {
+    let mut w = quorum_lease_cluster(3);
+    let delayed = crate::presence::types::QuorumHeartbeat {
+        node: NodeId(3),
+        life: 7 << 40,
+        number: 900_000,
+        ..Default::default()
+    };
+    w.step(1, Event::Question(delayed));
+    w.run(SECOND);
+    w.stopped.insert(2);
+    w.run(15 * SECOND);
+    assert!(w.held(3));
+    assert_eq!(w.nodes[2].incarnation, 300);
+}
+
+#[test]
+fn node_that_no_voter_answers_starts_another_incarnation() {
+    let mut w = World::new(3);
+    (1..=3).for_each(|id| w.step(id, Event::Level(QUORUM_LEASE_LEVEL)));
+    w.isolate(3);
+    w.elect(1, 1, &[1, 2, 3]);
+    w.run(12 * SECOND);
+    assert!(w.nodes[2].incarnation > 300);
 }
 
 #[test]
