@@ -91,6 +91,8 @@ pub struct AttributeManager {
     online: BTreeSet<NodeId>,
     /// Incarnation last reported by each peer.
     incarnations: BTreeMap<NodeId, u64>,
+    /// Boot id of each online peer, as the CIB last showed it.
+    boots: BTreeMap<NodeId, String>,
     outboxes: BTreeMap<NodeId, Outbox>,
     /// Incarnation and last fencing time of each remote node.
     remotes: BTreeMap<NodeName, (String, String)>,
@@ -126,6 +128,7 @@ impl AttributeManager {
             witnesses: BTreeSet::new(),
             online: BTreeSet::from([me]),
             incarnations: BTreeMap::new(),
+            boots: BTreeMap::new(),
             outboxes: BTreeMap::new(),
             remotes: BTreeMap::new(),
             waiting: Vec::new(),
@@ -607,8 +610,13 @@ impl AttributeManager {
             *id == self.me || self.witnesses.contains(id) || active.contains(&id.to_string())
         };
         let now: BTreeSet<NodeId> = self.members.keys().copied().filter(is_online).collect();
-        let joined: Vec<NodeId> = now.difference(&self.online).copied().collect();
-        let left: Vec<NodeId> = self.online.difference(&now).copied().collect();
+        let mut joined: Vec<NodeId> = now.difference(&self.online).copied().collect();
+        let mut left: Vec<NodeId> = self.online.difference(&now).copied().collect();
+        // A node that reboots within the loss timeout never leaves. Its join deletes its values in
+        // the CIB, and the writer must not put them back.
+        let rebooted = self.update_boots(&now);
+        left.extend(&rebooted);
+        joined.extend(&rebooted);
         self.online = now;
         for id in left {
             self.outboxes.remove(&id);
@@ -625,6 +633,24 @@ impl AttributeManager {
             outbox.keys.extend(keys);
             outbox.wants_values = true;
         }
+    }
+
+    /// Records the boot ids of the online peers. Returns the peers whose boot id has changed.
+    fn update_boots(&mut self, online: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        let boot_of = |id: &NodeId| {
+            let state = self
+                .cib
+                .status()?
+                .child_by_id("node_state", &id.to_string());
+            let boot = state?.get(BOOT_ID_ATTRIBUTE).filter(|it| !it.is_empty())?;
+            Some((*id, boot.to_owned()))
+        };
+        let peers = online.iter().filter(|id| **id != self.me);
+        let before = std::mem::replace(&mut self.boots, peers.filter_map(boot_of).collect());
+        let has_changed =
+            |(id, old): &(NodeId, String)| self.boots.get(id).is_some_and(|current| current != old);
+        let rebooted = before.into_iter().filter(has_changed);
+        rebooted.map(|(id, _)| id).collect()
     }
 
     /// Clears the values of remote nodes that were fenced or have a new incarnation. They have no

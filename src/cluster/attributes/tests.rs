@@ -312,6 +312,25 @@ fn values_of_departed_node_are_dropped() {
 }
 
 #[test]
+fn values_of_a_previous_boot_are_not_written_back() {
+    let in_boot = |boot: &str| {
+        let state = crate::xml::Element::new("node_state").with("id", "2");
+        let command = Command::modify("status", state.with(BOOT_ID_ATTRIBUTE, boot));
+        Event::Cib(apply(&cib(&[1, 2]), &command).cib)
+    };
+    let (mut one, mut two) = (Node::writer(1), Node::new(2));
+    one.step(in_boot("1"));
+    two.step(in_boot("1"));
+    two.step(Event::Sent(NodeId(1), true));
+    let sent = message(&two.set("master-db", Some("100")));
+    let (id, _) = writes(&one.step(Event::Told(NodeId(2), sent))).remove(0);
+    one.step(Event::Written(id, Ok(())));
+    let effects = one.step(in_boot("2"));
+    assert_eq!(writes(&effects), []);
+    assert!(message(&effects).want, "the new boot may have sent values");
+}
+
+#[test]
 fn new_incarnation_drops_previous_values() {
     let mut node = Node::new(1);
     node.step(Event::Cib(cib(&[1, 2])));
