@@ -16,6 +16,7 @@ use crate::clock::Mono;
 use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeName, RscId, Term};
 
+pub(super) use self::cancellation::SUSPENDED_AFTER_MS;
 use self::confirmation::Confirmation;
 use super::delay;
 use super::device::{HostCheck, parse_host_list};

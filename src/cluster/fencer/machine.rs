@@ -9,7 +9,7 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{NodeName, RscId, Term};
 
 use super::history::History;
-use super::jobs::Jobs;
+use super::jobs::{Jobs, SUSPENDED_AFTER_MS};
 use super::operation::{MANUAL_CONFIRMATION_DELEGATE, Operation, WATCHDOG_DEVICE};
 use super::step::{Now, StepOutput};
 use super::tool_requests::ToolRequests;
@@ -21,7 +21,11 @@ use super::types::{
 
 /// The clients ([`Request::client`]) that request fencing because a node is unresponsive.
 /// [`Event::Withdraw`] cancels only the operations of these clients.
-const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = ["coordinator", "two-node"];
+const UNRESPONSIVE_NODE_CLIENT: [&str; 2] = [COORDINATOR_CLIENT, "two-node"];
+const COORDINATOR_CLIENT: &str = "coordinator";
+
+/// Interval between ticks while a coordinator's operation is open, to detect a suspension.
+const SUSPENSION_CHECK_MS: u64 = 500;
 
 /// The fencer of one node.
 #[derive(Debug)]
@@ -82,6 +86,12 @@ impl Machine {
             let reason = "the daemon that was to run the device was suspended";
             self.jobs.abandon_coordinator_jobs(now, reason, &mut out);
         }
+        if now.mono.since(self.stepped_at) > SUSPENSION_CHECK_MS + SUSPENDED_AFTER_MS {
+            // Another coordinator may have taken over, and the target may have returned.
+            let open = self.operations.iter_mut();
+            open.filter(|op| op.is_only_for(&[COORDINATOR_CLIENT]))
+                .for_each(|op| op.withdraw(now, &mut out));
+        }
         self.handle_event(now, event, &mut out);
         loop {
             self.jobs.advance(now, &mut out);
@@ -129,7 +139,10 @@ impl Machine {
         let operations = self.operations.iter().filter_map(Operation::next_wake);
         // A job whose delay has ended since the last step still needs a tick.
         let others = self.jobs.next_wake(now.min(self.stepped_at)).into_iter();
-        operations.chain(others).chain(self.tools.next_wake()).min()
+        let is_watching = (self.operations.iter()).any(|op| op.is_only_for(&[COORDINATOR_CLIENT]));
+        let check = is_watching.then(|| self.stepped_at.plus(SUSPENSION_CHECK_MS));
+        let timers = operations.chain(others).chain(check);
+        timers.chain(self.tools.next_wake()).min()
     }
 
     /// All known operations, except withdrawn ones.
@@ -272,11 +285,9 @@ impl Machine {
     fn withdraw(&mut self, now: Now, target: &NodeName, out: &mut StepOutput) {
         self.jobs.cancel_power_query(target, out);
         for op in &mut self.operations {
-            let mut requests = std::iter::once(&op.request).chain(&op.waiters);
             if same_node(&op.request.target, target)
                 && op.request.action.kills()
-                && requests
-                    .all(|request| UNRESPONSIVE_NODE_CLIENT.contains(&request.client.as_str()))
+                && op.is_only_for(&UNRESPONSIVE_NODE_CLIENT)
             {
                 op.withdraw(now, out);
             }

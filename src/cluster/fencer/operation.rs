@@ -255,6 +255,12 @@ impl Operation {
         self.waiters.push(request);
     }
 
+    /// Whether all requests for the operation came from one of these clients.
+    pub(super) fn is_only_for(&self, clients: &[&str]) -> bool {
+        let mut requests = std::iter::once(&self.request).chain(&self.waiters);
+        requests.all(|request| clients.contains(&request.client.as_str()))
+    }
+
     /// Cancels the operation as far as that is still possible; see [`super::Event::Withdraw`].
     pub(super) fn withdraw(&mut self, now: Now, out: &mut StepOutput) {
         if self.end.is_some() || std::mem::replace(&mut self.withdrawn, true) || self.level_begun {

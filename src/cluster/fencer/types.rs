@@ -221,7 +221,7 @@ pub enum Failure {
 
 /// The failure reason of a withdrawn operation. It is a string because older peers could not decode
 /// a new [`Failure`] variant.
-const WITHDRAWN_REASON: &str = "fencing was cancelled because the node responds again";
+const WITHDRAWN_REASON: &str = "the fencing request was withdrawn before a device ran";
 
 impl Failure {
     pub(super) fn withdrawn() -> Self {

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A timer that fires this late shows that the daemon was suspended.
-const SUSPENDED_AFTER_MS: u64 = 2_000;
+pub(in crate::fencer) const SUSPENDED_AFTER_MS: u64 = 2_000;
 /// Number of cancellations remembered, in case one arrives before its [`DeviceRunRequest`].
 const MAX_CANCELLATIONS: usize = 64;
 

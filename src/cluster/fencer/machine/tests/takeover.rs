@@ -3,7 +3,7 @@
 use super::*;
 
 const DELAYED: &[(&str, &str)] = &[("pcmk_host_list", "h3"), ("pcmk_delay_base", "2s")];
-const CANCELLED: &str = "h1: done h3 failed: fencing was cancelled because the node responds again";
+const CANCELLED: &str = "h1: done h3 failed: the fencing request was withdrawn before a device ran";
 
 fn cluster() -> Network {
     let mut net = Network::new(&["h1", "h2", "h3"]);
@@ -34,6 +34,26 @@ impl Network {
     fn renewing(&mut self, nodes: &[&str]) {
         let nodes = nodes.iter().map(|node| (*node).into()).collect();
         self.send_event("h1", Event::Renewing(nodes));
+    }
+}
+
+#[test]
+fn suspended_coordinator_does_not_continue_its_operation() {
+    for action in [Action::Off, Action::On] {
+        let log_after = |gap_ms: u64, result| {
+            let mut net = cluster();
+            let hosts: &[_] = &[("pcmk_host_list", "h3")];
+            net.configure(&["h1"], &[("a", hosts), ("b", hosts)], &["a", "b"]);
+            net.fence_unresponsive(action);
+            net.log();
+            net.ms += gap_ms;
+            net.finish_run_with(result, "");
+            net.log()
+        };
+        let timeout = || Err(Failure::TimedOut("no answer".into()));
+        assert_eq!(log_after(500, timeout()), format!("h1: b {action} h3"));
+        assert_eq!(log_after(5_000, timeout()), "h1: done h3 failed: no answer");
+        assert_eq!(log_after(5_000, Ok(0)), "h1: done h3 by h1");
     }
 }
 
