@@ -14,7 +14,8 @@ pub(super) enum ConnectionState {
     Unknown,
     /// The connection is active on a healthy host.
     Alive,
-    /// The connection is temporarily unusable: its host is lost, or it is being migrated.
+    /// The connection is temporarily unusable: its host is lost, it is being migrated, or it has
+    /// failed and will be restarted without fencing.
     Resting,
     /// The connection has failed or lost its host, and will not be recovered.
     Failed,
@@ -53,7 +54,7 @@ impl ActionScheduler<'_> {
         let Some(host) = host else {
             return ConnectionState::Unknown;
         };
-        if !self.plan.now.clean(host) {
+        if !self.plan.now.clean(host) || now.failed && !facts.options.fencing_enabled {
             return ConnectionState::Resting;
         }
         if facts.rscs[rsc].active.len() > 1
