@@ -368,6 +368,18 @@ pub(super) fn conflicting_entry_commands(
     commands
 }
 
+/// Returns the commands that delete a removed member's entries, if the CIB has any.
+pub(super) fn removed_entry_commands(cib: &Cib, id: NodeId) -> impl Iterator<Item = Command> {
+    let entries = [("nodes", "node"), ("status", "node_state")].into_iter();
+    entries.filter_map(move |(section, tag)| {
+        let id = cib
+            .section(section)?
+            .child_by_id(tag, &id.to_string())?
+            .id()?;
+        Some(Command::delete(section, Element::new(tag).with("id", id)))
+    })
+}
+
 /// Whether the `node_state` records that the node's latest incarnation was fenced.
 pub(super) fn is_known_dead(state: &Element) -> bool {
     let last = state.get("incarnation");

@@ -77,6 +77,8 @@ pub struct CoordinatorMachine {
     fenced_incarnations: BTreeMap<NodeId, u64>,
     /// Completed fencing that covers a rebooted node until the node is used.
     late_fencing: BTreeMap<NodeId, LateFencing>,
+    /// The members whose removal this daemon has seen.
+    removed_members: BTreeSet<NodeId>,
     /// The lease-expiry policy that each node reported.
     expiry_policies: BTreeMap<NodeId, LeaseExpiryPolicy>,
     state: State,
@@ -196,6 +198,7 @@ impl CoordinatorMachine {
             incarnations: BTreeMap::new(),
             fenced_incarnations: BTreeMap::new(),
             late_fencing: BTreeMap::new(),
+            removed_members: BTreeSet::new(),
             expiry_policies: BTreeMap::new(),
             state: State::Idle,
             pending_plan: None,

@@ -52,6 +52,17 @@ impl CoordinatorMachine {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
+        // A push that was admitted before a removal can restore the node's entry after it.
+        let removed = self.removed_members.iter();
+        let commands = removed.flat_map(|id| join::removed_entry_commands(&self.cib, *id));
+        let commands: Vec<Command> = commands.collect();
+        if !commands.is_empty() {
+            self.write(
+                WritePurpose::Other,
+                dispatch::transaction(commands),
+                effects,
+            );
+        }
         for (id, name) in self.members.clone() {
             let is_member = |id| self.members.contains_key(&id);
             let mut commands = join::conflicting_entry_commands(&self.cib, &name, is_member);
@@ -88,7 +99,9 @@ impl CoordinatorMachine {
             effects.push(Effect::Life(id, None));
             self.fail_actions_on_node(id, false, effects);
             self.drop_abandoned(id);
+            self.removed_members.insert(id);
         }
+        self.removed_members.retain(|id| !members.contains_key(id));
         let previous = std::mem::replace(&mut self.members, members);
         self.peers.retain(|id, _| self.members.contains_key(id));
         self.incarnations

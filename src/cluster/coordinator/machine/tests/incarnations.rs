@@ -237,6 +237,23 @@ fn deleted_node_element_of_live_member_is_restored() {
 }
 
 #[test]
+fn restored_entry_of_a_removed_member_is_deleted_before_the_next_plan() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let members = [(NodeId(1), "h1".into()), (NodeId(2), "h2".into())];
+    w.step(Event::Members(members.into()));
+    w.settle();
+    w.delayed_writes = Some(Vec::new());
+    let plans_before = w.plan_requests.len();
+    let node = Element::new("node").with("id", "3").with("uname", "h3");
+    w.write(&Command::modify("nodes", node).or_create());
+    assert_eq!(w.plan_requests.len(), plans_before);
+    w.commit_delayed_writes();
+    let nodes = w.cib.section("nodes").unwrap();
+    assert!(nodes.child_by_id("node", "3").is_none());
+}
+
+#[test]
 fn entries_of_an_earlier_membership_are_deleted_before_the_next_plan() {
     let mut w = World::new(&[]);
     w.lead();
