@@ -19,7 +19,7 @@
 
 use crate::cib::config::members::{self, ExclusionReason};
 use crate::cib::status::attribute;
-use crate::cib::status::node_state::{CONNECTION, NodeIdentity, PROBE_ALL};
+use crate::cib::status::node_state::{BOOT_ID_ATTRIBUTE, CONNECTION, NodeIdentity, PROBE_ALL};
 use crate::cib::{Cib, Command};
 use crate::graph::{Action, NodeRef};
 use crate::seeded::{Bug, seeded};
@@ -85,13 +85,18 @@ pub(super) fn is_bound_by_lease(state: &Element) -> bool {
     state.get("lets-go") != Some("false") && state.get("expected") != Some("down")
 }
 
-/// Whether the node has been unfenced since it joined. If so, its fence devices cut off its storage
-/// rather than its power.
+/// The `node_state` attribute that holds the boot id at the node's last unfencing. Unlike
+/// `#node-unfenced`, it survives a restart of the daemon, and attribute tools cannot delete it.
+const UNFENCED_BOOT_ID_ATTRIBUTE: &str = "unfenced-boot-id";
+
+/// Whether the node has been unfenced since it booted. If so, its fence devices cut off its storage
+/// rather than its power. A leader of an earlier release records only the transient attribute.
 pub(super) fn is_unfenced(state: &Element) -> bool {
+    let unfenced_boot = state.get(UNFENCED_BOOT_ID_ATTRIBUTE);
     let attributes = state.child("transient_attributes").into_iter();
-    attributes
-        .flat_map(Element::descendants)
-        .any(|pair| pair.get("name") == Some("#node-unfenced") && pair.get("value") != Some("0"))
+    let mut pairs = attributes.flat_map(Element::descendants);
+    unfenced_boot.is_some() && unfenced_boot == state.get(BOOT_ID_ATTRIBUTE)
+        || pairs.any(|it| it.get("name") == Some("#node-unfenced") && it.get("value") != Some("0"))
 }
 
 /// Name of the attribute that lists the shared disks on which a node watches its SBD slot.
@@ -434,7 +439,12 @@ pub(super) fn outdated_unfencing_commands(cib: &Cib, action: &Action) -> Vec<Com
 
 /// Returns the commands that record when a node was unfenced and by which devices. The attributes
 /// last until the node leaves. // rules/cluster §12.1
-pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Vec<Command> {
+pub(super) fn unfenced_commands(
+    cib: &Cib,
+    action: &Action,
+    remote: bool,
+    now_s: i64,
+) -> Vec<Command> {
     let Some(node) = &action.node else {
         return Vec::new();
     };
@@ -452,8 +462,14 @@ pub(super) fn unfenced_commands(action: &Action, remote: bool, now_s: i64) -> Ve
     let attributes = attributes
         .iter()
         .filter_map(|(name, value)| Some((name, value.as_deref()?)));
+    let boot = state_by_id(cib, &node.uuid).and_then(|state| state.get(BOOT_ID_ATTRIBUTE));
+    let record_boot = boot.filter(|boot| !boot.is_empty()).map(|boot| {
+        let state = Element::new("node_state").with("id", &*node.uuid);
+        Command::modify("status", state.with(UNFENCED_BOOT_ID_ATTRIBUTE, boot))
+    });
     attributes
         .map(|(name, value)| attribute::set(&identity, None, name, Some(value)))
+        .chain(record_boot)
         .collect()
 }
 

@@ -295,7 +295,7 @@ impl CoordinatorMachine {
                 self.fencing_failures.remove(&node.name);
                 if is_unfencing {
                     let remote = self.id_of(&node.name).is_none();
-                    let commands = join::unfenced_commands(&action, remote, self.now_s);
+                    let commands = join::unfenced_commands(&self.cib, &action, remote, self.now_s);
                     self.write_and_confirm(&action, commands, effects);
                     return;
                 }

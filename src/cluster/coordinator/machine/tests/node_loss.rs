@@ -92,6 +92,31 @@ fn fabric_fenced_node_is_not_unfenced_before_its_reboot() {
 }
 
 #[test]
+fn fabric_fencing_locks_out_a_node_that_has_lost_its_unfencing_attribute() {
+    let mut w = World::new(&[("stonith-enabled", "true")]);
+    w.lead();
+    let (boot, resumed) = (5, false);
+    let startup = crate::coordinator::Startup { boot, resumed };
+    w.step(Event::Started(NodeId(2), startup));
+    let complete = |w: &mut World, action| {
+        w.plan(vec![action]);
+        let (key, _) = w.fenced.pop().expect("a request");
+        let result = Ok("h1".to_owned());
+        w.step(Event::Fenced { key, result });
+    };
+    w.settle();
+    w.step(Event::Missed);
+    complete(&mut w, unfencing(1));
+    let identity = NodeIdentity::new(2, "h2");
+    let delete = crate::cib::status::attribute::set(&identity, None, "#node-unfenced", None);
+    w.write(&delete);
+    w.settle();
+    w.step(Event::Peer(NodeId(2), PeerLiveness::Silent { heard: true }));
+    complete(&mut w, synapse(1, ActionKind::Cluster, "stonith", 2, &[]));
+    assert_eq!(w.state("2", FENCED_BOOT_ID_ATTRIBUTE).as_deref(), Some("5"));
+}
+
+#[test]
 fn restarted_daemon_does_not_join_while_its_fabric_fencing_is_being_recorded() {
     let mut w = World::new(&[("stonith-enabled", "true")]);
     w.lead();
