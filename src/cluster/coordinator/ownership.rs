@@ -118,7 +118,7 @@ impl<'a> OwnershipEntry<'a> {
         !self.attribute("pending").is_empty()
     }
 
-    pub(crate) fn stop_failed(self) -> bool {
+    pub fn stop_failed(self) -> bool {
         self.attribute("stop-failed") == "true"
     }
 

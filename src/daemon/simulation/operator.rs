@@ -17,11 +17,12 @@ use crate::cib::Command;
 use crate::cib::status::cleanup::resources_to_clean;
 use crate::cib::status::node_state::NodeIdentity;
 use crate::cib::status::record;
+use crate::coordinator::ownership;
 use crate::node::reports::flatten_transactions;
 use crate::raft::{ClusterChange, Level, MemberRole, TokenRecord};
 use crate::service::{cleanup, live_status, removal};
 use crate::terms::{NodeId, Term};
-use crate::{coordinator, executor};
+use crate::{coordinator, executor, fencer};
 
 /// Interval between cleanups after a burst in which an agent failed.
 const CLEANUP_INTERVAL_MS: u64 = 10_000;
@@ -120,6 +121,13 @@ impl World {
             if fenced_boot.is_some_and(|boot| boot.parse() == Ok(node.boot)) {
                 return Some(OperatorTask::RebootFencedNode(m));
             }
+            let has_failed_stop = || {
+                let id = node.id.to_string();
+                ownership::owners_on(&state.cib, &id).any(|owner| owner.stop_failed())
+            };
+            if self.is_permanently_lost(m) && !self.scenario.fencing && has_failed_stop() {
+                return Some(OperatorTask::ConfirmLoss(m));
+            }
             if state.members.get(&node.id)?.role != self.usual_role(m) {
                 return Some(OperatorTask::RestoreVote(m));
             }
@@ -140,6 +148,12 @@ impl World {
             OperatorTask::RestoreVote(m) => self.set_role(n, m, self.usual_role(m)),
             OperatorTask::PowerOffRemovedNode(m) => self.power_off(m, "removed"),
             OperatorTask::RebootFencedNode(m) => self.power_off(m, "reboot"),
+            OperatorTask::ConfirmLoss(m) => {
+                self.record_proven_loss(m);
+                let (target, client) = (self.nodes[m].name.clone(), "crm".into());
+                let confirm = fencer::Command::Confirm { target, client };
+                self.step_fencer(n, fencer::Event::Command(Box::new(confirm)));
+            }
             OperatorTask::SetAttribute(m) => self.set_marker(m),
         }
     }

@@ -43,5 +43,7 @@ pub(in crate::simulation) enum OperatorTask {
     PowerOffRemovedNode(usize),
     /// A node that was cut off from its storage rejoins only after a reboot.
     RebootFencedNode(usize),
+    /// The end of a lease does not release a resource whose stop has failed.
+    ConfirmLoss(usize),
     SetAttribute(usize),
 }
