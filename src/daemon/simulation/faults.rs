@@ -377,7 +377,7 @@ impl World {
             }
             Fault::Storage => {
                 let duration_ms = duration_ms.min(5_000);
-                self.faults.stalled_until = self.now + duration_ms;
+                self.faults.stalled_until = self.faults.stalled_until.max(self.now + duration_ms);
                 self.start_ongoing_fault(duration_ms, OngoingFault::Storage);
                 "disk: all stand still"
             }

@@ -149,6 +149,9 @@ impl World {
                 }
             }
             NetMessage::Fencer(message) => {
+                if let fencer::Message::Run(request) = &*message {
+                    self.record_delegation(n, request);
+                }
                 let name = self.nodes[node_index(from)].name.clone();
                 self.step_fencer(n, fencer::Event::Message(name, *message));
             }

@@ -181,9 +181,11 @@ impl World {
         for output in outputs {
             match output {
                 Output::Request(to, id, bytes) => {
+                    self.record_vote(n, &bytes, true);
                     self.send(n, node_index(to), NetMessage::RaftRequest(id, bytes));
                 }
                 Output::Response(to, id, bytes) => {
+                    self.record_vote(n, &bytes, false);
                     self.send(n, node_index(to), NetMessage::RaftResponse(id, Some(bytes)));
                 }
                 Output::Event(event) => self.schedule_daemon_event(n, 0, *event),

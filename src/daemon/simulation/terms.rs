@@ -10,6 +10,8 @@ use super::node::{Standing, node_index};
 use super::world::World;
 use crate::coordinator::{self, CommandAuthority};
 use crate::executor;
+use crate::fencer::DeviceRunRequest;
+use crate::raft::simulated::term_of_vote;
 use crate::terms::{NodeName, Term};
 
 /// All nodes know the leader at most this long after the last network change.
@@ -18,13 +20,21 @@ const LEADER_KNOWN_WITHIN_MS: u64 = 1_500;
 const ELECTION_LIMIT_MS: u64 = 10_000;
 
 impl World {
-    /// S7: a node that restarts, even after a power cut, knows every term in which it has acted.
+    /// Records the term of a vote that a node sends in a Raft request or response.
+    pub(super) fn record_vote(&mut self, n: usize, message: &[u8], is_request: bool) {
+        let voted = self.checks.terms.voted.entry(n).or_default();
+        if *voted < self.nodes[n].view.term {
+            *voted = (*voted).max(term_of_vote(message, is_request).unwrap_or(0));
+        }
+    }
+
+    /// S7: a node that restarts, even after a power cut, knows every term in which it has voted.
     pub(super) fn check_term_after_restart(&mut self, n: usize, term: u64) {
         let (node, now) = (&self.nodes[n], self.now);
-        let before = node.view.leadership.term.0;
+        let before = self.checks.terms.voted.get(&n).copied().unwrap_or(0);
         if term < before {
             self.checks.record_violation(format!(
-                "S7: {} restarts in term {term} at {now}, after it was in term {before}",
+                "S7: {} restarts in term {term} at {now}, after it voted in term {before}",
                 node.name
             ));
         }
@@ -217,6 +227,15 @@ impl World {
         }
     }
 
+    /// Records that a node has received a request to run a fence device. Its Raft may not know the
+    /// request's term yet.
+    pub(super) fn record_delegation(&mut self, n: usize, request: &DeviceRunRequest) {
+        if let Some(victim) = self.nodes.iter().position(|m| m.name == request.target) {
+            let term = request.term.map_or(0, |term| term.0);
+            self.checks.terms.delegated.insert((n, victim), term);
+        }
+    }
+
     /// Records a fencing decision. S4: once a coordinator has been notified that a node is dead, it
     /// does not fence that node again unless the node has restarted.
     pub(super) fn record_fencing_decision(&mut self, n: usize, target: &NodeName) {
@@ -311,7 +330,8 @@ impl World {
             return;
         }
         let newest = self.checks.terms.newest_start;
-        let known_term = self.nodes[n].view.term;
+        let delegated_term = self.checks.terms.delegated.get(&(n, victim)).copied();
+        let known_term = self.nodes[n].view.term.max(delegated_term.unwrap_or(0));
         let requested_term = self.checks.terms.fencing.get(&victim).copied();
         let term = known_term.min(requested_term.unwrap_or(0));
         if term < newest {

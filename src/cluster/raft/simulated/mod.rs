@@ -145,6 +145,22 @@ pub async fn compact(raft: &Raft) {
     }
 }
 
+/// Returns the term in which a request or response shows that its sender has voted or leads.
+pub fn term_of_vote(bytes: &[u8], is_request: bool) -> Option<u64> {
+    let vote = match is_request {
+        true => match decode(bytes).ok()?.0 {
+            Message::Vote(request) => request.vote,
+            Message::Append(request) => request.vote,
+            _ => return None,
+        },
+        false => match decode(bytes).ok()?.0 {
+            Reply::Vote(Ok(response)) if response.vote_granted => response.vote,
+            _ => return None,
+        },
+    };
+    Some(vote.leader_id.term)
+}
+
 /// Like [`Raft::receive`]. Bugs cannot be seeded inside openraft, so those that would be there
 /// alter its requests and responses here.
 pub async fn receive(raft: &Raft, from: NodeId, bytes: &[u8]) -> Vec<u8> {

@@ -16,6 +16,10 @@ pub(in crate::simulation) struct IssuedCommand {
 pub(in crate::simulation) struct TermHistory {
     /// The leader of each term.
     pub(super) leaders: BTreeMap<u64, usize>,
+    /// The newest term in which each node has sent a vote.
+    pub(super) voted: BTreeMap<usize, u64>,
+    /// The term of the last request to run a fence device, by delegate and target.
+    pub(super) delegated: BTreeMap<(usize, usize), u64>,
     /// When each node was last the leader.
     pub(super) led_at: BTreeMap<usize, u64>,
     /// The last time at which there was a leader, or no majority that could have elected one.
