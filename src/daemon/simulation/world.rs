@@ -334,8 +334,8 @@ impl World {
                 (None, None) => quiet_since = Some(self.now),
                 (None, Some(since)) if self.now >= since + STABLE_PERIOD_MS => {
                     let violation = self.check_final_state();
-                    // An old failure may just have expired, which triggers another transition.
-                    let waits = violation.as_ref().is_some_and(|w| w.starts_with("L2"));
+                    // A failure or a stop budget may just have expired, which causes more work.
+                    let waits = violation.as_ref().is_some_and(|w| w.starts_with('L'));
                     let is_first = self.faults.to == 0 && self.scenario.more == 0;
                     if violation.is_none() && (is_first || self.now < self.until) {
                         self.schedule_next_burst();
