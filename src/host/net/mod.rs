@@ -9,6 +9,8 @@
 
 pub(crate) mod events;
 pub mod garp;
+#[doc(hidden)]
+pub mod gate;
 pub mod lease;
 pub mod link;
 mod ndp;

@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use super::param::VipParams;
 use super::plan::{self, Health};
 use crate::net::garp::PacketSocket;
+use crate::net::gate;
 use crate::net::link::RouteNetlink;
 use crate::ocf::{self, Env};
 
@@ -127,6 +128,12 @@ async fn announce_once(
     }
     let snapshot = netlink.snapshot(None).await.map_err(io::Error::other)?;
     match plan::check(&param.address, &snapshot) {
+        // The gate does not see frames from a packet socket.
+        Health::Running { .. }
+            if param.announce.may_be_gated && gate::is_closed(param.address.ip) =>
+        {
+            Ok(true)
+        }
         Health::Running { link } => {
             if let Ok(mut socket) = PacketSocket::open(snapshot.link(link)) {
                 drop(socket.announce(param.address.ip)); // a full queue is not fatal; the announcement is repeated

@@ -42,6 +42,8 @@ pub(crate) struct AnnounceSettings {
     /// Announcements that each monitor sends.
     pub(crate) refresh_count: u32,
     pub(crate) background: bool,
+    /// Whether the guard may put the address behind its gate.
+    pub(crate) may_be_gated: bool,
     /// Delay from the first burst to the second; 0 disables it.
     pub(crate) again_ms: u64,
     /// Interval of periodic announcements; 0 disables them.
@@ -181,6 +183,7 @@ impl Default for AnnounceSettings {
             interval_ms: 200,
             refresh_count: 0,
             background: true,
+            may_be_gated: false,
             again_ms: 5000,
             refresh_ms: 0,
             check_duplicate: false,
@@ -200,6 +203,7 @@ fn parse_announce_settings(env: &Env) -> Result<AnnounceSettings, OcfError> {
         interval_ms: read("arp_interval", default.interval_ms)?,
         refresh_count: count("arp_count_refresh", default.refresh_count)?,
         background: is_true(env, "arp_bg", default.background)?,
+        may_be_gated: env.contains_key("OCF_RESKEY_CRM_meta_lease_file"),
         again_ms: read("arp_again", default.again_ms)?,
         refresh_ms: read("arp_refresh", 0)?.saturating_mul(1000),
         check_duplicate: is_true(env, "run_arping", default.check_duplicate)?,
