@@ -7,9 +7,11 @@
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::executor::driver::Handle;
 use crate::raft::Raft;
+use crate::shared::RouterRequest;
 use crate::terms::{CrmExit, Verb};
 
 /// How long to wait for running operations. Slower ones are interrupted and run again.
@@ -17,14 +19,30 @@ const OPERATIONS_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the leadership transfer. It completes much sooner if any node can take
 /// over.
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for the longer address lease to be recorded, which needs a majority.
+const LEASE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Waits for the signal, then exits. The service manager immediately starts a new daemon.
-pub(super) async fn exit_on_signal(executor: Handle, raft: Option<Raft>) {
+pub(super) async fn exit_on_signal(
+    executor: Handle,
+    member: Option<(Raft, mpsc::UnboundedSender<RouterRequest>)>,
+) {
     let Ok(mut requests) = signal(SignalKind::user_defined2()) else {
         return;
     };
     requests.recv().await;
     tracing::info!("restarting the daemon; resources keep running");
+    let (raft, router) = member.unzip();
+    if let Some(router) = router {
+        let (allow, allowed) = oneshot::channel();
+        let _ = router.send(RouterRequest::Reload(allow));
+        if tokio::time::timeout(LEASE_CHANGE_TIMEOUT, allowed)
+            .await
+            .is_err()
+        {
+            tracing::warn!("failed to extend the address lease; the restart may move addresses");
+        }
+    }
     let idle = async {
         while executor
             .status()

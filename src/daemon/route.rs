@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::deliver::CoordinatorNotifier;
 use super::event_metrics::EventCounter;
@@ -20,6 +20,7 @@ use super::result_writer;
 use super::shared::{RouterRequest, SharedState};
 use crate::alerts;
 use crate::attributes;
+use crate::cib::config::options;
 use crate::clock::{self, Mono, wall_s};
 use crate::coordinator;
 use crate::executor;
@@ -82,6 +83,11 @@ pub(super) struct Router {
     pub(super) voter_check_at: Mono,
     /// The watchdog of this node.
     pub(super) watchdog: CachedWatchdogStatus,
+    /// When to ask the guard next whether its address gate works; `None` if no resource has a
+    /// short lease.
+    pub(super) gate_check_at: Option<Mono>,
+    /// Notifies the reload handler that the daemon may restart.
+    pub(super) reload: Option<oneshot::Sender<()>>,
     /// Metrics derived from the loop's events.
     pub(super) event_counter: EventCounter,
 }
@@ -101,6 +107,9 @@ const GUARD_UPGRADE_IDLE_MS: u64 = 2_000;
 
 /// How long a node that hears only from the leader remembers its contact with a former leader.
 const FORMER_LEADER_CONTACT_MS: u64 = 30_000;
+
+/// Interval between checks of the address gate, if `address-lease` is set.
+const GATE_CHECK_INTERVAL_MS: u64 = 500;
 
 /// The channels on which the loop receives input.
 pub(super) struct Inbox {
@@ -341,6 +350,10 @@ impl Router {
             }
             RouterRequest::Remote(reports) => self.on_remote(reports),
             RouterRequest::ShutDownLocally => self.step(Event::LeaveAlone).await,
+            RouterRequest::Reload(allow) => {
+                self.reload = Some(allow);
+                self.step(Event::Reloading).await;
+            }
         }
     }
 
@@ -410,6 +423,23 @@ impl Router {
         }
         self.check_voter_replacement(Mono::now());
         self.poll_watchdog().await;
+        self.poll_gate().await;
+    }
+
+    async fn poll_gate(&mut self) {
+        let now = Mono::now();
+        if self.gate_check_at.is_none_or(|at| now < at) {
+            return;
+        }
+        self.gate_check_at = Some(now.plus(GATE_CHECK_INTERVAL_MS));
+        if options::value(self.node.cib(), "address-lease").is_none() {
+            return;
+        }
+        let has_gate = (self.guard_client.lock().expect("lock is not poisoned")).has_gate();
+        // A guard that is busy or restarting does not respond, but its gate stays in the kernel.
+        if let Some(has_gate) = has_gate {
+            self.step(Event::Gate(has_gate)).await;
+        }
     }
 
     /// Records when each peer was last heard from. The leader hears from all nodes, and from

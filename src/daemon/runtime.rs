@@ -60,8 +60,11 @@ pub(super) fn boot_id() -> u64 {
     let started = fields
         .and_then(|it| it.split_whitespace().nth(19))
         .unwrap_or_default();
-    // FNV-1a, not the standard hasher, because the value must be stable across releases.
-    let bytes = boot.trim().bytes().chain(started.bytes());
+    stable_hash(boot.trim().bytes().chain(started.bytes()))
+}
+
+/// Returns the FNV-1a hash. Unlike the standard hasher's, it is the same in every release.
+pub(super) fn stable_hash(bytes: impl Iterator<Item = u8>) -> u64 {
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     })

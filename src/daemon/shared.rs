@@ -29,6 +29,8 @@ pub(super) enum RouterRequest {
     /// The cluster has not responded to the shutdown request, so this node stops its resources
     /// itself.
     ShutDownLocally,
+    /// The daemon is about to restart. The sender is notified when the leases allow that.
+    Reload(oneshot::Sender<()>),
 }
 
 /// State that request handlers read without going through the main loop.

@@ -348,6 +348,8 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         steps: router_steps,
         voter_check_at: Mono::now(),
         watchdog: CachedWatchdogStatus::new(config.watchdog.is_some()),
+        gate_check_at: None,
+        reload: None,
         event_counter: EventCounter::default(),
     };
     let inbox = Inbox {
@@ -362,6 +364,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             .take_two_node_requests()
             .context("the Raft request channel is already in use")?,
     };
+    let reload_requests = router.router_requests.clone();
     let routing = tokio::spawn(router.run(inbox));
     supervisor.spawn(
         "the address watcher",
@@ -369,7 +372,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
     );
     supervisor.spawn(
         "the reload handler",
-        super::reload::exit_on_signal(executor.clone(), Some(raft.clone())),
+        super::reload::exit_on_signal(executor.clone(), Some((raft.clone(), reload_requests))),
     );
     supervisor.spawn(
         "housekeeping",

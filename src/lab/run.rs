@@ -56,6 +56,9 @@ struct Args {
     /// Run without a fence device: takeover waits for the failed host's lease to expire
     #[arg(long)]
     no_fencing: bool,
+    /// Set the cluster option address-lease, and let the address move without waiting for fencing
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(200..=8_000))]
+    address_lease: Option<u64>,
     /// Delay of the power switch, in milliseconds
     #[arg(long, default_value_t = 5, value_name = "MS")]
     fence_delay: u64,
@@ -193,7 +196,7 @@ struct DemoContext<'a> {
 }
 
 /// Runs the demo. Returns `true` if a host was replying at the end of every round, and the address
-/// was never held by two hosts at once.
+/// was never active on two hosts at once.
 fn run_demo(args: &Args) -> Result<bool, HarnessError> {
     let progress = ProgressOutput { json: args.json };
     super::service::check(args.example.name())?;
@@ -259,6 +262,10 @@ fn run_rounds(
     if args.no_fencing {
         cluster.crm_on_any_host(&["configure", "property", "stonith-enabled=false"])?;
     }
+    if let Some(ms) = args.address_lease {
+        cluster.crm_on_any_host(&["resource", "meta", "vip", "set", "requires", "quorum"])?;
+        cluster.crm_on_any_host(&["configure", "property", &format!("address-lease={ms}ms")])?;
+    }
     if args.hosts == 2 {
         // Without fencing, the cluster rejects two-node mode with an error that explains why.
         cluster.crm_on_any_host(&["cluster", "two-node", "on"])?;
@@ -296,9 +303,9 @@ fn run_rounds(
         }
         rounds.push(run_round(&demo)?);
     }
-    let good = rounds
-        .iter()
-        .all(|r| r.after.is_some() && r.heard_twice == 0 && r.held_twice_ms == 0.0);
+    // Behind its closed gate, an address stays on the interface until it is removed.
+    let is_held_once = |r: &Round| r.held_twice_ms == 0.0 || args.address_lease.is_some();
+    let good = (rounds.iter()).all(|r| r.after.is_some() && r.heard_twice == 0 && is_held_once(r));
     let summary = summarize(args, rounds, idle);
     if args.json {
         writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&summary)?)?;

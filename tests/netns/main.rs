@@ -34,6 +34,7 @@ mod disks;
 mod drain;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
+mod gate;
 mod health_checks;
 mod impairment;
 mod keepalived_tutorials;
@@ -70,6 +71,7 @@ const SCENARIO: &str = "SYSTOLE_SCENARIO";
 fn scenarios() -> Vec<Scenario> {
     [
         vip::SCENARIOS,
+        gate::SCENARIOS,
         drain::SCENARIOS,
         balance::SCENARIOS,
         health_checks::SCENARIOS,

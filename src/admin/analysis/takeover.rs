@@ -79,7 +79,11 @@ pub fn takeover_delays(
         let watchdog = watchdog_ms.filter(|ms: &u64| *ms > 0);
         let watchdog = watchdog.map(|ms| TakeoverDelay::Watchdog(lease_ms + ms));
         let commitment = owner.commitment();
+        let short_ms = commitment.and_then(|it| it.short_lease_wait_ms(timing.drift_ms));
         let delay = match (protection.map(|it| it.by), commitment) {
+            (Some("fencing" | "watchdog"), Some(it)) if it.is_gated => {
+                TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms))
+            }
             (Some("fencing"), _) => TakeoverDelay::Fencing(loss_ms),
             (Some("watchdog"), _) if facts.options.fencing_enabled => {
                 watchdog.unwrap_or(TakeoverDelay::Confirmation)
@@ -89,10 +93,7 @@ pub fn takeover_delays(
                 LeaseExpiryAction::Keep => TakeoverDelay::Confirmation,
                 LeaseExpiryAction::Ignore => continue,
                 LeaseExpiryAction::Stop | LeaseExpiryAction::Demote => {
-                    let lease_ms = it
-                        .short_lease_ms
-                        .map_or(lease_ms, |ms| ms + timing.drift_ms);
-                    let budget = TakeoverDelay::Budget(lease_ms + it.budget_ms);
+                    let budget = TakeoverDelay::Budget(short_ms.unwrap_or(lease_ms + it.budget_ms));
                     watchdog
                         .filter(|it| it.ms() < budget.ms())
                         .unwrap_or(budget)

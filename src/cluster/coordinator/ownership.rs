@@ -18,6 +18,9 @@ use crate::cib::{Cib, Command, Op, Target};
 use crate::seeded::{Bug, seeded};
 use crate::xml::{Element, xpath::literal};
 
+/// The margin for clock drift and the kernel's timer resolution at the end of a gated address.
+pub(crate) const GATE_MARGIN_MS: u64 = 20;
+
 /// What a node does with a resource when its lease expires, ordered from strictest to weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LeaseExpiryAction {
@@ -58,6 +61,10 @@ pub struct ExpiryCommitment {
     /// independent IP address: one that is not grouped, colocated or ordered with a resource that
     /// must wait for the run lease. The address then uses the short lease instead of the run lease.
     pub short_lease_ms: Option<u64>,
+    /// Whether the kernel silences the address when its short lease ends, so that recovery need
+    /// not wait for the stop budget.
+    #[serde(default)]
+    pub is_gated: bool,
 }
 
 impl ExpiryCommitment {
@@ -68,7 +75,17 @@ impl ExpiryCommitment {
             on_loss: self.on_loss.min(other.on_loss),
             budget_ms: self.budget_ms.min(other.budget_ms),
             short_lease_ms: short.into_iter().flatten().min(),
+            is_gated: self.is_gated || other.is_gated,
         }
+    }
+
+    /// Returns how long after the last renewal an address under the short lease has certainly
+    /// ended. `drift_ms` is the margin for a process that must act on time.
+    pub fn short_lease_wait_ms(self, drift_ms: u64) -> Option<u64> {
+        Some(match self.is_gated {
+            true => self.short_lease_ms? + GATE_MARGIN_MS,
+            false => self.short_lease_ms? + drift_ms + self.budget_ms,
+        })
     }
 
     /// Adds the commitment to an `<owner>` element.
@@ -78,6 +95,7 @@ impl ExpiryCommitment {
             .with("on-loss", self.on_loss.as_str())
             .with("budget-ms", self.budget_ms.to_string())
             .with("short-lease-ms", short.unwrap_or_default())
+            .with("gated", if self.is_gated { "true" } else { "" })
     }
 }
 
@@ -137,6 +155,7 @@ impl<'a> OwnershipEntry<'a> {
                 .find(|it| it.as_str() == on_loss)?,
             budget_ms: self.attribute("budget-ms").parse().ok()?,
             short_lease_ms: self.attribute("short-lease-ms").parse().ok(),
+            is_gated: self.attribute("gated") == "true",
         })
     }
 

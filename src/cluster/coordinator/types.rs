@@ -55,6 +55,8 @@ pub struct Startup {
 pub struct TimeWithoutLease {
     /// Milliseconds since the last lease renewal.
     pub unrenewed_ms: Option<u64>,
+    /// The margin for clock drift and late wake-ups, which `unrenewed_ms` does not include.
+    pub drift_ms: u64,
     /// Milliseconds since the run lease expired; `None` while it is valid.
     pub expired_ms: Option<u64>,
 }

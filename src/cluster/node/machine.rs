@@ -226,6 +226,8 @@ impl Machine {
                 self.disks = disks;
                 self.publish_expiry_policy(now, effects);
             }
+            Event::Gate(has_gate) => self.on_gate_status(has_gate),
+            Event::Reloading => self.begin_reload(now, effects),
             Event::LeaveAlone => self.shut_down_without_cluster(now, effects),
             Event::Tick { active, busy } => self.tick(now, active, busy, effects),
         }
@@ -450,6 +452,7 @@ impl Machine {
             }
             self.update_fencer_peers(now, effects);
             self.report_lost_peer(now, effects);
+            self.report_lease_lapses(now, effects);
             if seeded(Bug::PeersTooEarly) {
                 let is_late = |effect: &Effect| {
                     matches!(

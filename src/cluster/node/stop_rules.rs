@@ -55,6 +55,8 @@ pub(crate) struct NodeProtection {
     pub(crate) has_device: bool,
     /// Length of the short lease, where it is in use.
     pub(crate) short_lease_ms: Option<u64>,
+    /// Whether other nodes may rely on the kernel's gate to end an address with the short lease.
+    pub(crate) is_gated: bool,
 }
 
 /// How a resource can be forced to stop.
@@ -81,8 +83,8 @@ pub(super) struct StopRule {
     pub(super) stop_ms: u64,
     /// The total timeout of the notifications around demote and stop.
     notify_ms: u64,
-    /// Whether the resource is an independent IP address. An address is independent unless it is
-    /// grouped, colocated or ordered with a resource that must wait for the run lease to expire.
+    /// Whether the resource is an independent IP address. An address is independent unless it
+    /// requires fencing, or is grouped, colocated or ordered with a resource that must wait.
     is_independent: bool,
     /// Resources that must stop before this one.
     pub(super) after: BTreeSet<RscId>,
@@ -94,7 +96,7 @@ pub struct StopRules {
     pub(super) rules: BTreeMap<RscId, StopRule>,
     /// The resources in stop order.
     order: Vec<RscId>,
-    short_lease_ms: Option<u64>,
+    protection: NodeProtection,
     /// The Unix time in seconds at which a time-based CIB rule may change these stop rules.
     pub(super) recheck_by: Option<i64>,
 }
@@ -130,7 +132,7 @@ impl StopRules {
         Self {
             order: sort_topologically(&mut rules),
             rules,
-            short_lease_ms: protection.short_lease_ms,
+            protection,
             recheck_by: facts.recheck_by(),
         }
     }
@@ -149,7 +151,7 @@ impl StopRules {
         for (id, is_contained) in local {
             *contained.entry(id.base()).or_insert(true) &= is_contained;
         }
-        let is_address = |id: &&RscId| self.rules[*id].containment == Containment::Address;
+        let is_address = |id: &&RscId| self.rules[*id].is_removed_quickly();
         let addresses = self
             .order
             .iter()
@@ -172,22 +174,27 @@ impl StopRules {
 
     fn commitment(&self, rule: &StopRule, done_by_ms: u64, addresses: usize) -> ExpiryCommitment {
         let is_short = rule.is_independent && rule.on_loss == LeaseExpiryAction::Stop;
-        let short_lease_ms = self.short_lease_ms.filter(|_| is_short);
+        let short_lease_ms = self.protection.short_lease_ms.filter(|_| is_short);
         // Under the short lease all addresses are removed at once.
         let done_by_ms = short_lease_ms.map_or(done_by_ms, |_| ADDRESS_REMOVAL_MS.0);
-        let per_address_ms = match rule.containment {
-            Containment::Address => ADDRESS_REMOVAL_MS.1 * addresses as u64,
-            _ => 0,
+        let per_address_ms = match rule.is_removed_quickly() {
+            true => ADDRESS_REMOVAL_MS.1 * addresses as u64,
+            false => 0,
         };
         ExpiryCommitment {
             on_loss: rule.on_loss,
             budget_ms: done_by_ms + per_address_ms + KILL_RESERVE_MS,
             short_lease_ms,
+            is_gated: short_lease_ms.is_some() && self.protection.is_gated,
         }
     }
 }
 
 impl StopRule {
+    fn is_removed_quickly(&self) -> bool {
+        self.is_independent || self.containment == Containment::Address
+    }
+
     /// Returns the stop budget of the resource itself, excluding the resources that stop before it.
     fn own_budget_ms(&self, is_contained: bool) -> u64 {
         let timeouts = match self.on_loss {
@@ -225,13 +232,13 @@ fn build_rule(
             .timeout_ms
     };
     let demotes = facts.options.no_quorum_policy == QuorumPolicy::Demote;
+    let requires = |what: &str| {
+        let value = rsc.meta.get("requires");
+        value.is_some_and(|it| it.eq_ignore_ascii_case(what))
+    };
     let on_loss = if (in_maintenance || !rsc.flags.managed) && !seeded(Bug::UnmanagedStopped) {
         LeaseExpiryAction::Keep
-    } else if rsc
-        .meta
-        .get("requires")
-        .is_some_and(|it| it.eq_ignore_ascii_case("nothing"))
-    {
+    } else if requires("nothing") {
         LeaseExpiryAction::Ignore
     } else if demotes && rsc.flags.promotable {
         LeaseExpiryAction::Demote
@@ -239,9 +246,11 @@ fn build_rule(
         LeaseExpiryAction::Stop
     };
     let kind = &*rsc.agent.kind;
+    let is_address = matches!(kind, "IPaddr" | "IPaddr2");
+    let awaits_fencing = facts.options.fencing_enabled && !requires("quorum");
     let containment = if protection.has_device || NEVER_CONTAINED_AGENTS.contains(&kind) {
         Containment::Never
-    } else if matches!(kind, "IPaddr" | "IPaddr2") {
+    } else if is_address {
         Containment::Address
     } else if rsc.agent.provider.as_deref() == Some("systole") {
         Containment::Always
@@ -268,7 +277,10 @@ fn build_rule(
         } else {
             0
         },
-        is_independent: containment == Containment::Address && !is_cloned(facts, index),
+        is_independent: is_address
+            && protection.short_lease_ms.is_some()
+            && !awaits_fencing
+            && !is_cloned(facts, index),
         after: BTreeSet::new(),
     }
 }

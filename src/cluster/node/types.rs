@@ -122,6 +122,10 @@ pub enum Event {
     /// This node's watchdog timeout (0 if it has none), and the shared disks on which it watches
     /// its SBD slot.
     Watchdog(u64, Disks),
+    /// Whether the guard's address gate works.
+    Gate(bool),
+    /// The daemon will restart once it gets [`Effect::MayReload`].
+    Reloading,
     /// This node is shutting down and the cluster does not respond. The node must stop its
     /// resources itself.
     LeaveAlone,
@@ -181,6 +185,8 @@ pub enum Effect {
     Dismiss(NodeId, Term),
     /// This node may shut down.
     MayLeave,
+    /// This node's leases outlast a restart of the daemon.
+    MayReload,
     /// Tell the coordinator that an action will not be executed. A node without quorum tells its
     /// own coordinator. Sent after a delay, because the coordinator may reissue the same command
     /// and must not do so in a tight loop.

@@ -232,6 +232,7 @@ async fn run(
             probes.insert(node, tokio::task::spawn_local(probe));
         }
         machine.step(now, event, &mut effects);
+        let mut for_daemon = Vec::new();
         for effect in effects.drain(..) {
             match effect {
                 Effect::Ask(to, renewal) => {
@@ -259,9 +260,7 @@ async fn run(
                         persist_voter_record(settings.notebook.clone(), record, events.clone());
                     tokio::task::spawn_local(writing);
                 }
-                other => {
-                    let _ = effects_out.send(other);
-                }
+                other => for_daemon.push(other),
             }
         }
         let snapshot = machine.snapshot(now);
@@ -270,7 +269,11 @@ async fn run(
         if let Some(call) = on_renewal.get().filter(|_| is_renewed) {
             call(&snapshot);
         }
+        // The daemon reads the snapshot when it handles an effect.
         view.send_replace(snapshot);
+        for effect in for_daemon {
+            let _ = effects_out.send(effect);
+        }
     }
 }
 

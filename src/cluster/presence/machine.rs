@@ -34,6 +34,9 @@ use crate::terms::{LeaseExpiryPolicy, NodeId, Term};
 /// Number of requests and grants remembered: enough for the longest round trip within a lease.
 const MAX_TRACKED_HEARTBEATS: usize = 64;
 
+/// A node sends at least this many heartbeats within its short lease.
+const HEARTBEATS_PER_SHORT_LEASE: u64 = 5;
+
 /// The lease state of one node and, on the leader, the state of all peers.
 #[derive(Debug)]
 pub struct Machine {
@@ -619,7 +622,16 @@ impl Machine {
     /// lapse has already been reported.
     fn short_lease_expiry(&self) -> Option<Mono> {
         let is_open = self.loss_ms > 0 && self.held && self.renewed_at > self.lapsed_after;
-        is_open.then(|| self.renewed_at.plus(self.timing.lease_ms))
+        is_open.then(|| self.renewed_at.plus(self.short_lease_ms(self.me)))
+    }
+
+    fn short_lease_ms(&self, node: NodeId) -> u64 {
+        let recorded = self.quorum.short_leases.get(&node);
+        recorded.map_or(self.timing.lease_ms, |lease| lease.ms)
+    }
+
+    fn heartbeat_interval_ms(&self, node: NodeId) -> u64 {
+        (self.timing.renew_ms).min(self.short_lease_ms(node) / HEARTBEATS_PER_SHORT_LEASE)
     }
 
     /// Reports a lapse of the short lease. Runs before a response is processed: a late renewal must

@@ -27,9 +27,9 @@ pub use lease_store::VoterRecordStore;
 pub use machine::{Machine, QUORUM_LEASE_LEVEL};
 pub use quorum_lease::{LONGEST_LEASE_MS, VoterConfigId, VoterRecord};
 pub use timing::Timing;
-#[doc(hidden)]
-pub use types::Startup;
 pub use types::{
     AdvertisedPolicy, Effect, Event, LeaderGrant, LeaseRefusal, LeaseSnapshot, PeerState,
     QuorumHeartbeat, RenewalRequest, VoterResponse,
 };
+#[doc(hidden)]
+pub use types::{ShortLease, Startup};

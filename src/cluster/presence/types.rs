@@ -1,6 +1,6 @@
 //! Messages, events and effects of the lease protocol and failure detector.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -81,15 +81,16 @@ pub struct Startup {
     pub resumed: bool,
 }
 
-/// The leader's proof that a node has gone without a lease. Both times include the clock drift
-/// margin.
+/// The leader's proof that a node has gone without a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseLapseProof {
     /// The node.
     pub node: NodeId,
     /// The time since which no majority has renewed the node's lease.
     pub unrenewed_since: Option<Mono>,
-    /// The time from which the node holds no run lease.
+    /// The node's margin for clock drift and late wake-ups.
+    pub drift_ms: u64,
+    /// The time from which the node holds no run lease, including that margin.
     pub expires: Option<Mono>,
     /// The time until which a majority refuses the node. The proof holds at least that long.
     pub valid_until: Mono,
@@ -217,9 +218,8 @@ pub enum Event {
     /// Sets the loss timeout, in milliseconds. Without this event, a suspected node counts as lost
     /// at once.
     LossTimeout(u64),
-    /// On the leader: nodes that hold IP addresses under the short lease
-    /// ([`super::Timing::lease_ms`]).
-    ShortLeases(BTreeSet<NodeId>),
+    /// The nodes that hold IP addresses under a short lease, this one included.
+    ShortLeases(BTreeMap<NodeId, ShortLease>),
     /// On the leader: a fence device reports this node as off, so the leader need not wait for the
     /// loss timeout.
     PoweredOff(NodeId),
@@ -257,6 +257,19 @@ pub enum Effect {
     Startup(NodeId, Startup),
     /// This node's short lease has lapsed. The run lease may still be valid.
     ShortLeaseLapsed,
+    /// On the leader: the snapshot now proves that a node's addresses under its short lease have
+    /// ended.
+    AddressesEnded,
+}
+
+/// The shortest lease of a node's independent IP addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ShortLease {
+    /// Its length. Heartbeats and suspicion speed up for one that is shorter than the profile's.
+    pub ms: u64,
+    /// How long after the last renewal all of these addresses have ended.
+    pub ended_after_ms: u64,
 }
 
 /// A node's state according to the leader.

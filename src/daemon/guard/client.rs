@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+
 use super::{GuardMessage, Lease, StopCall, WatchdogStatus, socket_path};
 use crate::clock::Mono;
 use crate::executor::Invocation;
@@ -166,18 +168,26 @@ impl GuardClient {
     }
 
     /// Returns the guard's watchdog status. Returns `None` if there is no watchdog, no guard, or a
-    /// guard too old to support watchdogs. An old guard closes the connection on this request, so
-    /// the request uses a separate connection.
+    /// guard too old to support watchdogs.
     pub fn watchdog(&self) -> Option<WatchdogStatus> {
+        self.request(b"", &GuardMessage::Health)?
+    }
+
+    /// Returns whether the guard's address gate works, or `None` if no guard says so in time.
+    pub(crate) fn has_gate(&self) -> Option<bool> {
+        self.request(b"?", &GuardMessage::Gate)
+    }
+
+    /// An old guard closes the connection on an unknown request, so each has its own connection.
+    fn request<T: DeserializeOwned>(&self, prefix: &[u8], request: &GuardMessage) -> Option<T> {
         let mut stream = UnixStream::connect(&self.socket).ok()?;
         stream.set_write_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
         stream.set_read_timeout(Some(MESSAGE_TIMEOUT)).ok()?;
-        let mut line = serde_json::to_vec(&GuardMessage::Health).ok()?;
-        line.push(b'\n');
+        let line = [prefix, &serde_json::to_vec(request).ok()?, b"\n"].concat();
         stream.write_all(&line).ok()?;
         let mut response = String::new();
         BufReader::new(stream).read_line(&mut response).ok()?;
-        serde_json::from_str(&response).ok()?
+        serde_json::from_str(&response).ok()
     }
 
     /// Notifies the guard that all resources have stopped and it is no longer needed.

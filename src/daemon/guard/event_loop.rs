@@ -11,6 +11,7 @@ use std::sync::Arc;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, flock};
 
+use super::gate::Gate;
 use super::journal::Journal;
 use super::watch::{GuardDecision, GuardState, StopTask};
 use super::watchdog::{Watchdog, WatchdogSettings, WatchdogStatus};
@@ -36,7 +37,7 @@ pub fn run(
     watchdog: Option<&WatchdogSettings>,
     stop: impl Fn(&[StopCall]) -> bool,
 ) -> std::io::Result<()> {
-    serve(socket, watchdog, None, |job| {
+    serve(socket, watchdog, None, None, |job| {
         let calls: Vec<StopCall> = job.tasks.into_iter().map(|task| task.call).collect();
         stop(&calls)
     })
@@ -51,11 +52,12 @@ pub(super) struct GuardJob {
 }
 
 /// Like [`run`], but `stop` receives the order and deadlines of the stop plan, and the guard's
-/// state is persisted in the directory `journal`.
+/// state is persisted in the directory `journal`. The kernel enforces the short lease through `gate`.
 pub(super) fn serve(
     socket: &Path,
     watchdog: Option<&WatchdogSettings>,
     journal: Option<&Path>,
+    mut gate: Option<Gate>,
     stop: impl Fn(GuardJob) -> bool,
 ) -> std::io::Result<()> {
     // The guard has the daemon's process name, so a SIGHUP sent to the daemon by name arrives here
@@ -86,7 +88,11 @@ pub(super) fn serve(
     let mut watchdog = watchdog.map(|settings| Watchdog::arm(settings, Mono::now()));
     let mut daemons: Vec<DaemonConnection> = Vec::new();
     let stopped = loop {
+        if let Some(gate) = &mut gate {
+            gate.update(state.gate_target().as_ref());
+        }
         let now = Mono::now();
+        let has_gate = gate.as_ref().is_some_and(Gate::is_ready);
         if let Some(watchdog) = &mut watchdog {
             watchdog.process_disk_polls(now);
         }
@@ -96,7 +102,11 @@ pub(super) fn serve(
                 let keepalive_at = watchdog.as_ref().and_then(Watchdog::next_keepalive_at);
                 let keepalive_at =
                     keepalive_at.filter(|_| may_feed(&state, watchdog.as_ref(), now));
-                let until = keepalive_at.map_or(until, |keepalive_at| until.min(keepalive_at));
+                let gate_at = gate.as_ref().and_then(|gate| gate.next_wake(now));
+                let until = keepalive_at
+                    .into_iter()
+                    .chain(gate_at)
+                    .fold(until, Mono::min);
                 wait_for_input(&listener, &daemons, wakeup_fd, until.since(now).max(1));
             }
             GuardDecision::Leave if !watchdog.as_ref().is_some_and(Watchdog::is_nowayout) => {
@@ -114,6 +124,7 @@ pub(super) fn serve(
                     &mut state,
                     watchdog.as_mut(),
                     journal.as_mut(),
+                    has_gate,
                 ) {
                     break true;
                 }
@@ -121,10 +132,13 @@ pub(super) fn serve(
                     continue;
                 }
                 if decision == GuardDecision::RemoveAddresses {
-                    stop(GuardJob {
+                    let job = GuardJob {
                         tasks: state.take_address_tasks(),
                         replaces_daemon: false,
-                    });
+                    };
+                    if stop(job) {
+                        state.on_addresses_removed();
+                    }
                     continue;
                 }
                 // Close the listener, so that a new daemon has to wait for the next guard. Do not
@@ -156,6 +170,7 @@ pub(super) fn serve(
             &mut state,
             watchdog.as_mut(),
             journal.as_mut(),
+            has_gate,
         ) {
             match &mut watchdog {
                 Some(watchdog) if watchdog.is_nowayout() => watchdog.record_clean_shutdown(),
@@ -170,6 +185,10 @@ pub(super) fn serve(
     journal.iter_mut().for_each(Journal::remove);
     disarm_or_hang(watchdog, stopped)?;
     let _ = std::fs::remove_file(socket);
+    // The next guard must not wait for `nft`. If it has taken over the tables, it restores them.
+    drop(lock);
+    // The gate stays closed on an address that could not be removed.
+    gate.into_iter().filter(|_| stopped).for_each(Gate::remove);
     Ok(())
 }
 
@@ -280,6 +299,7 @@ fn process_messages(
     state: &mut GuardState,
     mut watchdog: Option<&mut Watchdog>,
     mut journal: Option<&mut Journal>,
+    has_gate: bool,
 ) -> bool {
     let mut signed_off = false;
     for daemon in daemons.iter_mut() {
@@ -300,7 +320,7 @@ fn process_messages(
                     {
                         watchdog.reset(Mono::now());
                     }
-                    let response = build_reply(&message, watchdog.as_deref_mut());
+                    let response = build_reply(&message, watchdog.as_deref_mut(), has_gate);
                     signed_off |= state.handle_message(Mono::now(), message.clone());
                     if let Some(journal) = &mut journal {
                         journal.record(&message, state);
@@ -324,12 +344,13 @@ fn process_messages(
     signed_off
 }
 
-fn build_reply(message: &GuardMessage, watchdog: Option<&mut Watchdog>) -> Vec<u8> {
+fn build_reply(message: &GuardMessage, watchdog: Option<&mut Watchdog>, has_gate: bool) -> Vec<u8> {
     let mut response = match message {
         GuardMessage::Health => {
             let status = watchdog.map(|watchdog| watchdog.status(Mono::now()));
             serde_json::to_vec(&status).unwrap_or_default()
         }
+        GuardMessage::Gate => has_gate.to_string().into_bytes(),
         message if message.expects_ack() => Vec::new(),
         _ => return Vec::new(),
     };

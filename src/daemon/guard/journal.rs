@@ -113,6 +113,7 @@ impl Journal {
             | GuardMessage::Step(..) => self.append(message, state),
             GuardMessage::Hello(_)
             | GuardMessage::Health
+            | GuardMessage::Gate
             | GuardMessage::Reset
             | GuardMessage::Bye => Ok(()),
         };

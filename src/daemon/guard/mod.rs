@@ -4,6 +4,7 @@
 //! may be running, and how to stop them.
 //! Outputs: in the worst case, kills the daemon and its agents and stops all resources.
 //! Side effects: its socket, lock and marker files in the node directory; this node's processes;
+//! the nftables tables of its address gate;
 //! its slots on shared disks; resetting or powering off the machine.
 //!
 //! The guard is a small, mostly idle process of its own. If the lease has expired and the daemon is
@@ -26,6 +27,7 @@
 
 mod client;
 mod event_loop;
+mod gate;
 mod journal;
 pub(super) mod process;
 mod sbd_poller;
@@ -52,7 +54,7 @@ pub(super) use journal::Journal;
 pub use sbd_poller::SbdSlots;
 pub use sbd_state::SharedDisk;
 #[cfg(any(debug_assertions, feature = "simulation"))]
-pub(super) use watch::{GuardDecision, GuardState, StopTask};
+pub(super) use watch::{GateTarget, GuardDecision, GuardState, StopTask};
 pub use watchdog::{CachedWatchdogStatus, WatchdogSettings, WatchdogStatus};
 
 /// A message from the daemon to its guard.
@@ -78,6 +80,8 @@ pub enum GuardMessage {
     /// Requests the watchdog status. The response is one line: a [`WatchdogStatus`], or `null` if
     /// the node has no watchdog.
     Health,
+    /// Asks whether the address gate works. The response is one line: `true` or `false`.
+    Gate,
     /// The cluster assumes that the watchdog has reset this machine, so reset it now.
     Reset,
     /// The daemon signs off: the node is shutting down cleanly, and nothing is left to stop.

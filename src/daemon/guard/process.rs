@@ -9,6 +9,7 @@ use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use super::event_loop::{self, GuardJob};
+use super::gate::Gate;
 use super::stopping::{self, Progress};
 use super::{GuardClient, SbdSlots, WatchdogSettings, is_alive, socket_path};
 use crate::clock::Mono;
@@ -98,19 +99,26 @@ pub fn guard_process(dir: Option<&Path>) -> ExitCode {
     let socket = socket_path(&paths.data);
     let (jobs, inbox) = mpsc::channel::<(GuardJob, mpsc::Sender<Progress>)>();
     let node = config.name.clone();
+    let gate = Gate::start(&paths.data);
     let watcher = std::thread::spawn(move || {
         if let Err(e) = process::set_realtime_priority() {
             tracing::debug!(error = %e, "the guard runs without real-time scheduling: {e}");
         }
-        event_loop::serve(&socket, watchdog.as_ref(), journal.as_deref(), |job| {
-            // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
-            // its own.
-            let groups = ControlGroup::base(node.as_str());
-            let deadlines = stopping::kill_deadlines(&job.tasks);
-            let (progress, reports) = mpsc::channel();
-            jobs.send((job, progress)).is_ok()
-                && stopping::enforce_deadlines(groups.as_ref(), deadlines, &reports)
-        })
+        event_loop::serve(
+            &socket,
+            watchdog.as_ref(),
+            journal.as_deref(),
+            gate,
+            |job| {
+                // The guard is in the daemon's cgroup, so it finds the resources' cgroups relative to
+                // its own.
+                let groups = ControlGroup::base(node.as_str());
+                let deadlines = stopping::kill_deadlines(&job.tasks);
+                let (progress, reports) = mpsc::channel();
+                jobs.send((job, progress)).is_ok()
+                    && stopping::enforce_deadlines(groups.as_ref(), deadlines, &reports)
+            },
+        )
     });
     for (job, progress) in inbox {
         stopping::run_job(&agent_env, &registry, &job, &progress);

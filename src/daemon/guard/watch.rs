@@ -1,6 +1,7 @@
 //! The guard's state machine, which decides when to intervene. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use super::{GuardMessage, Lease, StopCall};
 use crate::clock::Mono;
@@ -38,6 +39,29 @@ pub(crate) struct GuardState {
     /// The value of `heard` at the last removal of the independent IP addresses, which the short
     /// lease covers. It ensures that the addresses are removed at most once per lease renewal.
     removed_after: Mono,
+    /// Set when the gate has closed on addresses that another node may have taken over since.
+    lapse: Option<GateLapse>,
+    /// Whether the guard has removed the addresses since the last renewal and the last start.
+    is_removed: bool,
+}
+
+/// Gated addresses whose short lease has ended. No renewal opens the gate before they are gone.
+#[derive(Debug)]
+struct GateLapse {
+    /// The last renewal before the end.
+    heard: Mono,
+    addresses: BTreeSet<RscId>,
+}
+
+/// What the kernel's gate must enforce.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct GateTarget {
+    /// The independent addresses that may be running.
+    pub(crate) addresses: BTreeMap<RscId, IpAddr>,
+    /// False if there are others that the gate cannot cover.
+    pub(crate) is_complete: bool,
+    /// When they must stop answering.
+    pub(crate) open_until: Mono,
 }
 
 /// One resource that the guard stops or demotes.
@@ -88,17 +112,24 @@ impl GuardState {
                     self.may_run.clear();
                 }
             }
-            GuardMessage::Lease(lease) => self.update_lease(lease),
-            GuardMessage::MayRun(stop) => drop(self.may_run.insert(stop.rsc.clone(), stop)),
+            GuardMessage::Lease(lease) => self.update_lease(now, lease),
+            GuardMessage::MayRun(stop) => {
+                self.is_removed = false;
+                self.may_run.insert(stop.rsc.clone(), stop);
+            }
             GuardMessage::Gone(rsc) => {
                 self.may_run.remove(&rsc);
                 self.promoted.remove(&rsc);
+                self.lapse.take_if(|lapse| {
+                    lapse.addresses.remove(&rsc);
+                    lapse.addresses.is_empty()
+                });
             }
             GuardMessage::Renewed(until, heard) => {
                 let allowance = self.stop_by.since(self.lease_until);
                 self.lease_until = self.lease_until.max(Mono(until));
                 self.stop_by = self.lease_until.plus(allowance);
-                self.heard = self.heard.max(Mono(heard));
+                self.renew(now, Mono(heard));
             }
             GuardMessage::Promoted(rsc, true) => drop(self.promoted.insert(rsc)),
             GuardMessage::Promoted(rsc, false) => drop(self.promoted.remove(&rsc)),
@@ -108,16 +139,79 @@ impl GuardState {
                 self.plan.insert(rsc, step);
             }
             GuardMessage::Step(rsc, None) => drop(self.plan.remove(&rsc)),
-            GuardMessage::Health | GuardMessage::Reset => {}
+            GuardMessage::Health | GuardMessage::Gate | GuardMessage::Reset => {}
             GuardMessage::Bye => return true,
         }
         false
     }
 
-    fn update_lease(&mut self, lease: Lease) {
+    /// Renews the short lease.
+    fn renew(&mut self, now: Mono, heard: Mono) {
+        if heard <= self.heard {
+            return;
+        }
+        let is_removed = std::mem::take(&mut self.is_removed);
+        if self.lapse.is_none() && !is_removed && self.heard != Mono(0) {
+            let has_ended = |(_, step, ms): &(_, &StopStep, u64)| {
+                step.undertaking.is_gated && self.heard.plus(*ms) <= now
+            };
+            let ended = self.short_lease_resources().filter(has_ended);
+            let addresses: BTreeSet<RscId> = ended.map(|(call, ..)| call.rsc.clone()).collect();
+            self.lapse = (!addresses.is_empty()).then_some(GateLapse {
+                heard: self.heard,
+                addresses,
+            });
+        }
+        self.heard = heard;
+    }
+
+    /// Returns the renewal from which the short lease counts.
+    fn short_lease_start(&self) -> Mono {
+        self.lapse.as_ref().map_or(self.heard, |lapse| lapse.heard)
+    }
+
+    /// The addresses that may be running under the short lease, with the length of that lease.
+    fn short_lease_resources(&self) -> impl Iterator<Item = (&StopCall, &StopStep, u64)> {
+        // Most plans have no such address, and this runs for every message.
+        let applies = !self.keep && self.plans_short_lease();
+        let bound = applies.then(|| self.lease_bound_resources());
+        let bound = bound.into_iter().flatten();
+        bound.filter_map(|(call, step)| Some((call, step?, step?.undertaking.short_lease_ms?)))
+    }
+
+    fn plans_short_lease(&self) -> bool {
+        (self.plan.values()).any(|step| step.undertaking.short_lease_ms.is_some())
+    }
+
+    /// Returns what the gate must enforce, or `None` if no resource has a short lease.
+    pub(crate) fn gate_target(&self) -> Option<GateTarget> {
+        let mut target = self.plans_short_lease().then_some(GateTarget {
+            addresses: BTreeMap::new(),
+            is_complete: true,
+            open_until: Mono(u64::MAX),
+        })?;
+        // A guard that has seen no renewal cannot tell when the lease ends.
+        let known = self.short_lease_resources();
+        for (call, _, ms) in known.filter(|_| self.heard != Mono(0)) {
+            target.open_until = target.open_until.min(self.short_lease_start().plus(ms));
+            match gateable_address(call) {
+                Some(ip) => drop(target.addresses.insert(call.rsc.clone(), ip)),
+                None => target.is_complete = false,
+            }
+        }
+        Some(target)
+    }
+
+    /// Records that the tasks of [`Self::take_address_tasks`] have succeeded.
+    pub(crate) fn on_addresses_removed(&mut self) {
+        self.lapse = None;
+        self.is_removed = true;
+    }
+
+    fn update_lease(&mut self, now: Mono, lease: Lease) {
         self.keep = lease.keep;
         self.is_daemon_new = lease.until == 0;
-        self.heard = self.heard.max(Mono(lease.heard));
+        self.renew(now, Mono(lease.heard));
         // A restarted daemon has no lease yet; its predecessor's lease still applies.
         let extension_ms = u64::from(seeded(Bug::GuardTrustsLonger)) * 5_000;
         self.lease_until = self.lease_until.max(Mono(lease.until + extension_ms));
@@ -127,7 +221,7 @@ impl GuardState {
     pub(crate) fn decide(&self, now: Mono) -> GuardDecision {
         let removal = self
             .next_removal_deadline()
-            .filter(|_| self.removed_after < self.heard);
+            .filter(|_| self.removed_after < self.short_lease_start());
         if removal.is_some_and(|at| at <= now) {
             return GuardDecision::RemoveAddresses;
         }
@@ -205,24 +299,20 @@ impl GuardState {
         let commitment = step.undertaking;
         let after_ms =
             commitment.short_lease_ms? + commitment.budget_ms.saturating_sub(KILL_RESERVE_MS);
-        (!self.keep && self.heard != Mono(0)).then(|| self.heard.plus(after_ms))
+        (!self.keep && self.heard != Mono(0)).then(|| self.short_lease_start().plus(after_ms))
     }
 
     /// Returns the earliest time at which an address is removed by force.
     pub(crate) fn next_removal_deadline(&self) -> Option<Mono> {
-        // Most plans have no such address, and this runs for every message.
-        self.plan
-            .values()
-            .find(|step| step.undertaking.short_lease_ms.is_some())?;
-        self.lease_bound_resources()
-            .filter_map(|(_, step)| self.removal_deadline(step?))
+        self.short_lease_resources()
+            .filter_map(|(_, step, _)| self.removal_deadline(step))
             .min()
     }
 
     /// The tasks for [`GuardDecision::RemoveAddresses`]. The guard keeps tracking these addresses,
     /// because a start may be in progress.
     pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
-        self.removed_after = self.heard;
+        self.removed_after = self.short_lease_start();
         let short = self
             .lease_bound_resources()
             .filter_map(|(call, step)| Some((call, self.removal_deadline(step?)?)));
@@ -304,6 +394,16 @@ impl GuardState {
     pub(crate) fn stop_calls(&self) -> Vec<StopCall> {
         self.may_run.values().cloned().collect()
     }
+}
+
+/// Returns the IP address of a resource, unless it is in another network namespace.
+fn gateable_address(call: &StopCall) -> Option<IpAddr> {
+    let param = |name: &str| {
+        let mut params = call.params.iter();
+        params.find_map(|(key, value)| (key == name).then(|| value.trim()))
+    };
+    let is_local = param("network_namespace").is_none_or(str::is_empty);
+    param("ip").filter(|_| is_local)?.parse().ok()
 }
 
 #[cfg(test)]

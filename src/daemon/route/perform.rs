@@ -1,6 +1,7 @@
 //! Performs the effects of the node state machine by passing them to local components, Raft or
 //! peers.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Router;
@@ -12,7 +13,7 @@ use crate::raft::ClientWrite;
 use crate::result_writer::write_and_apply;
 use crate::rpc::PeerRequest;
 use crate::shared::RouterRequest;
-use crate::terms::{NodeName, Term};
+use crate::terms::{NodeName, RscId, Term};
 
 /// Delay between a new leader's attempts to catch up on earlier writes.
 const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -30,11 +31,11 @@ impl Router {
             Effect::Attributes(event) => self.attributes.send(event).await,
             Effect::Guard(lease) => self.send_lease_to_guard(lease),
             Effect::StopPlan(plan, rules) => {
+                let short = (plan.iter()).filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
+                let addresses: BTreeSet<RscId> = short.map(|(id, _)| id.clone()).collect();
+                self.gate_check_at =
+                    (!addresses.is_empty()).then(|| self.gate_check_at.unwrap_or_default());
                 if let Some(file) = self.lease_file.clone() {
-                    let short = plan
-                        .iter()
-                        .filter(|(_, it)| it.undertaking.short_lease_ms.is_some());
-                    let addresses = short.map(|(id, _)| id.clone()).collect();
                     self.executor
                         .local_resources()
                         .set_short_leases(addresses, file);
@@ -98,6 +99,7 @@ impl Router {
             Effect::MayLeave => {
                 self.shared.leave.send_replace(true);
             }
+            Effect::MayReload => drop(self.reload.take().map(|allow| allow.send(()))),
             Effect::NotDone { key, why, alone } => match alone {
                 true => self.notifier.notify_not_executed_locally(key, why),
                 false => self.notifier.notify_not_executed(key, why),

@@ -197,7 +197,7 @@ impl World {
     /// instance of a clone is promoted.
     pub(super) fn check_active(&mut self, rsc: &str) {
         let mut nodes = self.checks.active_nodes(rsc);
-        nodes.retain(|n| !self.checks.without_storage.contains(n));
+        nodes.retain(|n| !self.checks.without_storage.contains(n) && !self.is_gate_closed(*n, rsc));
         if self.workload.is_singleton(rsc) && nodes.len() > 1 {
             let on: Vec<_> = nodes.iter().map(|n| self.nodes[*n].name.as_str()).collect();
             self.checks.record_violation(format!(

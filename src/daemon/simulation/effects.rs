@@ -108,6 +108,7 @@ impl World {
             }
             Effect::Say(_, text) => self.trace(format_args!("{} logs: {text}", n + 1)),
             Effect::Dismiss(to, term) => self.send(n, node_index(to), NetMessage::Dismissal(term)),
+            Effect::MayReload => self.on_reload_allowed(n),
             Effect::MayLeave => self.nodes[n].daemon.may_leave = true,
             // The simulation has no tools that read the overlay, and no alerts.
             Effect::Overlay(_) | Effect::Configured(_) => {}

@@ -60,6 +60,8 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
         fencing,
         no_quorum_policy,
         loss_timeout_ms: random.pick(&[2_000, 5_000, 5_000, 5_000, 9_000]),
+        address_lease_ms: None,
+        addresses_skip_fencing: false,
         agent_sets_scores: !has_remote,
         has_remote,
         has_spare: !two_node && !scenario.witness && random.one_in(2),
@@ -71,6 +73,10 @@ pub(super) fn generate(random: &mut Random, base: Scenario) -> (Scenario, Worklo
     };
     let singles = add_services(random, &scenario, &mut workload);
     add_constraints(random, &scenario, &singles, &mut workload);
+    if workload.services.contains_key("address") && !two_node && !has_remote {
+        workload.address_lease_ms = random.pick(&[None, Some(200), Some(250), Some(600)]);
+        workload.addresses_skip_fencing = scenario.fencing && workload.address_lease_ms.is_some();
+    }
     (scenario, workload)
 }
 

@@ -51,6 +51,7 @@ impl World {
     pub(super) fn end_guard(&mut self, n: usize) {
         let guard = &mut self.nodes[n].guard;
         (guard.state, guard.fed_at, guard.is_busy) = (None, None, false);
+        self.update_gate(n);
     }
 
     pub(super) fn tell_guard(&mut self, n: usize, message: GuardMessage) {
@@ -58,6 +59,28 @@ impl World {
         if let Some(state) = &mut self.nodes[n].guard.state {
             state.handle_message(mono, message);
         }
+        self.update_gate(n);
+    }
+
+    /// Passes the guard's state to the kernel's gate, which may let addresses answer again.
+    fn update_gate(&mut self, n: usize) {
+        if self.workload.address_lease_ms.is_none() {
+            return;
+        }
+        let guard = &mut self.nodes[n].guard;
+        let target = guard.state.as_ref().and_then(GuardState::gate_target);
+        let before = std::mem::replace(&mut guard.gate, target);
+        for rsc in before.iter().flat_map(|it| it.addresses.keys()) {
+            self.check_active(rsc.as_str());
+        }
+    }
+
+    /// Whether the gate keeps an address from answering on this node.
+    pub(super) fn is_gate_closed(&self, n: usize, rsc: &str) -> bool {
+        self.nodes[n].guard.gate.as_ref().is_some_and(|gate| {
+            gate.open_until <= self.nodes[n].local_time(self.now)
+                && gate.addresses.contains_key(&RscId::from(rsc))
+        })
     }
 
     /// Tells the node state machine about the watchdog and the shared disks, if they have changed.
@@ -134,7 +157,9 @@ impl World {
                 }
             }
             GuardDecision::RemoveAddresses => {
-                for task in state.take_address_tasks() {
+                let tasks = state.take_address_tasks();
+                state.on_addresses_removed();
+                for task in tasks {
                     self.trace(format_args!("{} guard removes {}", n + 1, task.call.rsc));
                     self.end_service(n, task.call.rsc.as_str());
                 }

@@ -463,6 +463,9 @@ impl World {
         let busy = daemon.executor.busy() || daemon.coordinator.status().busy;
         self.step_node(n, Event::Tick { active, busy });
         self.poll_watchdog(n);
+        if self.workload.address_lease_ms.is_some() {
+            self.step_node(n, Event::Gate(true));
+        }
         self.tick_remote_connection(n);
         self.continue_shutdown(n);
     }

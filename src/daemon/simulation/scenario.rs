@@ -313,6 +313,8 @@ impl Scenario {
             fencing: if self.fencing { power } else { Fencing::Off },
             no_quorum_policy: if self.freeze { "freeze" } else { "stop" },
             loss_timeout_ms: 5_000,
+            address_lease_ms: None,
+            addresses_skip_fencing: false,
             agent_sets_scores: false,
             has_remote: false,
             has_spare: false,

@@ -21,13 +21,24 @@ use crate::terms::Verb;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
 /// Timeout of the writes of a shutdown.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a reload waits for running operations, and for another node to take over leadership.
+/// How long a reload waits for the longer address lease, for running operations, and for another
+/// node to take over leadership.
+const LEASE_CHANGE_TIMEOUT_MS: u64 = 5_000;
 const OPERATIONS_TIMEOUT_MS: u64 = 60_000;
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl World {
     pub(super) fn request_reload(&mut self, n: usize) {
-        self.nodes[n].daemon.shutdown = Shutdown::Reloading(self.now + OPERATIONS_TIMEOUT_MS);
+        self.nodes[n].daemon.shutdown =
+            Shutdown::ExtendingLease(self.now + LEASE_CHANGE_TIMEOUT_MS);
+        self.step_node(n, Event::Reloading);
+    }
+
+    pub(super) fn on_reload_allowed(&mut self, n: usize) {
+        let shutdown = &mut self.nodes[n].daemon.shutdown;
+        if matches!(shutdown, Shutdown::ExtendingLease(_)) {
+            *shutdown = Shutdown::Reloading(self.now + OPERATIONS_TIMEOUT_MS);
+        }
     }
 
     pub(super) fn request_shutdown(&mut self, n: usize) {
@@ -62,6 +73,8 @@ impl World {
         let (daemon, cib) = (&mut node.daemon, &node.view.state.cib);
         match &mut daemon.shutdown {
             Shutdown::NotRequested | Shutdown::Exiting => {}
+            Shutdown::ExtendingLease(until) if self.now < *until => {}
+            Shutdown::ExtendingLease(_) => self.on_reload_allowed(n),
             Shutdown::Reloading(until) => {
                 let mut running = daemon.executor.running().into_iter();
                 if self.now >= *until || running.all(|op| op.task == Verb::Monitor) {

@@ -79,13 +79,21 @@ impl Service {
         }
     }
 
-    fn primitive(&self, id: &str) -> String {
+    fn primitive(&self, id: &str, skips_fencing: bool) -> String {
         let provider = match self.containment {
             Containment::Native => "systole",
             _ => "vendor",
         };
         let (agent, meta, monitor) = match self.kind {
-            ServiceKind::Address => ("IPaddr2", String::new(), String::new()),
+            ServiceKind::Address => {
+                let requires = skips_fencing.then(|| meta(id, "requires", "quorum"));
+                let ip = format!(
+                    r#"<instance_attributes id="{id}-i">
+                    <nvpair id="{id}-ip" name="ip" value="192.0.2.{}"/></instance_attributes>"#,
+                    id.len()
+                );
+                ("IPaddr2", ip + &requires.unwrap_or_default(), String::new())
+            }
             ServiceKind::Promotable => (
                 "Stateful",
                 String::new(),
@@ -132,6 +140,10 @@ pub(super) struct Workload {
     pub(super) fencing: Fencing,
     pub(super) no_quorum_policy: &'static str,
     pub(super) loss_timeout_ms: u64,
+    /// The option `address-lease`.
+    pub(super) address_lease_ms: Option<u64>,
+    /// Whether addresses have `requires=quorum`.
+    pub(super) addresses_skip_fencing: bool,
     /// Whether the promotable agent sets promotion scores. If not, constraints do.
     pub(super) agent_sets_scores: bool,
     pub(super) has_remote: bool,
@@ -163,7 +175,8 @@ impl Workload {
     /// Whether a resource is an address that may move after the short lease.
     pub(super) fn is_independent_address(&self, rsc: &str) -> bool {
         let is_independent = |it: &Service| it.kind == ServiceKind::Address && !it.is_tied;
-        self.fencing == Fencing::Off && self.services.get(rsc).is_some_and(is_independent)
+        (self.fencing == Fencing::Off || self.addresses_skip_fencing)
+            && self.services.get(rsc).is_some_and(is_independent)
     }
 
     /// Returns an upper bound on the time to stop all services one after another.
@@ -181,6 +194,7 @@ impl Workload {
         let option = |(name, value): (&str, String)| {
             format!(r#"<nvpair id="o-{name}" name="{name}" value="{value}"/>"#)
         };
+        let address_lease = (self.address_lease_ms).map(|ms| ("address-lease", format!("{ms}ms")));
         let has_watchdog = self.fencing == Fencing::Watchdog;
         let options = [
             ("stonith-enabled", scenario.fencing.to_string()),
@@ -203,7 +217,11 @@ impl Workload {
             <nvpair id="rd-s" name="resource-stickiness" value="1000"/>
             <nvpair id="rd-f" name="failure-timeout" value="12s"/></meta_attributes></rsc_defaults>
             </configuration><status/></cib>"#,
-            options.map(option).concat(),
+            options
+                .into_iter()
+                .chain(address_lease)
+                .map(option)
+                .collect::<String>(),
             self.resources(),
             self.all_constraints(scenario),
         )
@@ -212,7 +230,7 @@ impl Workload {
     fn resources(&self) -> String {
         let mut xml = String::new();
         for (id, service) in &self.services {
-            let primitive = service.primitive(id);
+            let primitive = service.primitive(id, self.addresses_skip_fencing);
             let _ = match service.kind {
                 _ if self.group.contains(id) => Ok(()),
                 ServiceKind::Clone => write!(xml, r#"<clone id="{id}-clone">{primitive}</clone>"#),
@@ -223,7 +241,10 @@ impl Workload {
                 _ => write!(xml, "{primitive}"),
             };
         }
-        let members = self.group.iter().map(|id| self.services[id].primitive(id));
+        let members = self
+            .group
+            .iter()
+            .map(|id| self.services[id].primitive(id, false));
         let members: String = members.collect();
         let _ = write!(xml, r#"<group id="{GROUP}">{members}</group>"#);
         let device = match self.fencing {

@@ -3,6 +3,9 @@
 
 use super::{DoctorInput, Finding, Severity};
 use crate::analysis::takeover::{self, TakeoverDelay};
+use crate::cib::Cib;
+use crate::cib::config::options;
+use crate::coordinator::ownership::{self, ExpiryCommitment};
 use crate::terms::span::readable;
 
 /// Approximate failover delay with a watchdog that has a typical timeout.
@@ -28,5 +31,49 @@ pub(super) fn findings(input: &DoctorInput<'_>) -> Vec<Finding> {
         }),
         _ => None,
     };
-    delays.into_iter().filter_map(slow).collect()
+    let slow = delays.into_iter().filter_map(slow);
+    slow.chain(ungated_addresses(input.cib)).collect()
+}
+
+/// Reports the addresses for which `address-lease` is set but not in force.
+fn ungated_addresses(cib: &Cib) -> impl Iterator<Item = Finding> {
+    let is_set = options::value(cib, "address-lease").is_some();
+    let is_ungated = |it: ExpiryCommitment| it.short_lease_ms.is_some() && !it.is_gated;
+    let ungated =
+        ownership::owners(cib).filter(move |it| is_set && it.commitment().is_some_and(is_ungated));
+    ungated.map(|owner| Finding {
+        severity: Severity::Warning,
+        kind: "address-not-gated",
+        what: format!(
+            "address-lease does not apply to {} on {}",
+            owner.resource(),
+            owner.node()
+        ),
+        object: owner.resource().to_owned(),
+        why: "The node's address gate is not working, so failover waits for fencing or the default short \
+              lease. The gate needs nftables, and cannot cover an address in another network \
+              namespace.",
+        command: "apt install nftables      (on that node; its guard logs other causes)".into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_lease_without_a_gate_is_reported() {
+        let count = |option: &str, gated: &str| {
+            let text = format!(
+                "<cib><configuration><crm_config><cluster_property_set id='o'>\
+                 <nvpair id='a' name='{option}' value='250ms'/></cluster_property_set></crm_config>\
+                 </configuration><status><ownership><owner resource='vip' node='h1' on-loss='stop' \
+                 budget-ms='350' short-lease-ms='1100' gated='{gated}'/></ownership></status></cib>"
+            );
+            ungated_addresses(&Cib::parse(text, &crate::xml::Limits::CIB).unwrap()).count()
+        };
+        assert_eq!(count("address-lease", ""), 1);
+        assert_eq!(count("address-lease", "true"), 0);
+        assert_eq!(count("other", ""), 0);
+    }
 }

@@ -595,7 +595,7 @@ impl CoordinatorMachine {
         })
     }
 
-    fn loss_proof(&self) -> LossProof {
+    pub(super) fn loss_proof(&self) -> LossProof {
         let option = |names: &[&str]| self.cluster_option(names);
         let enabled = option(&["fencing-enabled", "stonith-enabled"]);
         let enabled = enabled.as_deref().and_then(crate::terms::text::boolean);

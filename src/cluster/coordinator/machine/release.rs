@@ -24,10 +24,10 @@ impl TimeWithoutLease {
             .is_some_and(|(budget, expired)| expired >= budget)
     }
 
-    /// Whether an ownership entry's stop budget has passed since the end of the short lease.
+    /// Whether an address has certainly ended after its short lease.
     pub(crate) fn short_lease_exceeds_stop_budget(&self, owner: OwnershipEntry<'_>) -> bool {
         let commitment = owner.pending_commitment();
-        let due = commitment.and_then(|it| Some(it.short_lease_ms? + it.budget_ms));
+        let due = commitment.and_then(|it| it.short_lease_wait_ms(self.drift_ms));
         due.zip(self.unrenewed_ms)
             .is_some_and(|(due, unrenewed)| unrenewed >= due)
     }
@@ -65,7 +65,9 @@ impl CoordinatorMachine {
             .filter(|it| lapse.exceeds_stop_budget(*it))
             .collect();
         let mut commands = Vec::new();
+        let mut lease = "run lease";
         if due.is_empty() {
+            lease = "short lease";
             let is_short = |it: &OwnershipEntry<'_>| {
                 it.commitment()
                     .is_some_and(|it| it.short_lease_ms.is_some())
@@ -73,14 +75,22 @@ impl CoordinatorMachine {
             due = owners().filter(is_short).collect();
             // Release all of the addresses or none. If only part of a group were released, the
             // policy engine would stop the rest of the group before moving that part.
+            // Only the gate is as certain as fencing for a node whose processes all hang.
+            let needs_gate = self.loss_proof() == LossProof::Fencing;
             let is_due = |it: &OwnershipEntry<'_>| {
-                lapse.short_lease_exceeds_stop_budget(*it) && !it.is_pending()
+                let is_gated = it.commitment().is_some_and(|it| it.is_gated);
+                lapse.short_lease_exceeds_stop_budget(*it)
+                    && !it.is_pending()
+                    && (is_gated || !needs_gate)
             };
             if due.is_empty() || !due.iter().all(is_due) || self.has_outstanding_commands(id) {
                 return;
             }
             let identity = NodeIdentity::new(id, name.clone());
-            for owner in &due {
+            // The policy engine already moves the addresses of a lost node. A change of the
+            // history would abort that transition, which then waits for the fencing.
+            let is_online = self.is_recorded_online(id);
+            for owner in due.iter().filter(|_| is_online) {
                 commands.push(record::delete_resource_history(
                     &identity,
                     &owner.resource().into(),
@@ -90,7 +100,7 @@ impl CoordinatorMachine {
         }
         let resources: Vec<&str> = due.iter().map(|owner| owner.resource()).collect();
         effects.push(Effect::Say(format!(
-            "the run lease of {name} has expired and the node has had time to stop its \
+            "the {lease} of {name} has expired and the node has had time to stop its \
              resources: {} may be recovered",
             resources.join(", ")
         )));
@@ -110,6 +120,7 @@ impl CoordinatorMachine {
             State::Executing(t) => t
                 .execution
                 .in_flight()
+                .filter(|it| it.task != Task::Fence)
                 .any(|it| dispatch::executor_node(it) == Some(&name)),
             State::Idle | State::Planning(_) => false,
         };
@@ -120,38 +131,75 @@ impl CoordinatorMachine {
                 .any(|(node, _)| *node == id.to_string())
     }
 
+    fn is_recorded_online(&self, id: NodeId) -> bool {
+        join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
+    }
+
     /// Returns the policy engine's input: the CIB, with each released IP address banned from the
-    /// suspected node that held it.
+    /// suspected node that held it. Once that node is lost, the address is shown as stopped there,
+    /// because the start of a resource whose state is unknown waits for the fencing.
     pub(super) fn planning_input(&self) -> Cib {
         if matches!(self.authority, CommandAuthority::Alone(_)) {
             return minority::isolated_planning_input(&self.cib, self.settings.me);
         }
-        let is_online = |id: NodeId| {
-            join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
-        };
-        let mut evicted = self
-            .evicted
-            .iter()
-            .filter(|(id, _)| is_online(*id))
-            .peekable();
-        if evicted.peek().is_none() {
+        if self.evicted.is_empty() {
             return self.cib.clone();
         }
         let mut root = self.cib.root().clone();
-        let constraints = root
-            .child_or_new("configuration")
-            .child_or_new("constraints");
-        for (id, resource) in evicted {
-            let name = self.name_of(*id);
-            constraints.push(
-                Element::new("rsc_location")
-                    .with("id", format!("short-lease-ended-{resource}-on-{name}"))
-                    .with("rsc", resource)
-                    .with("node", name.as_str())
-                    .with("score", "-INFINITY")
-                    .with("resource-discovery", "never"),
-            );
+        for (id, resource) in &self.evicted {
+            if self.is_recorded_online(*id) {
+                let constraints = root
+                    .child_or_new("configuration")
+                    .child_or_new("constraints");
+                constraints.push(ban(resource, &self.name_of(*id)));
+            } else if let Some(primitive) = self.cib.root().find_id(resource) {
+                add_stopped_history(&mut root, *id, primitive);
+            }
         }
         Cib::new(root)
+    }
+}
+
+fn ban(resource: &str, node: &NodeName) -> Element {
+    Element::new("rsc_location")
+        .with("id", format!("short-lease-ended-{resource}-on-{node}"))
+        .with("rsc", resource)
+        .with("node", node.as_str())
+        .with("score", "-INFINITY")
+        .with("resource-discovery", "never")
+}
+
+/// Adds a probe that found the resource stopped to a node that awaits fencing.
+fn add_stopped_history(root: &mut Element, node: NodeId, primitive: &Element) {
+    let (node, id) = (node.to_string(), primitive.id().unwrap_or_default());
+    let mut states = root.child_or_new("status").children_mut();
+    let Some(state) = states.find(|it| {
+        it.is("node_state") && it.id() == Some(&node) && it.get("expected") != Some("down")
+    }) else {
+        return;
+    };
+    let mut history = Element::new("lrm_resource");
+    for name in ["id", "class", "provider", "type"] {
+        history.set(name, primitive.get(name).unwrap_or_default());
+    }
+    let probe = [
+        ("id", format!("{id}_last_0").as_str()),
+        ("operation", "monitor"),
+        ("interval", "0"),
+        ("call-id", "1"),
+        ("op-status", "0"),
+        ("rc-code", "7"),
+        (
+            "transition-key",
+            "0:0:7:00000000-0000-0000-0000-000000000000",
+        ),
+    ]
+    .into_iter()
+    .fold(Element::new("lrm_rsc_op"), |op, (name, value)| {
+        op.with(name, value)
+    });
+    let all = state.child_or_new("lrm").child_or_new("lrm_resources");
+    if all.child_by_id("lrm_resource", id).is_none() {
+        all.push(history.with_child(probe));
     }
 }

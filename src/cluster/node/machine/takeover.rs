@@ -15,12 +15,15 @@ use crate::coordinator::{self, CommandAuthority, WriteId, ownership};
 use crate::node::stop_plan::StopPlanner;
 use crate::node::stop_rules::{LocalResources, NodeProtection, StopRules};
 use crate::node::{claims, convert, devices};
-use crate::presence::{self, PeerState, Timing};
+use crate::presence::{self, PeerState, ShortLease, Timing};
 use crate::terms::{NodeId, NodeName, RscId};
 use crate::{executor, fencer};
 
 /// The loss timeout if `node-loss-timeout` is unset and the timing profile is not `fast`.
 const DEFAULT_LOSS_TIMEOUT_MS: u64 = 5_000;
+
+/// The shortest lease that outlasts the interval between heartbeats before they speed up.
+const MIN_ADDRESS_LEASE_MS: u64 = 200;
 
 /// The id of stop plan writes. It cannot clash with the coordinator's ids, which start at 1.
 pub(super) const STOP_PLAN_WRITE_ID: WriteId = WriteId(0);
@@ -39,6 +42,12 @@ pub fn loss_timeout_ms(cib: &Cib, timing: &Timing) -> u64 {
     })
 }
 
+/// Returns the option `address-lease`, limited to the profile's short lease.
+fn address_lease_ms(cib: &Cib, timing: &Timing) -> Option<u64> {
+    let ms = crate::terms::span::parse_ms(options::value(cib, "address-lease")?).ok()?;
+    Some(ms.clamp(MIN_ADDRESS_LEASE_MS, timing.lease_ms))
+}
+
 /// Takeover state, which exists once the cluster level is 3 (ownership tracking) or higher.
 #[derive(Debug, Default)]
 pub(super) struct TakeoverState {
@@ -50,7 +59,11 @@ pub(super) struct TakeoverState {
     /// Whether the stop plan and the ownership record need to be re-evaluated.
     is_stale: bool,
     /// Nodes with addresses under the short lease, as last sent to the lease module.
-    short_leases: BTreeSet<NodeId>,
+    short_leases: BTreeMap<NodeId, ShortLease>,
+    /// Whether the guard's address gate works.
+    has_gate: bool,
+    /// Whether the daemon is about to restart, for which `address-lease` leaves no time.
+    is_reloading: bool,
     /// Two-node mode: the peer's power device reports it as off.
     pub(super) peer_is_off: bool,
     /// Two-node mode: the peer was being fenced at the last tick.
@@ -65,6 +78,25 @@ pub(super) struct FencingContext {
     /// when the operation was first seen.
     pending: BTreeMap<fencer::OpId, (NodeName, Option<String>)>,
     renewing: BTreeSet<NodeName>,
+}
+
+/// Returns the short lease of each node that holds addresses under one.
+fn short_leases(cib: &Cib, timing: &Timing) -> BTreeMap<NodeId, ShortLease> {
+    let read = |owner: ownership::OwnershipEntry<'_>| {
+        let commitment = owner.pending_commitment()?;
+        let lease = ShortLease {
+            ms: commitment.short_lease_ms?,
+            ended_after_ms: commitment.short_lease_wait_ms(timing.drift_ms)?,
+        };
+        Some((NodeId(owner.node_id().parse().ok()?), lease))
+    };
+    let mut leases = BTreeMap::new();
+    for (node, lease) in ownership::owners(cib).filter_map(read) {
+        let combined: &mut ShortLease = leases.entry(node).or_insert(lease);
+        combined.ms = combined.ms.min(lease.ms);
+        combined.ended_after_ms = combined.ended_after_ms.max(lease.ended_after_ms);
+    }
+    leases
 }
 
 fn node_boot_id<'a>(cib: &'a Cib, name: &NodeName) -> Option<&'a str> {
@@ -92,10 +124,7 @@ impl Machine {
         config_changed: bool,
         effects: &mut Vec<Effect>,
     ) {
-        let (timing, has_fence_protection) = (
-            self.settings.timing,
-            self.has_fence_protection || self.two_node_phase(now).is_some(),
-        );
+        let (timing, is_two_node) = (self.settings.timing, self.two_node_phase(now).is_some());
         let Some(takeover) = &mut self.takeover else {
             return;
         };
@@ -112,11 +141,19 @@ impl Machine {
         if !self.settings.runs_resources {
             return;
         }
-        let has_short =
-            !devices::fencing_enabled(&self.cib) && timing.run_lease_ms(loss_ms) > timing.lease_ms;
+        // A new daemon needs the profile's short lease until its renewals have begun.
+        let may_shorten =
+            takeover.has_gate && takeover.planner.has_caught_up && !takeover.is_reloading;
+        let gated_ms = address_lease_ms(&self.cib, &timing).filter(|_| may_shorten);
+        let short_ms = gated_ms.unwrap_or(timing.lease_ms);
+        // The gate is set up only for a plan that has a short lease.
+        let is_wanted = address_lease_ms(&self.cib, &timing).is_some()
+            || !devices::fencing_enabled(&self.cib)
+                && timing.run_lease_ms(loss_ms) > timing.lease_ms;
         let protection = NodeProtection {
-            has_device: has_fence_protection,
-            short_lease_ms: has_short.then_some(timing.lease_ms),
+            has_device: self.has_fence_protection || is_two_node,
+            short_lease_ms: (is_wanted && !is_two_node).then_some(short_ms),
+            is_gated: gated_ms.is_some(),
         };
         let state = coordinator::state_of(&self.cib, self.settings.me);
         let mut attributes = state
@@ -147,6 +184,32 @@ impl Machine {
                 takeover.planner.rules = Arc::new(rules);
                 self.update_stop_plan(now, effects);
             }
+        }
+    }
+
+    pub(super) fn on_gate_status(&mut self, has_gate: bool) {
+        if let Some(takeover) = &mut self.takeover {
+            takeover.has_gate = has_gate;
+        }
+    }
+
+    /// Prepares a restart of the daemon by lengthening the short lease of this node's addresses.
+    pub(super) fn begin_reload(&mut self, now: &Now, effects: &mut Vec<Effect>) {
+        if let Some(takeover) = &mut self.takeover {
+            takeover.is_reloading = true;
+        }
+        self.update_takeover_config(now, false, effects);
+        self.allow_reload(effects);
+    }
+
+    /// Lets the daemon restart once the guard has the longer lease.
+    fn allow_reload(&self, effects: &mut Vec<Effect>) {
+        let is_ready = |takeover: &TakeoverState| {
+            let gated = || takeover.planner.local_resources_where(|it| it.is_gated);
+            takeover.is_reloading && gated().is_empty()
+        };
+        if self.takeover.as_ref().is_none_or(is_ready) {
+            effects.push(Effect::MayReload);
         }
     }
 
@@ -224,23 +287,18 @@ impl Machine {
             takeover.is_stale = true;
         }
         if is_leased && std::mem::take(&mut takeover.is_stale) {
-            let is_short = |it: &ownership::OwnershipEntry<'_>| {
-                it.pending_commitment()
-                    .is_some_and(|it| it.short_lease_ms.is_some())
-            };
-            let holders = ownership::owners(&self.cib).filter(is_short);
-            let holders: BTreeSet<NodeId> = holders
-                .filter_map(|it| it.node_id().parse().ok().map(NodeId))
-                .collect();
+            let holders = short_leases(&self.cib, &self.settings.timing);
             if takeover.short_leases != holders {
                 takeover.short_leases.clone_from(&holders);
                 effects.push(Effect::Presence(presence::Event::ShortLeases(holders)));
             }
             self.update_stop_plan(now, effects);
+            self.allow_reload(effects);
         }
         // Check on every tick: an address may have been started since the short lease expired.
-        if now.presence.held && now.mono.since(now.presence.heard) > self.settings.timing.lease_ms {
-            self.on_short_lease_expired(now, effects);
+        let unrenewed_ms = now.mono.since(now.presence.heard);
+        if now.presence.held && unrenewed_ms > MIN_ADDRESS_LEASE_MS {
+            self.stop_addresses(now, |lease_ms| lease_ms < unrenewed_ms, effects);
         }
         self.report_lease_lapses(now, effects);
         self.query_power(now, effects);
@@ -262,7 +320,7 @@ impl Machine {
 
     /// Tells the coordinator how long a node has been without a lease. A node is reported once that
     /// time exceeds the stop budget of at least one of its resources.
-    fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
+    pub(super) fn report_lease_lapses(&self, now: &Now, effects: &mut Vec<Effect>) {
         if !matches!(self.authority, CommandAuthority::Leader(_)) {
             return;
         }
@@ -271,6 +329,7 @@ impl Machine {
             let passed = |since: Option<Mono>| until.0.checked_sub(since?.0);
             let lapse = coordinator::TimeWithoutLease {
                 unrenewed_ms: passed(proof.unrenewed_since),
+                drift_ms: proof.drift_ms,
                 expired_ms: passed(proof.expires),
             };
             let id = proof.node.to_string();
@@ -341,6 +400,16 @@ impl Machine {
     /// Stops the IP addresses held under the short lease. The leader may be moving them now,
     /// although the run lease is still valid.
     pub(super) fn on_short_lease_expired(&self, now: &Now, effects: &mut Vec<Effect>) {
+        self.stop_addresses(now, |_| true, effects);
+    }
+
+    /// Stops the IP addresses with a short lease whose length meets `has_expired`.
+    fn stop_addresses(
+        &self,
+        now: &Now,
+        has_expired: impl Fn(u64) -> bool,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(takeover) = self
             .takeover
             .as_ref()
@@ -350,7 +419,7 @@ impl Machine {
         };
         let addresses = takeover
             .planner
-            .local_resources_where(|it| it.short_lease_ms.is_some());
+            .local_resources_where(|it| it.short_lease_ms.is_some_and(&has_expired));
         if !addresses.is_empty() {
             let names: Vec<&str> = addresses.iter().map(RscId::as_str).collect();
             let text = format!(

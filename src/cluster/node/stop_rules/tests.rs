@@ -6,6 +6,7 @@ use crate::xml::Limits;
 const UNFENCED: NodeProtection = NodeProtection {
     has_device: false,
     short_lease_ms: Some(1_100),
+    is_gated: false,
 };
 
 fn primitive(id: &str, agent: &str, meta: &[(&str, &str)]) -> String {
@@ -78,6 +79,7 @@ fn only_a_contained_service_gets_the_short_grace() {
     let protection = NodeProtection {
         has_device: true,
         short_lease_ms: None,
+        is_gated: false,
     };
     assert_eq!(
         budget(&rules(&[], &resources, "", protection), "web", true),
@@ -141,6 +143,26 @@ fn the_configuration_decides_between_stop_demote_and_keep() {
 }
 
 #[test]
+fn with_fencing_only_an_address_that_requires_quorum_has_the_short_lease() {
+    let quorum = [("requires", "quorum")];
+    let resources = primitive("plain", "systole:IPaddr2", &[])
+        + &primitive("lone", "systole:IPaddr2", &quorum)
+        + &primitive("tied", "systole:IPaddr2", &quorum);
+    let constraints = r#"<rsc_colocation id="c" rsc="tied" with-rsc="plain" score="INFINITY"/>"#;
+    let protection = NodeProtection {
+        has_device: true,
+        is_gated: true,
+        ..UNFENCED
+    };
+    let rules = rules(&[], &resources, constraints, protection);
+    let wait_ms = |id| rules.initial_commitment(id)?.short_lease_wait_ms(100);
+    assert_eq!(
+        ["plain", "lone", "tied"].map(wait_ms),
+        [None, Some(1_120), None]
+    );
+}
+
+#[test]
 fn only_an_address_that_can_move_by_itself_has_the_short_lease() {
     let address = |id| primitive(id, "systole:IPaddr2", &[]);
     let resources = ["lone", "front", "tied", "follower"].map(address).concat()
@@ -160,7 +182,8 @@ fn only_an_address_that_can_move_by_itself_has_the_short_lease() {
         <rsc_order id="o1" first="proxies" then="front"/>
         <rsc_colocation id="c2" rsc="db" with-rsc="tied" score="INFINITY"/>
         <rsc_order id="o2" first="tied" then="follower"/>"#;
-    let rules = rules(&[], &resources, constraints, UNFENCED);
+    let options = [("stonith-enabled", "false")];
+    let rules = rules(&options, &resources, constraints, UNFENCED);
     let is_short = |id: &&str| {
         rules
             .initial_commitment(id)

@@ -81,6 +81,13 @@ impl Machine {
         }
         if majority {
             self.evaluate_peers(now, &mut detector, effects);
+            let has_ended = |id: &NodeId| self.addresses_end(now, *id).is_some_and(|at| at <= now);
+            let refused = detector.refusal_thresholds.keys().copied();
+            let ended: BTreeSet<NodeId> = refused.filter(has_ended).collect();
+            if !ended.is_subset(&detector.addresses_ended) {
+                effects.push(Effect::AddressesEnded);
+            }
+            detector.addresses_ended = ended;
         }
         self.quorum.detector = Some(detector);
     }
@@ -97,6 +104,7 @@ impl Machine {
             .refusal_thresholds
             .retain(|id, _| self.members.contains(id));
         detector.startups.retain(|id, _| self.members.contains(id));
+        (detector.unresponsive_after).retain(|id, _| self.members.contains(id));
         for &id in &self.members {
             let last_reported = detector.reported.get(&id).copied();
             let (state, expiry_policy, startup) = if id == self.me {
@@ -108,6 +116,12 @@ impl Machine {
                 (state, self.expiry_policy, self.startup)
             } else {
                 let verdict = self.evaluate_peer(now, id, detector);
+                if verdict.is_some_and(is_unresponsive)
+                    && self.short_lease_ms(id) < self.timing.lease_ms
+                {
+                    let heard = self.quorum.last_heartbeat(id, detector.since);
+                    detector.unresponsive_after.insert(id, heard);
+                }
                 match self.refusal_threshold_ms(now, id, verdict, detector) {
                     Some(ms) if detector.refusal_thresholds.insert(id, ms) != Some(ms) => {
                         self.next_heartbeat_at = now
@@ -183,14 +197,14 @@ impl Machine {
     ) -> Option<u64> {
         // Allow two heartbeat intervals, because heartbeats do not reach all voters at the same
         // moment.
-        let agreed = |ms: u64| ms.saturating_sub(2 * self.timing.renew_ms).max(1);
+        let agreed = |ms: u64| ms.saturating_sub(2 * self.heartbeat_interval_ms(id)).max(1);
         match verdict? {
             PeerState::Alive { .. } => None,
             PeerState::Suspect { .. } => {
                 let lapsed = self
                     .peer_short_lease_expiry(id, detector)
                     .is_some_and(|at| at <= now);
-                lapsed.then(|| agreed(self.timing.lease_ms))
+                lapsed.then(|| agreed(self.short_lease_ms(id)))
             }
             PeerState::Lost { .. } | PeerState::Expired => {
                 let is_settled = self.loss_ms == 0
@@ -210,8 +224,15 @@ impl Machine {
     /// addresses under a short lease.
     fn peer_short_lease_expiry(&self, id: NodeId, detector: &DetectorState) -> Option<Mono> {
         let heard = self.quorum.last_heartbeat(id, detector.since);
-        let holds = self.quorum.short_leases.contains(&id);
-        holds.then(|| heard.plus(self.timing.lease_ms))
+        Some(heard.plus(self.quorum.short_leases.get(&id)?.ms))
+    }
+
+    /// Returns when a peer's addresses under its short lease end, once a majority refuses it.
+    fn addresses_end(&self, now: Mono, id: NodeId) -> Option<Mono> {
+        let lease = self.quorum.short_leases.get(&id)?;
+        let (renewals, configs) = (&self.quorum.renewals, self.voter_config_ids());
+        let renewed = renewals.lease_free_from(now, id, &self.voters, configs)?;
+        Some(renewed.plus(lease.ended_after_ms))
     }
 
     /// Returns a peer's state according to the leader alone, before the voters confirm it.
@@ -222,6 +243,8 @@ impl Machine {
         let timeout_ms = self.suspicion_timeout_for(id);
         if let Some((heard, incarnation)) = last_heard
             && (now.since(heard) <= timeout_ms || seeded(Bug::NeverSuspect))
+            // The timeout grows when a short lease is released, which is no sign of life.
+            && detector.unresponsive_after.get(&id) != Some(&heard)
         {
             // Reporting a peer as alive lets planning begin. But the previous leader may be only
             // frozen, and could still send commands to a peer that does not know the new term. So
@@ -289,11 +312,13 @@ impl Machine {
     }
 
     /// Returns a peer's suspicion timeout. If the peer's daemon exited but its machine is still up,
-    /// the timeout allows time for a restart.
+    /// the timeout allows time for a restart. It is never longer than the peer's short lease.
     fn suspicion_timeout_for(&self, id: NodeId) -> u64 {
         let tracker = self.quorum.peers.get(&id);
         let suspect_ms = tracker.map_or(0, |tracker| tracker.suspicion_timeout_ms(&self.timing));
-        suspect_ms.max(suspicion_timeout_ms(&self.timing, &self.daemon_exits, id))
+        let timeout_ms = suspect_ms.max(suspicion_timeout_ms(&self.timing, &self.daemon_exits, id));
+        let short_lease = self.quorum.short_leases.get(&id);
+        short_lease.map_or(timeout_ms, |lease| timeout_ms.min(lease.ms))
     }
 
     /// Returns the nodes that this voter has seen before and that are now unresponsive.
@@ -329,14 +354,15 @@ impl Machine {
                 .get(&node)
                 .and_then(|tracker| tracker.advertised);
             let drift_ms = advertised.map_or(0, |(policy, _)| policy.drift_ms);
-            let drifted = |at: Mono| at.plus(drift_ms.max(self.timing.drift_ms));
+            let drift_ms = drift_ms.max(self.timing.drift_ms);
             let renewals = &self.quorum.renewals;
             let renewed =
                 renewals.lease_free_from(valid_until, node, &self.voters, self.voter_config_ids());
             LeaseLapseProof {
                 node,
-                unrenewed_since: renewed.map(drifted),
-                expires: self.lease_free_from(valid_until, node).map(drifted),
+                unrenewed_since: renewed,
+                drift_ms,
+                expires: (self.lease_free_from(valid_until, node)).map(|at| at.plus(drift_ms)),
                 valid_until,
             }
         };
@@ -399,6 +425,7 @@ impl Machine {
                 let deadlines = self
                     .peer_short_lease_expiry(id, detector)
                     .into_iter()
+                    .chain(self.addresses_end(now, id))
                     .chain([lost]);
                 deadlines.filter(|at| *at > now).min()
             }

@@ -3,7 +3,9 @@
 //! leader starts with what it observed as a voter.
 
 use super::*;
-use crate::presence::types::{AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, VoterResponse};
+use crate::presence::types::{
+    AdvertisedPolicy, LeaseRefusal, QuorumHeartbeat, ShortLease, VoterResponse,
+};
 
 /// The cluster level from which quorum leases are used.
 pub const QUORUM_LEASE_LEVEL: u32 = 2;
@@ -38,7 +40,7 @@ pub(super) struct QuorumLeaseState {
     /// when promises end, by treating each renewal as a promise of length zero.
     pub(super) renewals: RefusalTracker,
     /// Nodes that hold IP addresses under the short lease (see `timing.rs`).
-    pub(super) short_leases: BTreeSet<NodeId>,
+    pub(super) short_leases: BTreeMap<NodeId, ShortLease>,
     /// A voter configuration that is newer than this node's log.
     pub(super) learned_config: Option<LearnedVoterConfig>,
     /// The failure detector's state; `None` unless this node is the leader.
@@ -95,6 +97,10 @@ pub(super) struct DetectorState {
     pub(super) refusal_thresholds: BTreeMap<NodeId, u64>,
     /// Suspected nodes that a fence device reports as off.
     pub(super) powered_off: BTreeSet<NodeId>,
+    /// The last heartbeat of each node that was suspected under a shortened lease.
+    pub(super) unresponsive_after: BTreeMap<NodeId, Mono>,
+    /// The nodes for which [`Effect::AddressesEnded`] has been emitted.
+    pub(super) addresses_ended: BTreeSet<NodeId>,
     pub(super) startups: BTreeMap<NodeId, Startup>,
     /// The last state reported for each node with [`Effect::Peer`].
     pub(super) reported: BTreeMap<NodeId, PeerState>,
@@ -157,7 +163,7 @@ impl QuorumLeaseState {
             paused_until: Mono(0),
             tracking_since: Mono(0),
             renewals: RefusalTracker::new(Mono(0), RENEWAL_LENGTHS, None),
-            short_leases: BTreeSet::new(),
+            short_leases: BTreeMap::new(),
             learned_config: None,
             detector: None,
         }
@@ -424,7 +430,7 @@ impl Machine {
         let node = heartbeat.node;
         // If this node's own heartbeat is due soon, send it now. This synchronizes the nodes, so
         // they wake less often.
-        if self.next_heartbeat_at.since(now) * 2 <= self.timing.renew_ms {
+        if self.next_heartbeat_at.since(now) * 2 <= self.heartbeat_interval_ms(self.me) {
             self.next_heartbeat_at = now;
         }
         let tracker = self.quorum.peers.entry(node).or_default();
@@ -653,12 +659,10 @@ impl Machine {
         }
         let number = self.next_heartbeat_seq(now);
         let leader_fields = self.leader_heartbeat_fields();
+        let renew_ms = self.heartbeat_interval_ms(self.me);
         let renew_ms = match leader_fields.doubts.is_empty() && leader_fields.suspects.is_empty() {
-            true => self.timing.renew_ms,
-            false => self
-                .timing
-                .renew_ms
-                .min(LeaseDurations::STANDARD.refusal_ms / 3),
+            true => renew_ms,
+            false => renew_ms.min(LeaseDurations::STANDARD.refusal_ms / 3),
         };
         self.next_heartbeat_at = now.plus(renew_ms);
         let heartbeat = QuorumHeartbeat {

@@ -520,6 +520,16 @@ pub const OPTIONS: &[ClusterOption] = &[
          unset, 200ms with the fast timing profile",
     )),
     without_default(option(
+        "address-lease",
+        Kind::DurationBetween(200, 8_000),
+        "",
+        Systole,
+        "How long an independent IP address answers after its node last reached a majority. If \
+         set, another node takes over as soon as that time has passed, and with `requires=quorum` does not \
+         wait for fencing. Needs nftables, and is \
+         limited to the short lease of the timing profile",
+    )),
+    without_default(option(
         "level-limit",
         Kind::Count,
         "",

@@ -16,7 +16,7 @@ fn may_run(rsc: &str) -> GuardMessage {
     GuardMessage::MayRun(StopCall {
         rsc: rsc.into(),
         agent: AgentName::new("ocf", Some("systole"), "IPaddr2"),
-        params: Vec::new(),
+        params: vec![("ip".into(), "192.0.2.1".into())],
         timeout_ms: 20_000,
     })
 }
@@ -143,6 +143,7 @@ fn step(
             on_loss,
             budget_ms,
             short_lease_ms,
+            is_gated: short_lease_ms == Some(250),
         },
         after: Vec::new(),
         demote_ms: 20_000,
@@ -228,6 +229,50 @@ fn an_address_is_removed_once_when_its_short_lease_lapses_and_services_stay() {
     assert_eq!(state.decide(Mono(2_050)), GuardDecision::RemoveAddresses);
     assert_eq!(state.take_address_tasks().len(), 1);
     assert_eq!(state.decide(Mono(2_050)), GuardDecision::Wait(Mono(6_000)));
+}
+
+#[test]
+fn late_renewal_opens_the_gate_only_after_the_address_is_gone() {
+    let renewed_at = |now| {
+        let gated = step("vip", LeaseExpiryAction::Stop, 350, Some(250));
+        let mut state = state_after([gated, may_run("vip")]);
+        state.handle_message(Mono(now), GuardMessage::Renewed(7_000, now));
+        state
+    };
+    let open_until = |state: &GuardState| state.gate_target().expect("a gate").open_until;
+    assert_eq!(open_until(&renewed_at(1_049)), Mono(1_299));
+
+    let mut state = renewed_at(1_050);
+    assert_eq!(open_until(&state), Mono(1_050));
+    state.handle_message(Mono(1_060), GuardMessage::Gone("vip".into()));
+    state.handle_message(Mono(1_070), may_run("vip"));
+    assert_eq!(open_until(&state), Mono(1_300));
+
+    // The daemon has not seen the lapse, so the guard removes the address.
+    let mut state = renewed_at(1_050);
+    assert_eq!(state.decide(Mono(1_200)), GuardDecision::RemoveAddresses);
+    assert_eq!(state.take_address_tasks().len(), 1);
+    assert_eq!(open_until(&state), Mono(1_050), "the removal may fail");
+    state.on_addresses_removed();
+    assert_eq!(open_until(&state), Mono(1_300));
+}
+
+#[test]
+fn gate_does_not_cover_an_address_that_keeps_running_without_a_lease() {
+    let mut state = state_after([
+        step("vip", LeaseExpiryAction::Stop, 350, Some(1_100)),
+        step("unmanaged", LeaseExpiryAction::Keep, 0, None),
+        may_run("vip"),
+        may_run("unmanaged"),
+    ]);
+    let covered = |state: &GuardState| state.gate_target().expect("a gate").addresses.len();
+    assert_eq!(covered(&state), 1);
+    let keep = Lease {
+        keep: true,
+        ..state.current_lease()
+    };
+    state.handle_message(Mono(1_000), GuardMessage::Lease(keep));
+    assert_eq!(covered(&state), 0);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A node's guard process, and the timeouts of its devices.
 
-use crate::guard::GuardState;
 use crate::guard::sbd_state::SbdState;
+use crate::guard::{GateTarget, GuardState};
 use crate::terms::Disks;
 
 /// A node's guard process, and the devices that it uses.
@@ -9,6 +9,8 @@ use crate::terms::Disks;
 pub(in crate::simulation) struct Guard {
     /// `None` while no guard runs.
     pub(super) state: Option<GuardState>,
+    /// What the kernel's gate enforces, even while the guard is frozen.
+    pub(super) gate: Option<GateTarget>,
     /// Whether it has killed the daemon and is stopping resources.
     pub(in crate::simulation) is_busy: bool,
     /// The whole machine hangs until this time. Its services and its watchdog keep running.

@@ -17,6 +17,8 @@ pub(in crate::simulation) enum DaemonExit {
 pub(in crate::simulation) enum Shutdown {
     #[default]
     NotRequested,
+    /// A reload waits for the longer address lease, at most until this time.
+    ExtendingLease(u64),
     /// A reload waits for running operations, at most until this time.
     Reloading(u64),
     /// The shutdown request is being written, at most until this time.

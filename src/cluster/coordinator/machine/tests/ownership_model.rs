@@ -91,6 +91,7 @@ impl Case {
                 on_loss,
                 budget_ms: BUDGET_MS,
                 short_lease_ms: None,
+                is_gated: false,
             };
             entry = commitment.write_to(entry);
         }
@@ -129,6 +130,7 @@ impl Case {
 fn apply_step(w: &mut World, step: Step) {
     let lapse = |expired_ms| TimeWithoutLease {
         unrenewed_ms: Some(5_200 + expired_ms),
+        drift_ms: 0,
         expired_ms: Some(expired_ms),
     };
     match step {

@@ -9,6 +9,7 @@ const STOPS: ExpiryCommitment = ExpiryCommitment {
     on_loss: LeaseExpiryAction::Stop,
     budget_ms: 2_200,
     short_lease_ms: None,
+    is_gated: false,
 };
 
 /// An idle cluster in which h2 owns `vip`.
@@ -42,6 +43,7 @@ impl World {
             H2,
             TimeWithoutLease {
                 unrenewed_ms,
+                drift_ms: 0,
                 expired_ms,
             },
         ));
@@ -132,6 +134,63 @@ fn an_address_moves_off_a_suspected_node_when_its_short_lease_has_ended() {
     assert!(w.machine.planning_input().root().find_id(ban).is_some());
     w.step(Event::Peer(H2, PeerLiveness::Alive { incarnation: 20 }));
     assert!(w.machine.planning_input().root().find_id(ban).is_none());
+}
+
+#[test]
+fn with_fencing_an_address_without_a_gate_waits_for_the_device() {
+    let address = ExpiryCommitment {
+        short_lease_ms: Some(1_100),
+        ..STOPS
+    };
+    let mut w = owned("true", address);
+    w.step(Event::Peer(H2, PeerLiveness::Suspect { heard: true }));
+    w.lapsed(4_000, None);
+    assert!(w.is_owned());
+}
+
+#[test]
+fn address_is_released_during_the_fencing_of_its_node() {
+    let address = ExpiryCommitment {
+        short_lease_ms: Some(250),
+        is_gated: true,
+        ..STOPS
+    };
+    let mut w = owned("true", address);
+    w.step(Event::Peer(H2, PeerLiveness::Silent { heard: true }));
+    let fencing = synapse(2, ActionKind::Cluster, "stonith", 2, &[]);
+    w.plan(vec![run(1, "start", 3, &[]), fencing]);
+    assert!(w.commands.is_empty() && w.fenced.len() == 1);
+    w.lapsed(270, None);
+    assert_eq!(w.commands.len(), 1);
+}
+
+#[test]
+fn released_address_starts_while_its_node_is_being_fenced() {
+    let address = ExpiryCommitment {
+        short_lease_ms: Some(250),
+        is_gated: true,
+        ..STOPS
+    };
+    let mut w = owned("true", address);
+    let resources = r#"<resources><primitive id="power" class="stonith" type="fence_dummy"/>
+        <primitive id="vip" class="ocf" provider="systole" type="IPaddr2"><meta_attributes id="m">
+        <nvpair id="r" name="requires" value="quorum"/></meta_attributes></primitive></resources>"#;
+    let resources = crate::xml::parse(resources.as_bytes(), &crate::xml::Limits::CIB).unwrap();
+    w.write(&Command::modify("resources", resources).or_create());
+    w.step(Event::Peer(H2, PeerLiveness::Suspect { heard: true }));
+    w.lapsed(269, None);
+    assert!(w.is_owned());
+    w.lapsed(270, None);
+    assert!(!w.is_owned());
+    w.step(Event::Peer(H2, PeerLiveness::Silent { heard: true }));
+    let input = w.machine.planning_input();
+    let graph = crate::policy::schedule(input.root(), &crate::policy::Input::at(0)).graph;
+    let fencing = graph.actions().find(|it| it.task == Task::Fence).unwrap();
+    let mut synapses = graph.synapses.iter();
+    let start = synapses
+        .find(|it| &*it.action.key == "vip_start_0")
+        .unwrap();
+    assert!(!start.inputs.contains(&fencing.id), "{start:?}");
 }
 
 #[test]

@@ -17,6 +17,41 @@ fn settled() -> World {
     w
 }
 
+fn short_lease_of_2(ms: u64) -> Event {
+    let ended_after_ms = ms + 20;
+    let lease = crate::presence::ShortLease { ms, ended_after_ms };
+    Event::ShortLeases([(NodeId(2), lease)].into())
+}
+
+#[test]
+fn leader_reports_the_end_of_a_shorter_lease_once_and_after_its_holder() {
+    let mut w = settled();
+    (1..=3).for_each(|id| w.step(id, short_lease_of_2(250)));
+    w.run(2_000);
+    assert_eq!(w.when(2, &Effect::ShortLeaseLapsed), None);
+    let cut_at = w.now;
+    w.isolate(2);
+    w.run(2_000);
+    let lapsed = w.when(2, &Effect::ShortLeaseLapsed).expect("a lapse");
+    let ended = w.when(1, &Effect::AddressesEnded).expect("a proof");
+    assert!(lapsed < ended && ended <= cut_at.plus(280), "{ended:?}");
+    let reports = w.log.iter().filter(|it| it.2 == Effect::AddressesEnded);
+    assert_eq!(reports.count(), 1);
+    assert!(w.held(2), "the run lease is not affected");
+}
+
+#[test]
+fn release_of_a_short_lease_does_not_make_its_node_look_alive() {
+    let mut w = settled();
+    (1..=3).for_each(|id| w.step(id, short_lease_of_2(200)));
+    w.run(1_000);
+    w.isolate(2);
+    w.run(230);
+    w.step(1, Event::ShortLeases(BTreeMap::new()));
+    let (_, state, _) = w.nodes[0].snapshot(w.now).peers[0];
+    assert!(is_suspect(&state), "{state:?}");
+}
+
 fn is_suspect(state: &PeerState) -> bool {
     matches!(state, PeerState::Suspect { .. })
 }
@@ -105,7 +140,7 @@ fn a_power_report_shortens_the_wait_only_for_a_suspected_node() {
 #[test]
 fn the_leader_proves_the_end_of_a_short_lease_only_after_the_node_has_seen_it() {
     let mut w = settled();
-    w.step(1, Event::ShortLeases([NodeId(2)].into()));
+    w.step(1, short_lease_of_2(T.lease_ms));
     w.isolate(2);
     w.run(1_500);
     let is_lapse =
@@ -154,7 +189,7 @@ fn a_short_lease_from_the_leader_is_awaited_after_the_switch() {
         w.step(id, Event::Level(3));
         w.step(id, Event::LossTimeout(LOSS_MS));
     }
-    w.step(1, Event::ShortLeases([NodeId(2)].into()));
+    w.step(1, short_lease_of_2(T.lease_ms));
     w.run(1_500);
     let proof = w.nodes[0].snapshot(w.now).lapses[0];
     let unrenewed_since = proof.unrenewed_since.expect("a majority refuses");

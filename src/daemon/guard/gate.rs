@@ -1,0 +1,237 @@
+//! Keeps the kernel's address gate in step with the guard's state.
+//!
+//! The guard's real-time thread only sends renewals. `nft` may block, so a worker thread runs it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
+
+use super::watch::GateTarget;
+use crate::clock::Mono;
+use crate::runtime::stable_hash;
+use systole_host::net::gate::{GateTables, GateTimer, MAX_OPEN_MS};
+use systole_host::net::nft::{Nft, NftError};
+
+/// Interval between checks whether the worker has finished.
+const JOB_POLL_MS: u64 = 10;
+/// Delay before the tables are installed again after `nft` has failed.
+const RETRY_DELAY_MS: u64 = 10_000;
+
+/// A change of the tables.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Job {
+    Install,
+    Cover(BTreeSet<IpAddr>),
+    Remove,
+}
+
+/// Decides which change of the tables comes next. Pure.
+#[derive(Debug, Default)]
+struct GateProgress {
+    running: Option<Job>,
+    /// The addresses that the tables cover, if known.
+    covered: Option<BTreeSet<IpAddr>>,
+    /// Set after a failure: the tables may be damaged, and nothing is tried before this time.
+    retry_at: Option<Mono>,
+    is_ready: bool,
+    /// Whether the tables are certainly absent and not needed, so that there is nothing to check.
+    is_idle: bool,
+}
+
+impl GateProgress {
+    fn finish_job(&mut self, now: Mono, has_succeeded: bool) {
+        self.retry_at = (!has_succeeded).then(|| now.plus(RETRY_DELAY_MS));
+        self.covered = match self.running.take().filter(|_| has_succeeded) {
+            Some(Job::Install) => Some(BTreeSet::new()),
+            Some(Job::Cover(addresses)) => Some(addresses),
+            Some(Job::Remove) | None => None,
+        };
+        self.is_ready &= has_succeeded;
+    }
+
+    /// `exists` is what the last renewal has shown about the tables.
+    fn next_job(&mut self, now: Mono, exists: bool, target: Option<&GateTarget>) -> Option<Job> {
+        if self.running.is_some() || self.retry_at.is_some_and(|at| now < at) {
+            return None;
+        }
+        self.is_idle = target.is_none() && !exists;
+        self.running = match target {
+            None => {
+                self.is_ready = false;
+                exists.then_some(Job::Remove)
+            }
+            Some(_) if !exists || self.retry_at.is_some() => Some(Job::Install),
+            Some(target) => {
+                let addresses = || target.addresses.values().copied().collect();
+                let is_current = self.covered.as_ref() == Some(&addresses());
+                self.is_ready = target.is_complete && (self.is_ready || is_current);
+                (!is_current).then(|| Job::Cover(addresses()))
+            }
+        };
+        self.running.clone()
+    }
+}
+
+/// The guard's side of the gate.
+#[derive(Debug)]
+pub(super) struct Gate {
+    timer: GateTimer,
+    jobs: Sender<Job>,
+    results: Receiver<bool>,
+    progress: GateProgress,
+}
+
+impl Gate {
+    /// Starts the worker for the node with this data directory. Returns `None` without the
+    /// privileges to manage addresses. Call this before the thread gets its real-time priority.
+    pub(super) fn start(data: &Path) -> Option<Self> {
+        let data = data.canonicalize().ok()?;
+        let tables = GateTables::new(stable_hash(data.as_os_str().as_bytes().iter().copied()));
+        let timer = GateTimer::open(tables).ok()?;
+        let ((jobs, inbox), (outbox, results)) = (mpsc::channel(), mpsc::channel());
+        let worker = std::thread::Builder::new().name("gate".into());
+        worker
+            .spawn(move || run_jobs(tables, &inbox, &outbox))
+            .ok()?;
+        Some(Self {
+            timer,
+            jobs,
+            results,
+            progress: GateProgress::default(),
+        })
+    }
+
+    /// Renews the gate, and starts the next change of its tables. `None` means that this node
+    /// needs no gate.
+    pub(super) fn update(&mut self, target: Option<&GateTarget>) {
+        if self.progress.is_idle && target.is_none() {
+            return;
+        }
+        match self.results.try_recv() {
+            Ok(has_succeeded) => self.progress.finish_job(Mono::now(), has_succeeded),
+            Err(TryRecvError::Disconnected) => self.progress.finish_job(Mono::now(), false),
+            Err(TryRecvError::Empty) => {}
+        }
+        let now = Mono::now();
+        // Addresses that no longer depend on the lease may stay in the tables for a moment.
+        let open_ms = match target.filter(|it| !it.addresses.is_empty()) {
+            Some(target) => Some(target.open_until.since(now)).filter(|ms| *ms > 0),
+            None => Some(MAX_OPEN_MS),
+        };
+        let exists = self.timer.renew(open_ms);
+        if let Some(job) = self.progress.next_job(now, exists, target) {
+            let _ = self.jobs.send(job);
+        }
+    }
+
+    /// Returns when to call [`Self::update`] if no message arrives.
+    pub(super) fn next_wake(&self, now: Mono) -> Option<Mono> {
+        (self.progress.running.as_ref()).map(|_| now.plus(JOB_POLL_MS))
+    }
+
+    /// Whether the gate works and can cover all of this node's independent addresses.
+    pub(super) fn is_ready(&self) -> bool {
+        self.progress.is_ready
+    }
+
+    /// Deletes the tables, and waits for that.
+    pub(super) fn remove(self) {
+        if self.progress.running.is_some() || self.timer.renew(Some(MAX_OPEN_MS)) {
+            let _ = self.jobs.send(Job::Remove);
+            drop(self.jobs);
+            self.results.iter().for_each(drop);
+        }
+    }
+}
+
+fn run_jobs(tables: GateTables, jobs: &Receiver<Job>, results: &Sender<bool>) {
+    let mut last_error = None;
+    for job in jobs {
+        let script = match &job {
+            Job::Install => tables.install_script(),
+            Job::Cover(addresses) => tables.cover_script(addresses),
+            Job::Remove => tables.remove_script(),
+        };
+        let error = apply(script).err().map(|e| e.to_string());
+        if let Some(e) = error.as_ref().filter(|_| error != last_error) {
+            tracing::warn!(
+                error = %e,
+                "failed to update the address gate: {e}; until that works, only the daemon or \
+                 the guard can end an independent address"
+            );
+        }
+        let _ = results.send(error.is_none());
+        last_error = error;
+    }
+}
+
+fn apply(script: String) -> Result<(), NftError> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build();
+    let runtime = runtime.map_err(|e| NftError::Refused(e.to_string()))?;
+    runtime.block_on(Nft::find()?.apply(script))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn target() -> GateTarget {
+        GateTarget {
+            addresses: [("vip".into(), "192.0.2.1".parse().unwrap())].into(),
+            is_complete: true,
+            open_until: Mono(0),
+        }
+    }
+
+    /// Runs jobs until there is none, and returns them.
+    fn converge(progress: &mut GateProgress, mut exists: bool, target: &GateTarget) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        while let Some(job) = progress.next_job(Mono(20_000), exists, Some(target)) {
+            progress.finish_job(Mono(20_000), true);
+            jobs.push(job);
+            exists = true;
+        }
+        jobs
+    }
+
+    #[test]
+    fn flushed_tables_are_restored_and_a_predecessors_are_kept() {
+        let cover = Job::Cover(target().addresses.into_values().collect());
+        let mut progress = GateProgress::default();
+        let kept = converge(&mut progress, true, &target());
+        assert_eq!(kept, std::slice::from_ref(&cover));
+        assert!(progress.is_ready);
+        let restored = converge(&mut progress, false, &target());
+        assert_eq!(restored, [Job::Install, cover]);
+    }
+
+    #[test]
+    fn gate_is_not_ready_after_a_failure_or_with_an_address_that_it_cannot_cover() {
+        let mut progress = GateProgress::default();
+        converge(&mut progress, false, &target());
+        progress.next_job(Mono(0), false, Some(&target()));
+        progress.finish_job(Mono(0), false);
+        assert!(!progress.is_ready);
+        assert_eq!(progress.next_job(Mono(1), true, Some(&target())), None);
+        assert_eq!(converge(&mut progress, true, &target())[0], Job::Install);
+        assert!(progress.is_ready);
+        let incomplete = GateTarget {
+            is_complete: false,
+            ..target()
+        };
+        converge(&mut progress, true, &incomplete);
+        assert!(!progress.is_ready);
+    }
+
+    #[test]
+    fn tables_that_are_not_needed_are_removed() {
+        let mut progress = GateProgress::default();
+        assert_eq!(progress.next_job(Mono(0), true, None), Some(Job::Remove));
+        progress.finish_job(Mono(0), true);
+        assert_eq!(progress.next_job(Mono(0), false, None), None);
+        assert!(progress.is_idle);
+    }
+}
