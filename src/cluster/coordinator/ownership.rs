@@ -187,6 +187,19 @@ impl<'a> OwnershipEntry<'a> {
         })
     }
 
+    /// Returns the write that withdraws a pending commitment, if there is one.
+    pub(super) fn withdraw_commitment_command(self) -> Option<Command> {
+        let keep = self.pending_commitment().map(|it| ExpiryCommitment {
+            on_loss: LeaseExpiryAction::Keep,
+            short_lease_ms: None,
+            is_gated: false,
+            ..it
+        })?;
+        Some(update(
+            keep.write_to(identity_element(self.node_id(), self.resource())),
+        ))
+    }
+
     /// Returns the write that records the commitment as fulfilled.
     pub(super) fn mark_fulfilled_command(self) -> Command {
         match self.commitment().map(|it| it.on_loss) {

@@ -242,6 +242,11 @@ impl World {
         let (node_id, Some(guard)) = (node.id.to_string(), &node.guard.state) else {
             return;
         };
+        // Nothing is expected of a node that has shut down, until it joins again.
+        let state = crate::coordinator::state_of(&newest.cib, node.id);
+        if state.is_some_and(|it| it.get("expected") == Some("down")) {
+            return;
+        }
         for owner in ownership::owners_on(&newest.cib, &node_id) {
             let rsc = owner.base_resource();
             if let (Some(recorded), Some(step)) =

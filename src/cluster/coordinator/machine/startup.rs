@@ -54,8 +54,14 @@ impl CoordinatorMachine {
     pub(super) fn join_commands(&self, id: NodeId) -> Vec<Command> {
         let startup = self.startup_of(id);
         let mut commands = Vec::new();
-        if join::state_of(&self.cib, id).is_some_and(|state| startup.has_rebooted(state)) {
-            commands.push(ownership::release_all(&id.to_string()));
+        let (state, node_id) = (join::state_of(&self.cib, id), id.to_string());
+        if state.is_some_and(|state| startup.has_rebooted(state)) {
+            commands.push(ownership::release_all(&node_id));
+        } else if state.is_some_and(|state| state.get("expected") == Some("down")) {
+            // The guard has exited with the shutdown. The next one knows nothing of the resources
+            // that were left running until they are probed, and the node then commits again.
+            let owners = ownership::owners_on(&self.cib, &node_id);
+            commands.extend(owners.filter_map(|it| it.withdraw_commitment_command()));
         }
         // A node of an older release reports no boot id, so clear any boot id that was recorded
         // while the node ran a newer release.

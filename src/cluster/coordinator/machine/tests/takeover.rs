@@ -305,6 +305,19 @@ fn late_fencing_covers_no_node_that_may_run_a_resource() {
 }
 
 #[test]
+fn commitment_from_before_a_shutdown_does_not_bind_the_next_daemon() {
+    let mut w = owned("false", STOPS);
+    let state = Element::new("node_state").with("id", "2");
+    w.step(Event::Peer(H2, PeerLiveness::Suspect { heard: true }));
+    w.write(&Command::modify("status", state.with("expected", "down")));
+    w.restart(2, 21, 0, false);
+    assert_eq!(w.state("2", "expected").as_deref(), Some("member"));
+    w.step(Event::Peer(H2, PeerLiveness::Expired));
+    w.lapsed(60_000, Some(60_000));
+    assert!(w.is_owned());
+}
+
+#[test]
 fn fabric_fenced_node_rejoins_only_after_reboot() {
     let mut w = owned("true", STOPS);
     w.restart(2, 21, 5, true);
