@@ -38,9 +38,21 @@ struct GateProgress {
     is_ready: bool,
     /// Whether the tables are certainly absent and not needed, so that there is nothing to check.
     is_idle: bool,
+    /// When this guard's last renewal ends.
+    renewed_until: Mono,
 }
 
 impl GateProgress {
+    /// Returns the time to set on the kernel's timer, or `None` to leave it expired.
+    fn next_renewal_ms(&mut self, now: Mono, target: Option<&GateTarget>) -> Option<u64> {
+        // Addresses that no longer depend on the lease may stay in the tables for a moment.
+        let bound = target.filter(|it| !it.addresses.is_empty());
+        let open_ms = bound.map_or(MAX_OPEN_MS, |it| it.open_until.since(now));
+        // An earlier renewal may outlast the lease, and is then cut short.
+        let before = std::mem::replace(&mut self.renewed_until, now.plus(open_ms));
+        (open_ms > 0 || before > now).then_some(open_ms)
+    }
+
     fn finish_job(&mut self, now: Mono, has_succeeded: bool) {
         self.retry_at = (!has_succeeded).then(|| now.plus(RETRY_DELAY_MS));
         self.covered = match self.running.take().filter(|_| has_succeeded) {
@@ -115,11 +127,7 @@ impl Gate {
             Err(TryRecvError::Empty) => {}
         }
         let now = Mono::now();
-        // Addresses that no longer depend on the lease may stay in the tables for a moment.
-        let open_ms = match target.filter(|it| !it.addresses.is_empty()) {
-            Some(target) => Some(target.open_until.since(now)).filter(|ms| *ms > 0),
-            None => Some(MAX_OPEN_MS),
-        };
+        let open_ms = self.progress.next_renewal_ms(now, target);
         let exists = self.timer.renew(open_ms);
         if let Some(job) = self.progress.next_job(now, exists, target) {
             let _ = self.jobs.send(job);
@@ -224,6 +232,14 @@ mod tests {
         };
         converge(&mut progress, true, &incomplete);
         assert!(!progress.is_ready);
+    }
+
+    #[test]
+    fn open_gate_closes_for_an_address_whose_lease_has_ended() {
+        let (mut progress, now) = (GateProgress::default(), Mono(5_000));
+        assert_eq!(progress.next_renewal_ms(now, None), Some(MAX_OPEN_MS));
+        assert_eq!(progress.next_renewal_ms(now, Some(&target())), Some(0));
+        assert_eq!(progress.next_renewal_ms(now, Some(&target())), None);
     }
 
     #[test]
