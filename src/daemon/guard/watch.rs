@@ -221,7 +221,7 @@ impl GuardState {
     pub(crate) fn decide(&self, now: Mono) -> GuardDecision {
         let removal = self
             .next_removal_deadline()
-            .filter(|_| self.removed_after < self.short_lease_start());
+            .filter(|_| self.removed_after < self.heard);
         if removal.is_some_and(|at| at <= now) {
             return GuardDecision::RemoveAddresses;
         }
@@ -312,7 +312,7 @@ impl GuardState {
     /// The tasks for [`GuardDecision::RemoveAddresses`]. The guard keeps tracking these addresses,
     /// because a start may be in progress.
     pub(crate) fn take_address_tasks(&mut self) -> Vec<StopTask> {
-        self.removed_after = self.short_lease_start();
+        self.removed_after = self.heard;
         let short = self
             .lease_bound_resources()
             .filter_map(|(call, step)| Some((call, self.removal_deadline(step?)?)));

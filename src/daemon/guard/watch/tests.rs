@@ -253,8 +253,11 @@ fn late_renewal_opens_the_gate_only_after_the_address_is_gone() {
     assert_eq!(state.decide(Mono(1_200)), GuardDecision::RemoveAddresses);
     assert_eq!(state.take_address_tasks().len(), 1);
     assert_eq!(open_until(&state), Mono(1_050), "the removal may fail");
+    assert_ne!(state.decide(Mono(1_210)), GuardDecision::RemoveAddresses);
+    state.handle_message(Mono(1_220), GuardMessage::Renewed(7_000, 1_220));
+    assert_eq!(state.decide(Mono(1_220)), GuardDecision::RemoveAddresses);
     state.on_addresses_removed();
-    assert_eq!(open_until(&state), Mono(1_300));
+    assert_eq!(open_until(&state), Mono(1_470));
 }
 
 #[test]
