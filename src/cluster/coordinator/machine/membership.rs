@@ -1,7 +1,6 @@
 //! Reconciles membership in the CIB with the failure detector on every step.
 
 use super::*;
-use crate::cib::status::node_state::NodeState;
 use crate::coordinator::ownership;
 use crate::seeded::{Bug, seeded};
 
@@ -655,8 +654,7 @@ impl CoordinatorMachine {
             self.peers.get(&id),
             Some(PeerLiveness::Suspect { .. } | PeerLiveness::Silent { .. })
         );
-        is_unresponsive
-            && join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
+        is_unresponsive && self.is_recorded_online(id)
     }
 
     /// Returns the nodes in doubt that this leader has never heard. Commands cannot be addressed to

@@ -131,7 +131,7 @@ impl CoordinatorMachine {
                 .any(|(node, _)| *node == id.to_string())
     }
 
-    fn is_recorded_online(&self, id: NodeId) -> bool {
+    pub(super) fn is_recorded_online(&self, id: NodeId) -> bool {
         join::state_of(&self.cib, id).is_some_and(|state| NodeState::read(state).is_active())
     }
 
