@@ -93,6 +93,10 @@ impl Machine {
                 .for_each(|op| op.withdraw(now, &mut out));
         }
         self.handle_event(now, event, &mut out);
+        // A cancellation of a local job must arrive before the job can start.
+        while let Some(message) = out.local_messages.pop_front() {
+            self.on_message(now, me.clone(), message, &mut out);
+        }
         loop {
             self.jobs.advance(now, &mut out);
             for operation in &mut self.operations {
