@@ -17,7 +17,7 @@ use crate::seeded::{Bug, seeded};
 use crate::terms::{Disks, NodeName, RscId, Term};
 
 pub(super) use self::cancellation::SUSPENDED_AFTER_MS;
-use self::confirmation::Confirmation;
+use self::confirmation::{Confirmation, RecentRequests};
 use super::delay;
 use super::device::{HostCheck, parse_host_list};
 use super::operation::WATCHDOG_AGENT;
@@ -53,6 +53,7 @@ pub(super) struct Jobs {
     jobs: Vec<Job>,
     queries: Vec<OpenQuery>,
     cancelled: VecDeque<(OpId, PeerRequestId)>,
+    recent: RecentRequests,
     power: BTreeMap<NodeName, power::PowerQuery>,
     next: u64,
 }
@@ -265,6 +266,9 @@ impl Jobs {
         run: DeviceRunRequest,
         out: &mut StepOutput,
     ) {
+        if !self.recent.record_request(&run) {
+            return;
+        }
         if self.cancelled.contains(&(run.op.clone(), run.ask)) {
             let response = FencerResponse::Ran(Err(Failure::withdrawn()));
             return out.send(&from, Message::Answer(run.ask, response));
@@ -292,13 +296,14 @@ impl Jobs {
             );
         }
         let action_name = action.as_str();
+        let confirmation = (from != *out.me).then(|| self.recent.confirmation(&from, &run.target));
         self.jobs.push(Job {
             device: run.device,
             action: action_name.to_owned(),
             timeout_ms: device.timeout_ms(action_name, run.timeout_ms),
             attempts_left: device.max_attempts(action_name),
             target: Some(run.target),
-            confirmation: (from != *out.me).then(|| Confirmation::received_at(now.mono)),
+            confirmation,
             kind: JobKind::Fence {
                 to: from,
                 op: run.op,
@@ -579,6 +584,8 @@ impl Jobs {
                 .filter_map(|id| self.capability(id, &query.query));
             let response = FencerResponse::Capable(self.incarnation, capable.collect());
             out.send(&query.from, Message::Answer(query.query.ask, response));
+            self.recent
+                .record_offer(now.mono, query.from, query.query.target);
         }
     }
 

@@ -1,5 +1,5 @@
-//! Confirmation of another node's fencing job that does not start at once: after a delay, a failed
-//! attempt, or a wait for a busy device.
+//! Confirmation of another node's fencing job that does not start at once: after a delay in the
+//! network or the configuration, a failed attempt, or a wait for a busy device.
 //!
 //! The cancellation may have been lost in the meantime, and the target may be healthy again. The
 //! job therefore starts only if its owner has just shown that the operation is open. The owner's
@@ -8,8 +8,10 @@
 use super::*;
 use crate::fencer::types::{Record, State};
 
-/// How long a request, or a confirmation of it, allows the agent to start.
+/// How long the response to a device query, or a confirmation, allows the agent to start.
 const VALID_MS: u64 = 1_000;
+/// Number of run requests remembered to detect duplicates.
+const MAX_REQUESTS: usize = 256;
 
 /// What is known about a job's operation.
 #[derive(Debug)]
@@ -19,10 +21,37 @@ pub(super) struct Confirmation {
     requested_at: Option<Mono>,
 }
 
-impl Confirmation {
-    pub(super) fn received_at(now: Mono) -> Self {
-        Self {
-            valid_until: now.plus(VALID_MS),
+/// The recent device queries and run requests of other nodes.
+#[derive(Debug, Default)]
+pub(super) struct RecentRequests {
+    /// When this node offered its devices, by requester and target.
+    offered_at: BTreeMap<(NodeName, NodeName), Mono>,
+    received: VecDeque<(OpId, PeerRequestId)>,
+}
+
+impl RecentRequests {
+    pub(super) fn record_offer(&mut self, now: Mono, to: NodeName, target: NodeName) {
+        self.offered_at.retain(|_, at| now.since(*at) < VALID_MS);
+        self.offered_at.insert((to, target), now);
+    }
+
+    /// Records a run request and returns whether it is new.
+    pub(super) fn record_request(&mut self, run: &DeviceRunRequest) -> bool {
+        let request = (run.op.clone(), run.ask);
+        let is_new = !self.received.contains(&request);
+        if is_new {
+            self.received.truncate(MAX_REQUESTS - 1);
+            self.received.push_front(request);
+        }
+        is_new
+    }
+
+    /// Returns the initial state of a job. A request may have been in transit for any time, so its
+    /// age counts from the offer that preceded it.
+    pub(super) fn confirmation(&self, from: &NodeName, target: &NodeName) -> Confirmation {
+        let offered_at = self.offered_at.get(&(from.clone(), target.clone()));
+        Confirmation {
+            valid_until: offered_at.map_or(Mono(0), |at| at.plus(VALID_MS)),
             requested_at: None,
         }
     }

@@ -6,7 +6,7 @@ mod takeover;
 
 use super::*;
 use crate::fencer::sbd_check;
-use crate::fencer::types::{AgentRun, DeviceRunRequest, FencerIncarnation};
+use crate::fencer::types::{AgentRun, DeviceRunRequest};
 use crate::fencer::{
     Device, DeviceCall, DeviceVerb, FenceAgentFeatures, FencerToolRequest, LevelTarget, RunId,
     State,
@@ -21,6 +21,8 @@ struct Network {
     /// Unfinished agent runs: node, run id, call.
     runs: Vec<(NodeName, RunId, AgentRun)>,
     log: Vec<String>,
+    /// The run requests that were sent to other nodes.
+    run_requests: Vec<DeviceRunRequest>,
     ms: u64,
     features: FenceAgentFeatures,
 }
@@ -35,6 +37,7 @@ impl Network {
             disconnected: BTreeSet::new(),
             runs: Vec::new(),
             log: Vec::new(),
+            run_requests: Vec::new(),
             ms: 0,
             features: FenceAgentFeatures {
                 actions: actions.map(str::to_owned).into(),
@@ -84,6 +87,9 @@ impl Network {
             };
             machine.step(now, event, &mut effects);
             for effect in effects {
+                if let Effect::Send(_, Message::Run(request)) = &effect {
+                    self.run_requests.push(request.clone());
+                }
                 match effect {
                     Effect::Send(to, message) if !self.disconnected.contains(&to) => {
                         todo.push_back((to, Event::Message(node.clone(), message)));
@@ -495,25 +501,15 @@ fn requests_of_deposed_leader_are_rejected() {
 fn offered_devices_are_void_after_lease_loss() {
     let mut net = Network::new(&["h1", "h2", "h3"]);
     net.configure(&["h2"], &[("f", &[("pcmk_host_list", "h3")])], &[]);
-    let run = DeviceRunRequest {
-        ask: PeerRequestId(9),
-        term: Some(Term(1)),
-        life: FencerIncarnation(1),
-        op: OpId {
-            owner: "h1".into(),
-            incarnation: 1,
-            number: 1,
-        },
-        device: "f".into(),
-        target: "h3".into(),
-        action: Action::Off,
-        timeout_ms: 1_000,
-        delay: PriorityDelay::None,
-    };
-    let run_request = Event::Message("h1".into(), Message::Run(run));
-    net.send_event("h2", run_request.clone());
+    net.fence("h1", "h3", Action::Off);
     assert_eq!(net.log(), "h2: f off h3");
     net.finish_run(0);
+    net.log();
+    let run = DeviceRunRequest {
+        ask: PeerRequestId(99),
+        ..net.run_requests.remove(0)
+    };
+    let run_request = Event::Message("h1".into(), Message::Run(run));
     // The request is delayed. A new leader may have readmitted h3 by now without h2 knowing.
     net.send_event("h2", Event::LeaseLost);
     net.send_event("h2", run_request);

@@ -58,6 +58,40 @@ fn suspended_coordinator_does_not_continue_its_operation() {
 }
 
 #[test]
+fn suspended_coordinator_does_not_start_a_job_that_waited_for_the_device() {
+    let mut net = Network::new(&["h1", "h2", "h3"]);
+    let one_at_a_time: &[_] = &[("pcmk_host_list", "h2 h3"), ("pcmk_action_limit", "1")];
+    net.configure(&["h1"], &[("f", one_at_a_time)], &[]);
+    net.fence("h1", "h2", Action::Off);
+    net.fence_unresponsive(Action::Off);
+    assert_eq!(net.log(), "h1: f off h2");
+    net.ms += 5_000;
+    net.finish_run(0);
+    assert_eq!(net.log(), format!("h1: done h2 by h1; {CANCELLED}"));
+}
+
+#[test]
+fn run_request_that_arrives_after_its_operation_does_not_fence() {
+    let runs_after = |delay_ms: u64, change: fn(&mut DeviceRunRequest)| {
+        let mut net = cluster();
+        net.configure(&["h2"], &[("f", ALL)], &[]);
+        net.fence_unresponsive(Action::Off);
+        net.finish_run(0);
+        let mut request = net.run_requests.remove(0);
+        change(&mut request);
+        net.ms += delay_ms;
+        net.send_event("h2", Event::Message("h1".into(), Message::Run(request)));
+        net.runs.len()
+    };
+    assert_eq!(runs_after(10, |_| {}), 0, "a duplicate");
+    assert_eq!(
+        runs_after(3_000, |it| it.ask.0 += 100),
+        0,
+        "a delayed request"
+    );
+}
+
+#[test]
 fn delayed_fencing_does_not_run_if_its_cancellation_was_lost() {
     let run_after = |interrupt: fn(&mut Network)| {
         let mut net = cluster();
