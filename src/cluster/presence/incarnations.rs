@@ -22,8 +22,8 @@ pub(super) struct SeenIncarnations {
     newest: u64,
     /// The highest sequence number seen from that incarnation.
     seq: u64,
-    /// Earlier incarnations, newest last.
-    former: VecDeque<u64>,
+    /// Earlier incarnations with their highest sequence numbers, newest last.
+    former: VecDeque<(u64, u64)>,
     /// Incarnation and sequence number of the heartbeats from `former` incarnations that were
     /// answered since `newest` was first seen.
     challenges: VecDeque<(u64, u64)>,
@@ -38,7 +38,8 @@ impl SeenIncarnations {
             // Sequence numbers keep rising across incarnations and start low again only after a
             // reboot. A reboot takes longer than the suspicion timeout, so a low number from a
             // recently heard node marks a stale heartbeat.
-            if self.former.contains(&incarnation) || (older && recent && self.newest != 0) {
+            let is_former = self.former.iter().any(|(it, _)| *it == incarnation);
+            if is_former || (older && recent && self.newest != 0) {
                 return false;
             }
             // Reject a slightly lower incarnation number, which belongs to an earlier incarnation
@@ -49,7 +50,7 @@ impl SeenIncarnations {
                 return false;
             }
             if self.newest != 0 {
-                self.former.push_back(self.newest);
+                self.former.push_back((self.newest, self.seq));
             }
             if self.former.len() > MAX_FORMER_INCARNATIONS {
                 self.former.pop_front();
@@ -65,8 +66,11 @@ impl SeenIncarnations {
     /// Returns whether a rejected heartbeat needs an empty response as a challenge. A delayed
     /// heartbeat from before a restart makes the current incarnation look like an earlier one.
     pub(super) fn challenge(&mut self, incarnation: u64, seq: u64) -> bool {
+        // A heartbeat that was answered before is no challenge: a delayed copy of the next one
+        // would acknowledge it.
+        let is_unanswered = |(it, last): &(u64, u64)| *it == incarnation && seq > *last;
         let is_due =
-            self.former.contains(&incarnation) && !self.challenges.contains(&(incarnation, seq));
+            self.former.iter().any(is_unanswered) && !self.challenges.contains(&(incarnation, seq));
         if is_due {
             self.challenges.truncate(MAX_CHALLENGES - 1);
             self.challenges.push_front((incarnation, seq));
@@ -79,8 +83,8 @@ impl SeenIncarnations {
     pub(super) fn record_acknowledgement(&mut self, incarnation: u64, acknowledged: u64) {
         if self.challenges.contains(&(incarnation, acknowledged)) {
             self.challenges.clear();
-            self.former.retain(|it| *it != incarnation);
-            self.former.push_back(self.newest);
+            self.former.retain(|(it, _)| *it != incarnation);
+            self.former.push_back((self.newest, self.seq));
             (self.newest, self.seq) = (incarnation, acknowledged);
         }
     }
@@ -89,6 +93,20 @@ impl SeenIncarnations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_response_to_an_unanswered_heartbeat_revives_an_incarnation() {
+        let (former, current) = (7 << 40, 3 << 40);
+        for (seq, is_revived) in [(100, false), (300, true)] {
+            let mut seen = SeenIncarnations::default();
+            assert!(seen.record_heartbeat(former, 200, false));
+            assert!(seen.record_heartbeat(current, 1_000, true));
+            assert!(!seen.record_heartbeat(former, seq, true));
+            seen.challenge(former, seq);
+            seen.record_acknowledgement(former, seq);
+            assert_eq!(seen.record_heartbeat(former, seq + 50, true), is_revived);
+        }
+    }
 
     #[test]
     fn delayed_heartbeat_does_not_revive_earlier_incarnation() {
