@@ -91,6 +91,8 @@ pub struct AttributeManager {
     online: BTreeSet<NodeId>,
     /// Incarnation last reported by each peer.
     incarnations: BTreeMap<NodeId, u64>,
+    /// The incarnation of each peer that a later one has replaced.
+    replaced: BTreeMap<NodeId, u64>,
     /// Boot id of each online peer, as the CIB last showed it.
     boots: BTreeMap<NodeId, String>,
     outboxes: BTreeMap<NodeId, Outbox>,
@@ -128,6 +130,7 @@ impl AttributeManager {
             witnesses: BTreeSet::new(),
             online: BTreeSet::from([me]),
             incarnations: BTreeMap::new(),
+            replaced: BTreeMap::new(),
             boots: BTreeMap::new(),
             outboxes: BTreeMap::new(),
             remotes: BTreeMap::new(),
@@ -698,12 +701,22 @@ impl AttributeManager {
     }
 
     fn on_peer_message(&mut self, now: CurrentTime, from: NodeId, message: Message) {
+        if self.replaced.get(&from) == Some(&message.born) {
+            return;
+        }
         // First message from a new incarnation: drop the values of the previous one.
-        let before = self.incarnations.insert(from, message.born);
-        if before.is_some_and(|previous| previous != message.born)
+        if let Some(previous) = self.incarnations.insert(from, message.born)
+            && previous != message.born
             && let Some(name) = self.members.get(&from).cloned()
         {
             self.drop_values(&name);
+            if previous < message.born {
+                self.replaced.insert(from, previous);
+            } else if let Some(outbox) = self.outboxes.get_mut(&from) {
+                // Either the message is delayed or the peer's clock was set back. The running
+                // incarnation's response settles that.
+                outbox.wants_values = true;
+            }
         }
         // A peer that is not yet known to be online gets this node's values later, when it comes
         // online.

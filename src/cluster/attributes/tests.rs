@@ -348,6 +348,35 @@ fn new_incarnation_drops_previous_values() {
 }
 
 #[test]
+fn delayed_message_of_an_earlier_incarnation_does_not_replace_current_values() {
+    let from_incarnation = |born: u64, value: &str| {
+        let mut two = Node::new(2);
+        two.step(Event::Cib(cib(&[1, 2])));
+        two.step(Event::Sent(NodeId(1), true));
+        let sent = message(&two.set("a", Some(value)));
+        Event::Told(NodeId(2), Message { born, ..sent })
+    };
+    let receiver = || {
+        let mut node = Node::new(1);
+        node.step(Event::Cib(cib(&[1, 2])));
+        node.step(Event::Sent(NodeId(2), true));
+        node
+    };
+    let mut node = receiver();
+    for (born, value) in [(10, "old"), (20, "new"), (10, "old")] {
+        node.step(from_incarnation(born, value));
+    }
+    assert_eq!(node.query("a", "n2").as_deref(), Some("new"));
+
+    let mut node = receiver();
+    node.step(from_incarnation(20, "new"));
+    let effects = node.step(from_incarnation(10, "old"));
+    assert!(message(&effects).want, "an unknown incarnation is checked");
+    node.step(from_incarnation(20, "new"));
+    assert_eq!(node.query("a", "n2").as_deref(), Some("new"));
+}
+
+#[test]
 fn externally_deleted_value_is_rewritten() {
     let mut node = Node::writer(1);
     let written = writes(&node.set("a", Some("1")));
