@@ -312,7 +312,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
         node: node::Machine::new(node_settings, Mono::now(), state.cib.clone(), state.index),
         raft: raft.clone(),
         peers,
-        presence,
+        presence: presence.clone(),
         suspect_ms: timing.presence.suspect_ms,
         announced_level: 0,
         announced_voters: presence::VoterConfigId::default(),
@@ -419,6 +419,7 @@ async fn run_node(options: &Options) -> anyhow::Result<()> {
             router_requests: &router_requests,
             shared: &shared,
             executor: &executor,
+            presence: &presence,
             shutdown_handle: &shutdown_handle,
             timeout: timing.leave,
         };

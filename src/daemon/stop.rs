@@ -24,11 +24,11 @@ use crate::cib::status::attribute;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::cib::{self, Cib};
 use crate::clock::{Mono, wall_s};
-use crate::executor;
 use crate::policy::facts;
 use crate::raft::Raft;
 use crate::terms::{NodeId, NodeName};
 use crate::xml::Element;
+use crate::{executor, presence};
 
 /// Timeout for recording the shutdown request in the CIB.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,11 +117,6 @@ pub(super) fn has_shutdown_request(cib: &Cib, me: NodeId) -> bool {
     let attributes = state.and_then(|state| state.child("transient_attributes"));
     let mut pairs = attributes.into_iter().flat_map(Element::descendants);
     pairs.any(|pair| pair.get("name") == Some("shutdown") && pair.get("value") != Some("0"))
-}
-
-/// Returns the write that requests a node's shutdown.
-pub(super) fn shutdown_request(node: &NodeIdentity, now_s: i64) -> cib::Command {
-    attribute::set(node, None, "shutdown", Some(&now_s.to_string()))
 }
 
 /// The outcome of a shutdown.
@@ -285,6 +280,7 @@ pub(super) struct GracefulShutdown<'a> {
     pub(super) router_requests: &'a mpsc::UnboundedSender<RouterRequest>,
     pub(super) shared: &'a Arc<SharedState>,
     pub(super) executor: &'a executor::driver::Handle,
+    pub(super) presence: &'a presence::Handle,
     pub(super) shutdown_handle: &'a ShutdownHandle,
     /// Shutdown timeout, unless `shutdown-escalation` is set.
     pub(super) timeout: Duration,
@@ -298,13 +294,17 @@ impl GracefulShutdown<'_> {
         self.shutdown_handle
             .set_wait_reason("requesting a graceful shutdown from the cluster");
         let identity = NodeIdentity::new(self.me, self.name.clone());
-        let request = shutdown_request(&identity, wall_s());
+        let requested_s = wall_s();
+        let request = || {
+            let incarnation = self.presence.snapshot().incarnation;
+            attribute::request_shutdown(&identity, incarnation, requested_s)
+        };
         let is_cluster_stop = is_cluster_stopping(&self.raft.local().cib, self.me);
         if !is_cluster_stop {
             // An earlier permission was for another request; resources may have started since.
             self.shared.leave.send_replace(false);
         }
-        let is_recorded = is_cluster_stop || self.write(request.clone()).await;
+        let is_recorded = is_cluster_stop || self.write(request()).await;
         if is_recorded {
             tracing::info!(
                 "requested a graceful shutdown; waiting for this node's resources to move away"
@@ -338,7 +338,7 @@ impl GracefulShutdown<'_> {
                 }
                 ShutdownStep::RepeatRequest => {
                     // After a failed write, this step follows again.
-                    self.write(request.clone()).await;
+                    self.write(request()).await;
                 }
                 ShutdownStep::Wait => {}
             }

@@ -8,12 +8,13 @@ use std::time::Duration;
 pub(super) use self::state::{DaemonExit, Shutdown};
 use super::world::{DaemonEvent, World};
 use super::writes::Waiter;
+use crate::cib::status::attribute;
 use crate::cib::status::node_state::{MembershipUpdate, NodeIdentity};
 use crate::executor;
 use crate::node::Event;
 use crate::stop::{
     ShutdownOutcome, ShutdownProgress, ShutdownSnapshot, ShutdownStep, UnmanagedCache,
-    has_shutdown_request, shutdown_request,
+    has_shutdown_request,
 };
 use crate::terms::Verb;
 
@@ -49,8 +50,10 @@ impl World {
     }
 
     fn write_shutdown_request(&mut self, n: usize) {
-        let identity = NodeIdentity::new(self.nodes[n].id, self.nodes[n].name.clone());
-        let request = shutdown_request(&identity, self.wall_s());
+        let node = &self.nodes[n];
+        let identity = NodeIdentity::new(node.id, node.name.clone());
+        let lease = node.daemon.presence.snapshot(node.local_time(self.now));
+        let request = attribute::request_shutdown(&identity, lease.incarnation, self.wall_s());
         let request = self.with_origin(n, request, "systole");
         self.write(n, request, None, Waiter::Shutdown);
     }

@@ -415,8 +415,10 @@ impl CoordinatorMachine {
                 continue;
             }
             if join::matches_desired(desired, state, expiry_policy) {
-                if let (PeerLiveness::Alive { .. }, DesiredMembership::Online(_)) = (peer, desired)
-                    && let Some(command) = self.missing_boot_id_command(id)
+                if let (PeerLiveness::Alive { incarnation }, DesiredMembership::Online(_)) =
+                    (peer, desired)
+                    && let Some(command) = (self.missing_boot_id_command(id))
+                        .or_else(|| join::stale_shutdown_command(state?, incarnation))
                 {
                     self.write(WritePurpose::Membership(id), command, effects);
                 }

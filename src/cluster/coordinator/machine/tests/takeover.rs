@@ -240,6 +240,22 @@ fn restarted_daemon_does_not_inherit_a_shutdown_request_that_commits_just_before
 }
 
 #[test]
+fn shutdown_request_that_commits_after_a_join_counts_only_for_its_own_incarnation() {
+    use crate::cib::status::{attribute, node_state::NodeIdentity};
+    let node = NodeIdentity::new("2", "h2");
+    for (request, is_kept) in [
+        (attribute::request_shutdown(&node, 20, 17), false),
+        (attribute::request_shutdown(&node, 21, 17), true),
+        (attribute::set(&node, None, "shutdown", Some("17")), true),
+    ] {
+        let mut w = owned("false", STOPS);
+        w.restart(2, 21, 5, true);
+        w.write(&request);
+        assert_eq!(w.attribute("2", "shutdown").is_some(), is_kept);
+    }
+}
+
+#[test]
 fn tickets_are_dropped_only_when_no_member_stayed_up() {
     for (resumed, is_kept) in [(true, true), (false, false)] {
         let mut w = owned("false", STOPS);
