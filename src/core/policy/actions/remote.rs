@@ -95,23 +95,31 @@ impl ActionScheduler<'_> {
                 continue;
             }
             if action.task == Task::START {
-                for stop in self
-                    .plan
-                    .with_key(rsc, ActionKey::non_recurring(Task::STOP))
-                {
-                    if self.plan.get(stop).node.is_some_and(|from| from != node) {
-                        self.order(
-                            OrderingSide::task(connection, Task::START),
-                            OrderingSide::action(stop),
-                            EdgeKinds::ORD,
-                        );
-                    }
-                }
+                self.order_stops_after_connection(rsc, node, connection);
             }
             match facts.rscs[connection].launcher {
                 Some(launcher) => self.order_on_guest(idx, node, connection, launcher),
                 None => self.order_on_remote(idx, node, connection),
             }
+        }
+    }
+
+    /// Keeps a resource that moves to a remote node running until the connection has started.
+    fn order_stops_after_connection(&mut self, rsc: RscIdx, to: NodeIdx, connection: RscIdx) {
+        let actions = |rsc, task| self.plan.with_key(rsc, ActionKey::non_recurring(task));
+        let (local, elsewhere): (Vec<ActIdx>, Vec<ActIdx>) = (actions(rsc, Task::STOP).into_iter())
+            .filter(|stop| self.plan.get(*stop).node.is_some())
+            .partition(|stop| self.plan.get(*stop).node == Some(to));
+        // A migration that waits for one stop of a resource waits for all of them.
+        if !local.is_empty() && !actions(connection, Task::MIGRATE_TO).is_empty() {
+            return;
+        }
+        for stop in elsewhere {
+            self.order(
+                OrderingSide::task(connection, Task::START),
+                OrderingSide::action(stop),
+                EdgeKinds::ORD,
+            );
         }
     }
 
