@@ -288,7 +288,7 @@ impl World {
         let mut effects = Vec::new();
         self.nodes[n].daemon.executor.step(now, event, &mut effects);
         if let Some(requested) = requested
-            && !(effects.iter()).any(|e| matches!(e, executor::Effect::Refused(..)))
+            && !effects.iter().any(|it| requested.is_rejected_by(it))
         {
             self.record_command_accepted(requested);
         }

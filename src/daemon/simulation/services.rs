@@ -89,12 +89,16 @@ impl World {
             _ => return AgentOutcome::Works,
         };
         self.trace(format_args!("{} agent of {rsc} will fail", n + 1));
+        self.record_agent_failure(n, is_stop);
+        outcome
+    }
+
+    fn record_agent_failure(&mut self, n: usize, is_stop: bool) {
         self.checks.agents_failed = true;
         self.checks.burst.has_moved_services = true;
         if is_stop {
             self.checks.burst.disturb(n);
         }
-        outcome
     }
 
     /// Returns how long a service takes to stop or to be demoted, in milliseconds.
@@ -136,7 +140,9 @@ impl World {
 
     /// Kills a hung agent. The agent call has had no effect on the resource.
     pub(super) fn time_out_agent_call(&mut self, n: usize, run: RunId) {
-        if self.nodes[n].daemon.runs.remove(&run).is_some() {
+        if let Some((_, task)) = self.nodes[n].daemon.runs.remove(&run) {
+            // The call may have begun in an earlier burst.
+            self.record_agent_failure(n, task == "stop");
             let outcome = executor::Outcome::failed(ExecStatus::TimedOut, OcfExit::ERROR, "hung");
             self.step_executor(n, executor::Event::Ended(run, outcome));
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 pub(super) use self::state::{IssuedCommand, TermHistory};
 use super::node::{Standing, node_index};
 use super::world::World;
+use crate::cib::status::node_state::NodeState;
 use crate::coordinator::{self, CommandAuthority};
 use crate::executor;
 use crate::fencer::DeviceRunRequest;
@@ -32,6 +33,7 @@ impl World {
     pub(super) fn check_term_after_restart(&mut self, n: usize, term: u64) {
         let (node, now) = (&self.nodes[n], self.now);
         let before = self.checks.terms.voted.get(&n).copied().unwrap_or(0);
+        self.checks.terms.restarted_in = self.checks.terms.restarted_in.max(term);
         if term < before {
             self.checks.record_violation(format!(
                 "S7: {} restarts in term {term} at {now}, after it voted in term {before}",
@@ -49,6 +51,8 @@ impl World {
         let term = leadership.term.0;
         let terms = &mut self.checks.terms;
         let before = terms.leaders.range(..term).next_back();
+        // A candidate that returns with a newer term deposes any leader.
+        let before = before.filter(|(term, _)| **term >= terms.restarted_in);
         let before = before.map(|(_, leader)| *leader);
         let led_at = before.and_then(|before| terms.led_at.get(&before).copied());
         let new = !terms.leaders.contains_key(&term);
@@ -245,13 +249,28 @@ impl World {
         let recorded = self.recorded_incarnation(n, victim);
         (self.checks.terms.fencing_requested).insert((n, victim), recorded);
         let reported = self.checks.terms.reported_dead.get(&(n, victim)).copied();
-        if reported == Some(self.nodes[victim].incarnation) && !self.nodes[victim].powered {
+        if reported == Some(self.nodes[victim].incarnation)
+            && !self.nodes[victim].powered
+            && !self.is_connection_host_unfenced(n, target)
+        {
             self.checks.record_violation(format!(
                 "S4: h{} requested fencing of {target} at {}, which it already knew to be dead",
                 n + 1,
                 self.now
             ));
         }
+    }
+
+    /// Whether the CIB of node `n` has a remote node's connection on a lost member. Every plan then
+    /// fences both, as Pacemaker's scheduler does, because the member could reconnect.
+    fn is_connection_host_unfenced(&self, n: usize, remote: &NodeName) -> bool {
+        let states = self.nodes[n].cib().status().into_iter();
+        let states = states.flat_map(|status| status.children_named("node_state"));
+        let mut lost = states.filter(|state| !NodeState::read(state).is_active());
+        lost.any(|state| {
+            let mut history = state.descendants().filter(|it| it.is("lrm_resource"));
+            history.any(|it| it.id() == Some(remote.as_str()))
+        })
     }
 
     /// Returns the incarnation of `victim` in the CIB of node `n`.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::executor::{CommandRejection, Effect};
+
 /// A command for an executor. Holds the node, resource, task and term, and the incarnation that the
 /// node had when the command was issued.
 #[derive(Debug)]
@@ -11,6 +13,16 @@ pub(in crate::simulation) struct IssuedCommand {
     pub(super) incarnation: u64,
 }
 
+impl IssuedCommand {
+    /// Whether an effect of this command rejects it, rather than a queued command of an older term.
+    pub(in crate::simulation) fn is_rejected_by(&self, effect: &Effect) -> bool {
+        match effect {
+            Effect::Refused(_, CommandRejection::OldTerm { got, .. }) => got.0 == self.term,
+            effect => matches!(effect, Effect::Refused(..)),
+        }
+    }
+}
+
 /// The observed history of terms and incarnations.
 #[derive(Debug, Default)]
 pub(in crate::simulation) struct TermHistory {
@@ -18,6 +30,8 @@ pub(in crate::simulation) struct TermHistory {
     pub(super) leaders: BTreeMap<u64, usize>,
     /// The newest term in which each node has sent a vote.
     pub(super) voted: BTreeMap<usize, u64>,
+    /// The newest term with which a node has restarted.
+    pub(super) restarted_in: u64,
     /// The term of the last request to run a fence device, by delegate and target.
     pub(super) delegated: BTreeMap<(usize, usize), u64>,
     /// When each node was last the leader.
