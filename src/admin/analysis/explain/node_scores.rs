@@ -80,6 +80,13 @@ pub(super) fn node_obstacle(outcome: &Outcome, node: NodeIdx) -> Option<NodeObst
     }
 }
 
+/// If the resource is the connection to a remote node that is shutting down, says so.
+pub(super) fn why_connection_ends(outcome: &Outcome, rsc: RscIdx) -> Option<String> {
+    let mut nodes = outcome.facts.nodes.iter();
+    let node = nodes.find(|it| it.connection == Some(rsc) && it.shutdown)?;
+    Some(format!("the remote node {} is shutting down", node.name))
+}
+
 /// Returns why an online or remote node must be fenced. Returns `None` for a lost cluster node,
 /// whose state already explains the fencing.
 pub(super) fn why_fenced(outcome: &Outcome, node: NodeIdx) -> Option<String> {

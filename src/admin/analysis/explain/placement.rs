@@ -26,6 +26,9 @@ impl RootCauseSearch<'_> {
     /// Explains why no node can run the resource.
     pub(super) fn why_unplaced(&mut self, rsc: RscIdx) -> Option<String> {
         let outcome = self.outcome;
+        if let Some(why) = node_scores::why_connection_ends(outcome, rsc) {
+            return Some(why);
+        }
         // A ban that applies to all nodes is the cause.
         let mut entry = outcome.causes.scores.iter();
         if let Some(ban) = entry.find(|it| {
@@ -123,6 +126,13 @@ impl RootCauseSearch<'_> {
             && let Some(why) = self.why_start_unrunnable(rsc)
         {
             return Some(why);
+        }
+        // The resource has a node, so scores are not what keeps it from running.
+        if let Some(name) = cause_text::assigned_node(outcome, rsc).map(|it| &facts.nodes[it].name)
+            && (nodes.iter()).any(|it| it.name == name.as_str() && it.obstacle.is_none())
+        {
+            let no_quorum = Cause::Option("no-quorum-policy");
+            return (!facts.quorate).then(|| cause_text::describe_cause(outcome, &no_quorum));
         }
         nodes.iter_mut().for_each(NodeEvaluation::ensure_obstacle);
         let obstacles = node_scores::format_obstacles(&nodes);
@@ -356,6 +366,11 @@ impl RootCauseSearch<'_> {
             else {
                 continue;
             };
+            if outcome.facts.top_of(*with) == outcome.facts.top_of(rsc)
+                && let Some(why) = self.why_dependent_leaves(rsc, node)
+            {
+                return Some(why);
+            }
             let leaves = outcome.facts.leaves(*with);
             let is_promoted =
                 |leaf: &&RscIdx| outcome.plan.now.rscs[**leaf].next_role == Role::Promoted;
@@ -414,6 +429,21 @@ impl RootCauseSearch<'_> {
             }
         }
         None
+    }
+
+    /// Explains a ban that a group member inherits from a resource which is colocated with the group.
+    /// The scores name only the member that passed it on, so this looks for a banned resource that
+    /// makes the same move.
+    fn why_dependent_leaves(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let to = cause_text::assigned_node(outcome, rsc)?;
+        let (other, ban) = outcome.placed.iter().find_map(|(other, on)| {
+            let follows = *on == Some(to) && outcome.facts.rscs[*other].active.contains(&node);
+            let ban = follows.then(|| node_scores::own_ban(outcome, *other, node))??;
+            Some((*other, ban))
+        })?;
+        self.chain.push(other);
+        Some(cause_text::describe_contribution(outcome, ban, other))
     }
 
     /// Finds the nearest colocated resource that is itself banned from the node. The direction in

@@ -25,8 +25,6 @@ const SAMPLE_RATE: u64 = 8;
 const MAX_SAMPLE_BYTES: u64 = 20_000;
 /// Maximum number of suggestions to follow in a row.
 const MAX_STEPS: usize = 5;
-/// Known violations of each property in all inputs, as `PROPERTY INPUT` lines.
-const KNOWN_GAPS: &str = include_str!("known-gaps.txt");
 
 const PROPERTIES: [&str; 4] = ["every-node", "reaches-goal", "promotion", "undo"];
 
@@ -57,7 +55,8 @@ fn names_every_node(outcome: &Outcome, reasons: &str) -> bool {
 }
 
 /// Whether applying a suggestion achieves the suggestion's goal. If the suggestion reports a
-/// further obstacle, also applies the first suggestion for that obstacle, and so on.
+/// further obstacle, also applies the first suggestion for that obstacle, and so on. The last
+/// obstacle may be one that no command removes, if the explanation names the event that does.
 fn reaches_goal(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange) -> bool {
     let id = goal_id(&context.outcome, rsc);
     let mut next = apply(context, change);
@@ -71,11 +70,16 @@ fn reaches_goal(context: &ExplainContext, rsc: RscIdx, change: &SuggestedChange)
             .outcome
             .facts
             .rsc_by_id(cause_text::id(&context.outcome, rsc));
-        let following = same
-            .filter(|_| has_next)
-            .map(|it| explain(&current, it).all_changes);
-        let Some(following) = following.and_then(|it| it.into_iter().next()) else {
+        let Some(summary) = same.filter(|_| has_next).map(|it| explain(&current, it)) else {
             return false;
+        };
+        let Some(following) = summary.all_changes.into_iter().next() else {
+            let events = [
+                "is resolved when ",
+                "No action is needed",
+                "votes are missing",
+            ];
+            return events.iter().any(|it| summary.head.contains(it));
         };
         has_next = following.then.is_some();
         next = apply(&current, &following);
@@ -213,7 +217,7 @@ fn explanations_of_recorded_inputs_have_the_properties() {
             counts[property].0 += usize::from(holds);
             counts[property].1 += 1;
             let key = format!("{} {name}", PROPERTIES[property]);
-            if !holds && !KNOWN_GAPS.lines().any(|line| line == key) {
+            if !holds {
                 unknown.push(format!("{key}: {text}"));
             }
         }

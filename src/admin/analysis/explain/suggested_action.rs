@@ -23,6 +23,8 @@ pub(super) enum SuggestedAction {
     Start(String),
     /// Make a resource managed.
     Manage(String),
+    /// Make a resource unmanaged, so that it stays as it is.
+    Unmanage(String),
     /// Clean up a resource's failures.
     CleanUp(String),
     /// Discard a resource's history and probe it again.
@@ -92,6 +94,7 @@ impl fmt::Display for SuggestedAction {
         match self {
             SuggestedAction::Start(rsc) => write!(f, "resource start {rsc}"),
             SuggestedAction::Manage(rsc) => write!(f, "resource manage {rsc}"),
+            SuggestedAction::Unmanage(rsc) => write!(f, "resource unmanage {rsc}"),
             SuggestedAction::CleanUp(rsc) => write!(f, "resource cleanup {rsc}"),
             SuggestedAction::Refresh(rsc) => write!(f, "resource refresh {rsc}"),
             SuggestedAction::EndMaintenance(rsc) => write!(f, "resource maintenance {rsc} off"),
@@ -153,6 +156,9 @@ impl SuggestedAction {
     pub(super) fn precondition(&self) -> Option<&'static str> {
         match self {
             SuggestedAction::Grant(_) => Some("only if no other site holds the ticket"),
+            SuggestedAction::Unmanage(_) => {
+                Some("only as a temporary measure, because a failure is then not recovered")
+            }
             SuggestedAction::Capacity { .. } => Some("only if the node really has that capacity"),
             SuggestedAction::Promote { .. } => Some("only if that node has the newest data"),
             SuggestedAction::DeleteSafeguard(_, purpose) => Some(match purpose {
@@ -181,6 +187,7 @@ impl SuggestedAction {
         let object = match self {
             SuggestedAction::Start(it)
             | SuggestedAction::Manage(it)
+            | SuggestedAction::Unmanage(it)
             | SuggestedAction::CleanUp(it)
             | SuggestedAction::Refresh(it)
             | SuggestedAction::EndMaintenance(it)
@@ -213,6 +220,7 @@ impl SuggestedAction {
         match self {
             SuggestedAction::Start(rsc) => meta(access, rsc, "target-role", "Started"),
             SuggestedAction::Manage(rsc) => meta(access, rsc, "is-managed", "true"),
+            SuggestedAction::Unmanage(rsc) => meta(access, rsc, "is-managed", "false"),
             SuggestedAction::CleanUp(rsc) => {
                 resource::clean_up(access, Some(rsc), None, false).map(|done| done.changed)
             }

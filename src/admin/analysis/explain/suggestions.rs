@@ -290,7 +290,7 @@ pub(super) fn find_fixes(
 ) -> Vec<SuggestedChange> {
     let outcome = &runner.context.outcome;
     let rsc = chain[0];
-    if goal.is_reached(outcome, goal_id(outcome, rsc)) {
+    if goal.is_reached(outcome, goal_id(outcome, rsc)) || outcome.facts.rscs[rsc].flags.removed {
         return Vec::new();
     }
     let node = match goal {
@@ -389,6 +389,22 @@ pub(super) fn undo_stop(
     Some(build_suggestion(outcome, chain[0], &goal, commands, why))
 }
 
+/// Returns the change that keeps a resource as it is by making it unmanaged. `goal` is its current
+/// state.
+pub(super) fn hold_in_place(
+    runner: &mut DryRunner<'_>,
+    rsc: RscIdx,
+    goal: &Goal,
+) -> Option<SuggestedChange> {
+    let outcome = &runner.context.outcome;
+    let target = command_target_id(outcome, rsc).to_owned();
+    let commands = vec![SuggestedAction::Unmanage(target)];
+    // The search for milder changes may have used up the dry runs.
+    runner.remaining_runs += 1;
+    let holds = runner.achieves_goal(&commands, rsc, goal);
+    holds.then(|| build_suggestion(outcome, rsc, goal, commands, ""))
+}
+
 /// Returns a minimal subset of `candidates` that would cancel the planned fencing of a node.
 pub(super) fn avoid_fencing(
     runner: &mut DryRunner<'_>,
@@ -457,8 +473,9 @@ fn find_partial_fix(
     let named_in_cause = candidates
         .iter()
         .filter(|action| action.is_mentioned_in(why) || why.contains("it is"));
+    // A change that does not reach the goal must be harmless.
     for action in named_in_cause
-        .filter(|action| action.invasiveness() < 2)
+        .filter(|action| action.invasiveness() == 0 && !action.discards_history())
         .take(MAX_HIDDEN_CAUSES)
     {
         let commands = vec![action.clone()];

@@ -34,6 +34,9 @@ const JOINING_NODE_SUFFIX: &str = " is joining";
 /// Start of the sentence that says why a planned action has no remedy.
 pub(super) const NO_REMEDY_PREFIX: &str = "No command prevents this: ";
 
+const NOTHING_FOUND_TEXT: &str =
+    "None of the changes that were tried on a copy of the CIB prevents this.";
+
 /// An explanation, in display order.
 pub(super) struct ExplanationSummary {
     /// The opening sentence: planned outcome and root cause. `crm status` and the log show the same
@@ -214,7 +217,19 @@ pub(super) fn build_summary(
         _ => true,
     };
     if !is_prevented && !planned.blocked && only.is_none() {
-        more.push(describe_no_remedy(outcome, chain));
+        let goal = match planned.action {
+            PlannedActionKind::Demote => Some(goal_for(outcome, rsc, &planned)),
+            _ => stays,
+        };
+        if let Some(reason) = why_no_remedy(outcome, chain) {
+            more.push(format!("{NO_REMEDY_PREFIX}{reason}."));
+        } else if let Some(hold) = goal.and_then(|it| suggestions::hold_in_place(runner, rsc, &it))
+        {
+            changes.push(hold.clone());
+            fixes.push(hold);
+        } else {
+            more.push(NOTHING_FOUND_TEXT.to_owned());
+        }
     }
     ExplanationSummary {
         sentence,
@@ -335,7 +350,7 @@ fn explain_missing_promotion(
 }
 
 /// Says why no command prevents the planned stop, move or demotion of the first resource in `chain`.
-fn describe_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> String {
+fn why_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> Option<String> {
     let facts = &outcome.facts;
     let leaves = chain.iter().flat_map(|rsc| facts.leaves(*rsc));
     let mut active = leaves.filter(|rsc| !facts.rscs[*rsc].active.is_empty());
@@ -353,14 +368,10 @@ fn describe_no_remedy(outcome: &Outcome, chain: &[RscIdx]) -> String {
             (it.active.len() > 1, "is active on several nodes"),
         ];
         let own = states.into_iter().find(|(applies, _)| *applies);
-        of_node.or_else(|| own.map(|(_, state)| format!("{} {state}", it.id)))
+        let own = own.map(|(_, state)| format!("{} {state}", it.id));
+        (of_node.or(own)).or_else(|| node_scores::why_connection_ends(outcome, rsc))
     });
-    match reason.or_else(|| (!facts.quorate).then(|| "there is no quorum".to_owned())) {
-        Some(reason) => format!("{NO_REMEDY_PREFIX}{reason}."),
-        None => {
-            "None of the changes that were tried on a copy of the CIB prevents this.".to_owned()
-        }
-    }
+    reason.or_else(|| (!facts.quorate).then(|| "there is no quorum".to_owned()))
 }
 
 /// For a problem that no `crm` command fixes, names the nodes that must rejoin. Changing
