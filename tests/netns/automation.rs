@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use rustix::process::Signal;
 use systole::demo::cluster::{Cluster, Prober};
 use systole::demo::lab::Lab;
 
@@ -107,11 +108,28 @@ fn run_playbook(cluster: &Cluster<'_>, dir: &Path, options: &[&str]) -> (bool, S
             if is_wanted && cluster.daemon(&host).is_none() {
                 cluster.start_daemon(&host).unwrap();
             }
+            reload_if_requested(cluster, &host);
         }
         thread::sleep(Duration::from_millis(50));
     }
     let output = fs::read_to_string(dir.join("log")).unwrap();
     (playbook.wait().unwrap().success(), output)
+}
+
+fn reload_if_requested(cluster: &Cluster<'_>, host: &str) {
+    let file = |host: &str, name: &str| cluster.lab.dir().join(host).join(name);
+    if !file(host, "reload").exists() {
+        return;
+    }
+    let (daemon, limit) = (cluster.daemon(host).unwrap(), Duration::from_secs(30));
+    cluster.signal_daemon(host, Signal::USR2).unwrap();
+    cluster.lab.wait_for_exit(&daemon, limit).unwrap();
+    thread::sleep(Duration::from_secs(1));
+    cluster.start_daemon(host).unwrap();
+    fs::rename(file(host, "reload"), file(host, "reloaded")).unwrap();
+    for other in cluster.lab.names() {
+        assert!(!file(&other, "reload").exists(), "overlapping reloads");
+    }
 }
 
 fn ansible_builds_a_cluster_and_then_changes_nothing() {
@@ -138,6 +156,13 @@ fn ansible_builds_a_cluster_and_then_changes_nothing() {
     let (ok, output) = run_playbook(&cluster, &dir, &[]);
     assert!(ok && output.matches("changed=0").count() == 3, "{output}");
     assert_eq!(cluster.crm("host3", &["cib", "log"]).unwrap(), history);
+
+    let changed = r##"{"systole_settings": "# changed"}"##;
+    let (ok, output) = run_playbook(&cluster, &dir, &["--extra-vars", changed]);
+    assert!(ok, "{output}");
+    for host in lab.names() {
+        assert!(lab.dir().join(host).join("reloaded").exists(), "{output}");
+    }
 }
 
 /// Returns a shell script that does what cloud-init does for `write_files` and `runcmd`.

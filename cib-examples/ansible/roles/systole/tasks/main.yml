@@ -9,7 +9,7 @@
     dest: "{{ systole_settings_file }}"
     mode: "0644"
   when: systole_settings | length > 0
-  notify: Reload the daemon
+  register: systole_settings_written
 
 - name: Find out which hosts are members
   ansible.builtin.stat:
@@ -49,4 +49,11 @@
 - name: Set up the membership and the configuration
   ansible.builtin.import_tasks: cluster.yml
   # Check mode cannot predict the results of these commands.
+  when: not ansible_check_mode
+
+- name: Reload the daemons, one at a time
+  ansible.builtin.include_tasks: reload.yml
+  loop: "{{ ansible_play_batch }}"
+  loop_control:
+    loop_var: systole_reloaded_host
   when: not ansible_check_mode
