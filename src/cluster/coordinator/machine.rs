@@ -144,6 +144,8 @@ struct Transition {
     deferred_shutdown: Option<TransitionKey>,
     /// Whether the graph shuts down a node.
     has_shutdown: bool,
+    /// Whether anything other than a rejected command has aborted the transition.
+    has_new_input: bool,
     /// Nodes that are going down because of an action in this graph. Only actions that have already
     /// started are included.
     downed: Vec<String>,
@@ -381,6 +383,7 @@ impl CoordinatorMachine {
         match &mut self.state {
             State::Executing(_) if seeded(Bug::NoAbort) => {}
             State::Executing(t) => {
+                t.has_new_input |= abort.text != backoff::REJECTED;
                 if t.abort.is_none() {
                     effects.push(Effect::Say(format!(
                         "transition {} aborted: {}{}{detail}",
@@ -527,6 +530,7 @@ impl CoordinatorMachine {
             number,
             began: now,
             has_shutdown,
+            has_new_input: false,
             execution: GraphExecution::new(graph),
             abort: None,
             deferred_shutdown: None,
@@ -629,6 +633,12 @@ impl CoordinatorMachine {
             took_ms: now.since(t.began),
         });
         let completion = t.abort.as_ref().map_or(Completion::Done, |a| a.completion);
+        let is_futile = t.abort.is_some() && !t.has_new_input && !t.execution.made_progress();
+        if let Some(wait_ms) = self.repeats.record_outcome(is_futile) {
+            let at = now.plus(wait_ms);
+            self.recheck_at = Some(self.recheck_at.map_or(at, |other| other.min(at)));
+            return;
+        }
         match completion {
             Completion::Restart => self.request_plan(PlanReason::StateChanged),
             Completion::Done | Completion::Stop => {

@@ -309,6 +309,16 @@ impl GraphExecution {
             .any(|(s, state)| *state == SynapseState::Done && s.action.kind != ActionKind::Pseudo)
     }
 
+    /// Like `completed_real_action`, but without cancellations, which plans may repeat.
+    pub(super) fn made_progress(&self) -> bool {
+        let mut synapses = self.graph.synapses.iter().zip(&self.states);
+        synapses.any(|(s, state)| {
+            *state == SynapseState::Done
+                && s.action.kind != ActionKind::Pseudo
+                && s.action.task != Verb::Cancel
+        })
+    }
+
     /// Whether all actions succeeded.
     pub(super) fn is_complete(&self) -> bool {
         self.states.iter().all(|s| *s == SynapseState::Done)

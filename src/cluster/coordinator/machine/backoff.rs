@@ -25,11 +25,19 @@ const BACKOFF_RANGE_MS: (u64, u64) = (10_000, 900_000);
 /// approval was lost.
 pub(super) const SHUTDOWN_RETRY_MS: u64 = 10_000;
 
+/// The abort reason for a command that a node has rejected.
+pub(super) const REJECTED: &str = "Action not carried out";
+/// Number of transitions in a row that may end in nothing but rejections, and the pause after each
+/// further one. It is short, because the end of a rejection's cause may not be an event.
+const REJECTIONS_BEFORE_PAUSE: u32 = 10;
+const REJECTION_PAUSE_MS: u64 = 2_000;
+
 /// Counts consecutive repeats of the latest plan.
 #[derive(Debug, Default)]
 pub(super) struct RepeatTracker {
     actions: Vec<String>,
     count: u32,
+    rejections: u32,
 }
 
 impl RepeatTracker {
@@ -47,6 +55,16 @@ impl RepeatTracker {
         let doublings = self.count.checked_sub(REPEATS_BEFORE_BACKOFF)?;
         let (first, longest) = BACKOFF_RANGE_MS;
         Some(first.saturating_mul(1 << doublings.min(20)).min(longest))
+    }
+
+    /// Records whether a transition ended in nothing but rejections. Returns the pause in
+    /// milliseconds if the next plan must wait.
+    pub(super) fn record_outcome(&mut self, is_rejected: bool) -> Option<u64> {
+        self.rejections = match is_rejected {
+            true => self.rejections.saturating_add(1),
+            false => 0,
+        };
+        (self.rejections > REJECTIONS_BEFORE_PAUSE).then_some(REJECTION_PAUSE_MS)
     }
 
     /// Whether the previous plan contained this action.

@@ -169,7 +169,7 @@ impl CoordinatorMachine {
         };
         if t.execution.is_in_flight(id) {
             t.execution.fail(id);
-            self.abort(Abort::restart("Action not carried out"), reason, effects);
+            self.abort(Abort::restart(backoff::REJECTED), reason, effects);
         }
     }
 

@@ -511,6 +511,27 @@ fn rejected_command_triggers_replan() {
 }
 
 #[test]
+fn commands_that_keep_being_rejected_are_retried_after_a_pause() {
+    let mut w = World::new(&[]);
+    w.lead();
+    let reject_next = |w: &mut World| {
+        w.plan(vec![run(1, "start", 2, &[])]);
+        let plans_before = w.plan_requests.len();
+        w.step(Event::NotDone {
+            key: w.commands.last().unwrap().key.clone(),
+            why: "no connection".into(),
+        });
+        w.plan_requests.len() > plans_before
+    };
+    assert!((0..10).all(|_| reject_next(&mut w)));
+    assert!(!reject_next(&mut w));
+    let plans_before = w.plan_requests.len();
+    w.now = w.now.plus(2_000);
+    w.step(Event::Tick);
+    assert_eq!(w.plan_requests.len(), plans_before + 1);
+}
+
+#[test]
 fn new_incarnation_fails_in_flight_commands() {
     let mut w = World::new(&[]);
     w.lead();
