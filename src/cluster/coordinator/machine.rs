@@ -325,6 +325,11 @@ impl CoordinatorMachine {
         if authority == self.authority {
             return;
         }
+        if let CommandAuthority::Leader(term) = self.authority {
+            effects.push(Effect::Say(format!(
+                "this node is no longer DC of term {term}"
+            )));
+        }
         self.save_interrupted_commands();
         self.withdraw_fencing(effects);
         // No other state carries over when the command authority changes: start from the CIB alone.

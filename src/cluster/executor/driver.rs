@@ -366,8 +366,9 @@ impl ExecutorDriver {
                     if let Report::Result(result) = &*report {
                         let failure = self.agent_output.record_result(result, now.wall_s);
                         record_result_metrics(result, failure.is_some());
-                        if let Some(failure) = failure {
-                            log_failure(&failure);
+                        match failure {
+                            Some(failure) => log_failure(&failure),
+                            None => log_success(result),
                         }
                     }
                     reports.push(*report);
@@ -816,6 +817,15 @@ fn agent_not_found_outcome(call: &Invocation, error: &AgentLookupError) -> Outco
         "failed to run agent for {operation} of {resource}: {error}"
     );
     Outcome::failed(status, rc, error.to_string())
+}
+
+/// Logs a successful operation that has changed the resource's state.
+fn log_success(result: &Execution) {
+    let (op, node) = (&result.op, &result.node);
+    if !result.failed() && !matches!(op.task, Verb::Monitor | Verb::Notify) {
+        let ms = result.exec_ms.unwrap_or(0);
+        tracing::info!(%node, resource = %op.rsc, operation = %op, "{op} on {node} succeeded in {ms} ms");
+    }
 }
 
 /// Logs a failure with the agent's output at a level that is enabled by default.
