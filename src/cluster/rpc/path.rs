@@ -243,7 +243,15 @@ impl PathMonitor {
 
     fn record_failure(&self, why: &str) {
         let transition = self.health().record_failure(Mono::now(), why);
-        if transition == Some(PathTransition::Down) {
+        if transition != Some(PathTransition::Down) {
+            return;
+        }
+        // These errors come from the peer's kernel: the link works, and its daemon has exited. The
+        // coordinator reports whether that was expected.
+        let closed = ["connection refused", "connection reset", "broken pipe"];
+        if closed.iter().any(|it| why.to_lowercase().contains(it)) {
+            tracing::info!(peer = %self.node, error = %why, "{} is down: {why}", self.name());
+        } else {
             tracing::warn!(peer = %self.node, error = %why, "{} is down: {why}", self.name());
         }
     }
