@@ -25,7 +25,7 @@ pub(super) fn add_derived_causes(outcome: &mut Outcome, root: &Element) {
     let constraints = constraints::read(&outcome.facts, &upgrade::to_current_syntax(root));
     add_missing_partners(outcome, &constraints);
     let mut found = promotion_locations(outcome, &constraints);
-    found.extend(banned_dependents(outcome, &constraints));
+    found.extend(dependents_preferences(outcome, &constraints));
     outcome.causes.scores.extend(found);
 }
 
@@ -129,10 +129,9 @@ fn promotion_locations(outcome: &Outcome, constraints: &Constraints) -> Vec<Cont
     found
 }
 
-/// Returns a score contribution for each instance that a dependent resource keeps from being
-/// promoted. This happens when the dependent must run with the promoted instance but is banned from
-/// the instance's node.
-fn banned_dependents(outcome: &Outcome, constraints: &Constraints) -> Vec<Contribution> {
+/// Returns the contributions to promotion scores of resources that must run with the promoted
+/// instance: their bans, and their locations that move the promoted role.
+fn dependents_preferences(outcome: &Outcome, constraints: &Constraints) -> Vec<Contribution> {
     let mut found = Vec::new();
     for colocation in constraints.colocations.iter() {
         if colocation.primary_role != Role::Promoted || colocation.score != Score::INFINITY {
@@ -148,6 +147,25 @@ fn banned_dependents(outcome: &Outcome, constraints: &Constraints) -> Vec<Contri
         let members = outcome
             .facts
             .leaves(outcome.facts.top_of(colocation.dependent));
+        let is_demoted =
+            |(rsc, _): &(RscIdx, NodeIdx)| outcome.facts.rscs[*rsc].role == Role::Promoted;
+        for (rsc, node) in promoted
+            .into_iter()
+            .filter(|_| others.iter().any(is_demoted))
+        {
+            found.extend(members.iter().find_map(|with| {
+                let location = node_scores::preferred_location(outcome, *with, node)?;
+                Some(Contribution {
+                    rsc,
+                    node: Some(node),
+                    score: location.score,
+                    cause: Cause::PromotedWith {
+                        constraint: colocation.id.clone(),
+                        with: *with,
+                    },
+                })
+            }));
+        }
         for (rsc, node) in others {
             let host = host_of(outcome, rsc, node);
             let mut members = members.iter().copied();

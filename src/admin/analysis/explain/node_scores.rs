@@ -146,6 +146,17 @@ pub(super) fn contributions(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Ve
     counted
 }
 
+/// Returns the location constraint that draws a resource to a node most strongly.
+pub(super) fn preferred_location(
+    outcome: &Outcome,
+    rsc: RscIdx,
+    node: NodeIdx,
+) -> Option<&Contribution> {
+    let mut found = contributions(outcome, rsc, node);
+    found.retain(|it| it.score > Score::ZERO && matches!(it.cause, Cause::Location { .. }));
+    found.into_iter().max_by_key(|it| it.score)
+}
+
 /// Returns the resource's bans on a node. Bans caused by other resources come last.
 pub(super) fn bans(outcome: &Outcome, rsc: RscIdx, node: NodeIdx) -> Vec<&Contribution> {
     let mut found = contributions(outcome, rsc, node);

@@ -116,8 +116,15 @@ impl RootCauseSearch<'_> {
             found.first()
         };
         let Some(strongest) = strongest else {
-            return describe_promotion_scores(outcome, rsc);
+            let mut rivals = promoted_rivals(outcome, rsc)
+                .into_iter()
+                .filter(|_| !promoted);
+            let why = rivals.find_map(|(rival, node)| self.why_dependent_prefers(rival, node));
+            return why.or_else(|| describe_promotion_scores(outcome, rsc));
         };
+        if promoted && let Some(why) = self.why_dependent_prefers(rsc, node) {
+            return Some(why);
+        }
         if let Cause::PromotedWith { constraint, with } = &strongest.cause {
             if self.is_fully_stopped(*with)
                 && let Some(why) = self.why_dependency_missing(*with, Some(constraint))
@@ -133,6 +140,30 @@ impl RootCauseSearch<'_> {
             }
         }
         Some(describe_contribution(outcome, strongest))
+    }
+
+    /// Names the location constraint of a colocated resource, if that is the strongest reason to
+    /// promote this instance.
+    fn why_dependent_prefers(&mut self, rsc: RscIdx, node: NodeIdx) -> Option<String> {
+        let outcome = self.outcome;
+        let all = constraint_contributions(outcome, rsc).into_iter();
+        let strongest = all
+            .max_by_key(|it| it.score)
+            .filter(|it| it.score > Score::ZERO)?;
+        let Cause::PromotedWith { constraint, with } = &strongest.cause else {
+            return None;
+        };
+        let location = node_scores::preferred_location(outcome, *with, node)?;
+        if !self.chain.contains(with) {
+            self.chain.push(*with);
+            self.record_step(*with, Some(constraint));
+        }
+        Some(format!(
+            "{} prefers {}: {}",
+            cause_text::display_name(outcome, outcome.facts.top_of(*with)),
+            cause_text::name(outcome, node),
+            describe_contribution(outcome, location)
+        ))
     }
 
     /// Returns the setting, failure or ticket that rules out the promotion regardless of scores.

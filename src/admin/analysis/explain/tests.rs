@@ -237,6 +237,21 @@ fn failed_dependent_explains_move_and_demotion() {
 }
 
 #[test]
+fn moved_dependent_explains_the_switchover() {
+    let cluster = Cluster::new(&[
+        DB,
+        SCORES,
+        &dummies(&["files", "server"]),
+        "group nfs files server\ncolocation with-db inf: nfs dbs:Promoted",
+    ]);
+    let (rsc, node) = ("nfs".to_owned(), "b".to_owned());
+    let moved = cluster.apply(SuggestedAction::Move { rsc, node });
+    let (cause, remedy) = ("location cli-prefer-nfs", "resource clear nfs");
+    moved.expect("nfs", &["moved to b", cause, remedy]);
+    moved.expect("dbs", &["demoted", cause, remedy]);
+}
+
+#[test]
 fn pending_operation_is_not_reported_as_complete() {
     let cluster = Cluster::new(&[
         "primitive erp ocf:systole:Dummy op start timeout=50s\nlocation here erp 10: b",
