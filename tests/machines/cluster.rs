@@ -143,15 +143,31 @@ pub(crate) fn package() -> PathBuf {
             dir
         }
     };
-    let files = std::fs::read_dir(&dir)
-        .expect("a folder with packages")
-        .flatten();
-    let mut names = files.map(|file| file.path());
+    find_package(&dir, "systole")
+}
+
+/// Returns the package of the Pacemaker-compatible tools that was built with `package`.
+pub(crate) fn tools_package(package: &Path) -> PathBuf {
+    find_package(package.parent().unwrap(), "systole-pacemaker-tools")
+}
+
+/// Downloads one of Debian's packages.
+pub(crate) fn download(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let mut download = Command::new("apt-get");
+    download.args(["-qq", "-o", "APT::Sandbox::User=root", "download", name]);
+    assert!(download.current_dir(dir).status().unwrap().success());
+    find_package(dir, name)
+}
+
+fn find_package(dir: &Path, package: &str) -> PathBuf {
+    let files = std::fs::read_dir(dir).expect("a folder with packages");
+    let mut names = files.flatten().map(|file| file.path());
     let found = names.find(|path| {
         let name = path.file_name().unwrap().to_string_lossy();
-        name.starts_with("systole_") && name.ends_with(".deb")
+        name.starts_with(&format!("{package}_")) && name.ends_with(".deb")
     });
-    found.unwrap_or_else(|| panic!("no systole_*.deb in {}", dir.display()))
+    found.unwrap_or_else(|| panic!("no {package}_*.deb in {}", dir.display()))
 }
 
 /// Returns the commands of the first shell block after the text `after` in a page, without

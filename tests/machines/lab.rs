@@ -76,7 +76,12 @@ impl Lab {
 
     /// Like `tried`, but panics if the command fails.
     pub(crate) fn run(&self, host: &str, line: &str) -> String {
-        let (fine, said) = self.tried(host, line);
+        self.run_within(host, line, LONG)
+    }
+
+    /// Like `run`, with a custom time limit.
+    pub(crate) fn run_within(&self, host: &str, line: &str, limit: Duration) -> String {
+        let (fine, said) = self.tried_for(host, line, limit);
         assert!(fine, "{host}: {line}\n{said}\n{}", self.console(host));
         said.trim().to_owned()
     }
@@ -136,6 +141,11 @@ impl Lab {
         Ping(child.expect("ping starts"))
     }
 
+    /// Starts the power switch, through which the machines can fence each other.
+    pub(crate) fn power_switch(&self) -> PowerSwitch {
+        PowerSwitch(self.command(&["switch"]).spawn().expect("vmlab starts"))
+    }
+
     /// Returns the console tail of `host` and then of the other machines, where the cause is often
     /// logged.
     fn console(&self, host: &str) -> String {
@@ -154,6 +164,15 @@ impl Lab {
 impl Drop for Lab {
     fn drop(&mut self) {
         self.call(&["stop"]);
+    }
+}
+
+pub(crate) struct PowerSwitch(Child);
+
+impl Drop for PowerSwitch {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 

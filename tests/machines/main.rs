@@ -26,17 +26,34 @@ mod cluster;
 mod fencing;
 #[path = "../support/fixtures.rs"]
 mod fixtures;
+#[path = "../clients/stacks/guide.rs"]
+mod guide;
 mod lab;
 mod long;
 mod migration;
 #[path = "../suite/released.rs"]
 mod released;
 mod short;
+mod stacks;
 
 use cluster::Cluster;
 
 /// A test, which receives a healthy cluster and must leave it healthy.
 type Test = (&'static str, fn(&Cluster));
+
+/// Tests that use their own VMs. They run first, before the shared ones are started.
+const OWN_MACHINES: [(&str, fn()); 4] = [
+    (
+        "services_keep_running_during_migration_from_pacemaker_and_back",
+        migration::pacemaker_and_back,
+    ),
+    (
+        "virtual_servers_match_keepalived",
+        balance::matches_keepalived,
+    ),
+    ("stacks::nfs_on_drbd", stacks::nfs_on_drbd),
+    ("stacks::two_sites_with_booth", stacks::two_sites_with_booth),
+];
 
 /// Tests that need a release build, because they reinstall the package under a running daemon. On
 /// an emulated machine, a debug build cannot restart before its lease expires.
@@ -60,19 +77,13 @@ fn main() -> ExitCode {
     let all = std::env::var("SYSTOLE_MACHINES").is_ok_and(|set| set == "all");
     let more = [long::TESTS, fencing::TESTS, migration::TESTS];
     let more = more.into_iter().flatten().filter(|_| all);
-    // These tests use their own VMs and run first, before the shared ones are started.
-    let pacemaker = Trial::test(
-        "services_keep_running_during_migration_from_pacemaker_and_back",
-        || {
-            migration::pacemaker_and_back();
+    let own = OWN_MACHINES.into_iter().filter(|_| all);
+    let own = own.map(|(name, test)| {
+        Trial::test(name, move || {
+            test();
             Ok(())
-        },
-    );
-    let keepalived = Trial::test("virtual_servers_match_keepalived", || {
-        balance::matches_keepalived();
-        Ok(())
+        })
     });
-    let own = [pacemaker, keepalived].into_iter().filter(|_| all);
     let trials = short::TESTS.iter().chain(more).map(|&(name, test)| {
         let is_ignored = NEED_RELEASE.contains(&name) && !cluster::has_release_package();
         if is_ignored && !arguments.list {

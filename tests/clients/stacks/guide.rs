@@ -9,12 +9,8 @@ pub(crate) struct Step {
     pub(crate) script: String,
 }
 
-/// Returns the blocks of a guide, with its example addresses replaced by those of the lab.
+/// Returns the blocks of a guide.
 pub(crate) fn steps(guide: &str) -> Vec<Step> {
-    // Node N has the address 192.0.2.1N in the guides and 10.77.0.N in the lab.
-    let node = regex::Regex::new(r"192\.0\.2\.1(\d)\b").unwrap();
-    let guide = node.replace_all(guide, "10.77.0.$1");
-    let guide = guide.replace("192.0.2.", "10.77.0.");
     let mut steps = Vec::new();
     for section in guide.split("\n## ").skip(1) {
         let heading = section.lines().next().unwrap();

@@ -58,7 +58,7 @@ pub(crate) fn run(name: &str, test: impl FnOnce(&Stack<'_>)) {
         lab: &lab,
         name,
         cluster: Cluster::bootstrap(&lab, None).unwrap(),
-        steps: guide::steps(&read(&format!("docs/{name}.md"))),
+        steps: guide::steps(&with_lab_addresses(&read(&format!("docs/{name}.md")))),
     };
     stack.cluster.await_all_online(30_000).unwrap();
     stack.must("host1", &format!("crm configure {FENCING}"));
@@ -77,6 +77,13 @@ pub(crate) fn run(name: &str, test: impl FnOnce(&Stack<'_>)) {
     test(&stack);
     assert_eq!(lab.overlap_us(ADDRESS), 0, "two nodes held the address");
     stack.cluster.check_daemons().unwrap();
+}
+
+/// Node N has the address 192.0.2.1N in the guides and 10.77.0.N in the lab.
+fn with_lab_addresses(guide: &str) -> String {
+    let node = regex::Regex::new(r"192\.0\.2\.1(\d)\b").unwrap();
+    let guide = node.replace_all(guide, "10.77.0.$1");
+    guide.replace("192.0.2.", "10.77.0.")
 }
 
 impl Stack<'_> {
