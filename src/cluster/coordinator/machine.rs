@@ -303,7 +303,9 @@ impl CoordinatorMachine {
             _ => Vec::new(),
         };
         CoordinatorStatus {
-            busy: !matches!(self.state, State::Idle) || self.pending_plan.is_some(),
+            busy: !matches!(self.state, State::Idle)
+                || self.pending_plan.is_some()
+                || self.repeats.is_pausing(),
             transition: self.next_transition,
             recheck_at: self.recheck_at,
             in_flight,

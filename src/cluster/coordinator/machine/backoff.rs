@@ -64,7 +64,12 @@ impl RepeatTracker {
             true => self.rejections.saturating_add(1),
             false => 0,
         };
-        (self.rejections > REJECTIONS_BEFORE_PAUSE).then_some(REJECTION_PAUSE_MS)
+        self.is_pausing().then_some(REJECTION_PAUSE_MS)
+    }
+
+    /// Whether the next plan is delayed because of rejections.
+    pub(super) fn is_pausing(&self) -> bool {
+        self.rejections > REJECTIONS_BEFORE_PAUSE
     }
 
     /// Whether the previous plan contained this action.

@@ -525,10 +525,13 @@ fn commands_that_keep_being_rejected_are_retried_after_a_pause() {
     };
     assert!((0..10).all(|_| reject_next(&mut w)));
     assert!(!reject_next(&mut w));
+    assert!(w.machine.status().busy, "a plan is still due");
     let plans_before = w.plan_requests.len();
     w.now = w.now.plus(2_000);
     w.step(Event::Tick);
     assert_eq!(w.plan_requests.len(), plans_before + 1);
+    w.plan(vec![]);
+    assert!(!w.machine.status().busy);
 }
 
 #[test]
