@@ -262,7 +262,7 @@ impl World {
     }
 
     /// Whether the CIB of node `n` has a remote node's connection on a lost member. Every plan then
-    /// fences both, as Pacemaker's scheduler does, because the member could reconnect.
+    /// fences both, even if the remote node has just been fenced.
     fn is_connection_host_unfenced(&self, n: usize, remote: &NodeName) -> bool {
         let states = self.nodes[n].cib().status().into_iter();
         let states = states.flat_map(|status| status.children_named("node_state"));
