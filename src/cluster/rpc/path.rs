@@ -246,7 +246,7 @@ impl PathMonitor {
         if transition != Some(PathTransition::Down) {
             return;
         }
-        // These errors come from the peer's kernel: the link works, and its daemon has exited. The
+        // These errors usually mean that the link works and the peer's daemon has exited. The
         // coordinator reports whether that was expected.
         let closed = ["connection refused", "connection reset", "broken pipe"];
         if closed.iter().any(|it| why.to_lowercase().contains(it)) {
